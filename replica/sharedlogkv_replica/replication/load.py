@@ -6,8 +6,10 @@ CPU time is measured around each batch, never around a request:
     records:  CPU time in which it applies batches, and all CPU time of other threads (fetching and decoding)
 """
 
+import os
 import time
 from collections.abc import Callable
+from pathlib import Path
 
 from sharedlogkv_replica.core.records import Batch
 from sharedlogkv_replica.replication.cgroup import read_cpu_limit
@@ -82,6 +84,7 @@ class LoadMeter:
         return {
             "uptimeSeconds": self.uptime_seconds,
             "cpuLimit": read_cpu_limit(),
+            "memoryBytes": _read_resident_bytes(),
             "applyCpuSeconds": self.apply_cpu_seconds,
             "appliedRecords": applied_records,
             "appliedBytes": self.applied_bytes,
@@ -90,3 +93,12 @@ class LoadMeter:
             "servedRequests": self.count_served(),
             "shedRequests": self.count_shed(),
         }
+
+
+def _read_resident_bytes() -> int | None:
+    """Return the resident memory of this process (proc_pid_statm(5)), or None if `/proc` can't be read."""
+    try:
+        pages = int(Path("/proc/self/statm").read_text().split()[1])
+    except OSError:
+        return None
+    return pages * os.sysconf("SC_PAGE_SIZE")

@@ -1,6 +1,7 @@
 """Counters of the replica's work, and load shedding."""
 
 import asyncio
+import mmap
 import time
 
 import pytest
@@ -55,6 +56,16 @@ def test_bytes_are_estimated_from_the_last_record_of_each_batch() -> None:
         load.begin_batch()
         load.end_batch(batch)
     assert load.applied_bytes == 2 * 3 + 8
+
+
+def test_the_status_counts_memory_once_it_is_resident() -> None:
+    load, size_bytes = LoadMeter(), 64 << 20
+    with mmap.mmap(-1, size_bytes) as memory:
+        before = load.status(applied_records=0)["memoryBytes"]
+        memory.write(b"x" * size_bytes)
+        after = load.status(applied_records=0)["memoryBytes"]
+    assert isinstance(before, int)
+    assert after == pytest.approx(before + size_bytes, abs=size_bytes / 2)
 
 
 def behind(seconds: float) -> Follower:
