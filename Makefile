@@ -102,7 +102,7 @@ property: venv ## Run the property tests
 	$(PYTEST) tests/property $(PARALLEL) $(ARGS)
 
 .PHONY: models
-models: venv ## Check the TLA+ models of the election and of compacted logs
+models: venv ## Check the TLA+ models of the election, compacted logs, watches and leases
 	$(BIN)/python -m tests.models
 
 .PHONY: integration

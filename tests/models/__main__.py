@@ -2,8 +2,9 @@
 
     python -m tests.models
 
-Each model `NAME.tla` is checked in two configurations. In `NAME.cfg` all rules hold, and TLC must find no fault. In
-`NAME-without-RULE.cfg` one rule is switched off, and TLC must find a fault. This shows that the model can find faults.
+Each model `NAME.tla` is checked in at least two configurations. In `NAME.cfg` and `NAME-CASE.cfg` all rules hold, and
+TLC must find no fault. In `NAME-without-RULE.cfg` one rule is switched off, and TLC must find a fault. This shows that
+the model can find faults.
 """
 
 import functools
@@ -27,7 +28,7 @@ TIMEOUT_SECONDS: Final = 600.0
 
 NO_FAULT: Final = "no fault"
 FAULT: Final = "a fault"
-RESULTS: Final = {0: NO_FAULT, 12: FAULT}
+RESULTS: Final = {0: NO_FAULT, 12: FAULT, 13: FAULT}
 """By exit status of TLC. Any other status means that TLC could not check the model. Source: `tlc2.output.EC`."""
 
 
@@ -83,7 +84,9 @@ def main() -> int:
     for model in sorted(FOLDER.glob("*.tla")):
         without_rule = sorted(FOLDER.glob(f"{model.stem}-without-*.cfg"))
         assert without_rule, f"{model.stem} needs a configuration in which TLC finds a fault"
-        results.append(check(model, model.with_suffix(".cfg"), expected=NO_FAULT))
+        cases = sorted(set(FOLDER.glob(f"{model.stem}-*.cfg")) - set(without_rule))
+        with_all_rules = [model.with_suffix(".cfg"), *cases]
+        results += [check(model, configuration, expected=NO_FAULT) for configuration in with_all_rules]
         results += [check(model, configuration, expected=FAULT) for configuration in without_rule]
     return 0 if all(results) else 1
 

@@ -1,0 +1,239 @@
+------------------------------- MODULE Lease -------------------------------
+(*
+Leases of keys: grant, keepalive, revocation and expiry, while the leader changes.
+
+In this model, "lease" means a lease of keys. The lease of Election.tla is called "leader lease".
+
+TLC tries every order of events, and checks two promises:
+
+- A lease never expires early. It lasts for its TTL from the time at which a confirmed grant or keepalive was sent.
+- A key goes in the same transaction as the lease that it has at this time, and with no other lease.
+
+Grants and the ends of leases are in the log. Keepalives are not: they move a deadline in the leader's memory. The leader
+plans all operations in the order of its write queue, in *rounds*, and only while no batch is in flight.
+
+Six rules keep the promises:
+
+1. "second-check": a timer only queues an expiry. The planner checks the deadline again.
+2. "late-lookup": the planner looks up the keys of a lease when it plans the expiry, because keys move between leases.
+3. "overlay": a keepalive fails if the same round has ended the lease.
+4. "leader-lease": a round without a batch is confirmed only if the leader lease holds after the planning. Otherwise the
+   answers wait for the acknowledgement of a batch.
+5. "full-ttl": a new leader gives each lease its full TTL.
+6. "wait": a new leader counts this TTL from when it leads, which is after the end of all earlier leader leases.
+
+The constant `Without` switches off the rule with this name. TLC must then find a broken promise.
+
+The code of each action, below replica/sharedlogkv_replica/:
+
+| action                 | code |
+|------------------------|------|
+| Claim, BecomeLeader, StepDown | core/election.py |
+| PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry | core/batch_planner.py |
+| QueueExpiry            | the leader's timer |
+| ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/committer.py |
+| ReachLog               | Kafka appends a batch |
+
+Left out:
+
+- The time that a request spends on its way and in the queue. A request that was sent earlier is promised less. So here
+  the planner may take any request at any time, and only expiries wait in the queue.
+- The rules that Election.tla checks. Here the log refuses a deposed leader, and a new leader has the newest state.
+- Keys without a lease, leases that end with their last key, and repeated requests.
+- The drift between clocks. All clocks tick together.
+*)
+EXTENDS Integers, TLC
+
+CONSTANTS
+    Replicas,     \* names of the replicas
+    Leases,       \* ids of the leases; each is granted at most once
+    Keys,         \* keys of the users
+    TTL,          \* of every lease, in ticks
+    LeaderLease,  \* length of a leader lease, in ticks
+    MaxClaims,    \* number of claims in a run
+    Without       \* name of the rule that is switched off, or "nothing"
+
+VARIABLES
+    store,        \* the state after all batches in the log
+    epoch,        \* producer epoch of the newest claim
+    replicas,     \* state of each replica
+    promised      \* for each lease, the ticks for which its client may still rely on it
+
+variables == <<store, epoch, replicas, promised>>
+
+Max(a, b) == IF a > b THEN a ELSE b
+Has(rule) == Without # rule
+
+(* All times are given in ticks until their end. *)
+NoTimes == [l \in Leases |-> 0]
+CountDown(times) == [l \in Leases |-> Max(0, times[l] - 1)]
+
+EmptyStore == [
+    leases  |-> [l \in Leases |-> "unused"],  \* then "live", and at last "expired" or "revoked"
+    keys    |-> {},                           \* the keys that exist
+    leaseOf |-> [k \in Keys |-> {}]           \* the lease of the key's last put, as a set; kept after a deletion
+]
+IsLive(state, l) == state.leases[l] = "live"
+KeysOf(state, l) == {k \in state.keys : state.leaseOf[k] = {l}}
+EndLease(state, l, reason, keys) == [state EXCEPT !.leases[l] = reason, !.keys = @ \ keys]
+
+Follower == [
+    state       |-> "FOLLOWING",  \* then "CLAIMED" and "LEADING"; a deposed leader is "LEADING" until it notices
+    epoch       |-> 0,            \* producer epoch of its claim
+    leaderLease |-> 0,
+    map         |-> EmptyStore,   \* the state after its last acknowledged batch
+    deadlines   |-> NoTimes,      \* of the leases
+    expiries    |-> {},           \* in the write queue, each with the keys that the lease had when the timer ran
+    planned     |-> EmptyStore,   \* the map with the changes of the current round
+    answers     |-> NoTimes,      \* the times that the answers of the current round will promise
+    batch       |-> "none",       \* then "sent" and "in log"
+    batchLease  |-> 0             \* the leader lease that the acknowledgement of this batch will give
+]
+
+Init ==
+    /\ store = EmptyStore
+    /\ epoch = 0
+    /\ replicas = [r \in Replicas |-> Follower]
+    /\ promised = NoTimes
+
+Become(r, next) == replicas' = [replicas EXCEPT ![r] = next]
+ChangeOnly(r, next) == Become(r, next) /\ UNCHANGED <<store, epoch, promised>>
+
+-----------------------------------------------------------------------------
+(* The election *)
+
+Claim(r) ==
+    /\ replicas[r].state = "FOLLOWING"
+    /\ epoch < MaxClaims
+    /\ epoch' = epoch + 1
+    /\ Become(r, [Follower EXCEPT !.state = "CLAIMED", !.epoch = epoch'])
+    /\ UNCHANGED <<store, promised>>
+
+MayUseLeaderLease(other) == other.leaderLease > 0 \/ (other.batch = "in log" /\ other.batchLease > 0)
+
+BecomeLeader(r) ==
+    LET me == replicas[r] IN
+    /\ me.state = "CLAIMED" /\ me.epoch = epoch
+    /\ Has("wait") => \A other \in Replicas : ~MayUseLeaderLease(replicas[other])  \* rule 6
+    /\ ChangeOnly(r, [me EXCEPT
+           !.state = "LEADING",
+           !.map = store,
+           !.planned = store,
+           !.deadlines = [l \in Leases |-> IF IsLive(store, l) /\ Has("full-ttl") THEN TTL ELSE 0]])  \* rule 5
+
+(* The replica crashes, resigns, notices a newer claim, or loses the answer to a batch that may be in the log. *)
+StepDown(r) == replicas[r].state # "FOLLOWING" /\ ChangeOnly(r, Follower)
+
+-----------------------------------------------------------------------------
+(* The planner. Time may pass between its steps, because the process may be suspended. *)
+
+MayPlan(me) == me.state = "LEADING" /\ me.batch = "none"
+Renew(me, l) == [me EXCEPT !.deadlines[l] = TTL, !.answers[l] = TTL]
+
+PlanGrant(r, l) ==
+    LET me == replicas[r] IN
+    /\ MayPlan(me) /\ me.planned.leases[l] = "unused"
+    /\ ChangeOnly(r, [Renew(me, l) EXCEPT !.planned.leases[l] = "live"])
+
+PlanKeepalive(r, l) ==
+    LET me == replicas[r] IN
+    /\ MayPlan(me) /\ IsLive(IF Has("overlay") THEN me.planned ELSE me.map, l)  \* rule 3
+    /\ ChangeOnly(r, Renew(me, l))
+
+(* The put creates the key, or moves it from another lease. *)
+PlanPut(r, l) ==
+    LET me == replicas[r] IN
+    /\ MayPlan(me) /\ IsLive(me.planned, l)
+    /\ \E k \in Keys : ChangeOnly(r, [me EXCEPT !.planned.keys = @ \cup {k}, !.planned.leaseOf[k] = {l}])
+
+PlanRevocation(r, l) ==
+    LET me == replicas[r] IN
+    /\ MayPlan(me) /\ IsLive(me.planned, l)
+    /\ ChangeOnly(r, [me EXCEPT !.planned = EndLease(@, l, "revoked", KeysOf(@, l))])
+
+(* The timer also runs while a batch is in flight. *)
+QueueExpiry(r, l) ==
+    LET me == replicas[r]
+        keys == IF Has("late-lookup") THEN {} ELSE KeysOf(me.map, l)
+    IN
+    /\ me.state = "LEADING" /\ IsLive(me.map, l) /\ me.deadlines[l] = 0
+    /\ ChangeOnly(r, [me EXCEPT !.expiries = @ \cup {[lease |-> l, keys |-> keys]}])
+
+PlanExpiry(r, expiry) ==
+    LET me == replicas[r]
+        l == expiry.lease
+        isDue == IsLive(me.planned, l) /\ (Has("second-check") => me.deadlines[l] = 0)  \* rule 1
+        keys == IF Has("late-lookup") THEN KeysOf(me.planned, l) ELSE expiry.keys       \* rule 2
+    IN
+    /\ MayPlan(me)
+    /\ ChangeOnly(r, [me EXCEPT
+           !.expiries = @ \ {expiry},
+           !.planned = IF isDue THEN EndLease(@, l, "expired", keys) ELSE @])
+
+-----------------------------------------------------------------------------
+(* The end of a round *)
+
+EndRound(me) == [me EXCEPT !.planned = me.map, !.answers = NoTimes, !.batch = "none", !.batchLease = 0]
+
+Confirm(r, next) ==
+    /\ promised' = [l \in Leases |-> Max(promised[l], next.answers[l])]
+    /\ Become(r, EndRound(next))
+    /\ UNCHANGED <<store, epoch>>
+
+ConfirmAtOnce(r) ==
+    LET me == replicas[r] IN
+    /\ MayPlan(me) /\ me.planned = me.map
+    /\ Has("leader-lease") => me.leaderLease > 0  \* rule 4
+    /\ Confirm(r, me)
+
+(* A batch without changes is a heartbeat. *)
+SendBatch(r) ==
+    LET me == replicas[r] IN
+    MayPlan(me) /\ ChangeOnly(r, [me EXCEPT !.batch = "sent", !.batchLease = LeaderLease])
+
+ReachLog(r) ==
+    LET me == replicas[r] IN
+    /\ me.batch = "sent" /\ me.epoch = epoch
+    /\ store' = me.planned
+    /\ Become(r, [me EXCEPT !.batch = "in log"])
+    /\ UNCHANGED <<epoch, promised>>
+
+(* The acknowledgement may arrive long after another replica has become the leader. *)
+Acknowledge(r) ==
+    LET me == replicas[r] IN
+    me.batch = "in log" /\ Confirm(r, [me EXCEPT !.map = me.planned, !.leaderLease = me.batchLease])
+
+(* Nothing was written, and the replica still leads. The deadlines that the round has moved stay as they are. *)
+FailBatch(r) == replicas[r].batch = "sent" /\ ChangeOnly(r, EndRound(replicas[r]))
+
+-----------------------------------------------------------------------------
+Tick ==
+    /\ replicas' = [r \in Replicas |-> [replicas[r] EXCEPT
+           !.leaderLease = Max(0, @ - 1),
+           !.batchLease = Max(0, @ - 1),
+           !.deadlines = CountDown(@),
+           !.answers = CountDown(@)]]
+    /\ promised' = CountDown(promised)
+    /\ UNCHANGED <<store, epoch>>
+
+Next ==
+    \/ Tick
+    \/ \E r \in Replicas :
+           \/ Claim(r) \/ BecomeLeader(r) \/ StepDown(r)
+           \/ \E l \in Leases :
+                  PlanGrant(r, l) \/ PlanKeepalive(r, l) \/ PlanPut(r, l) \/ PlanRevocation(r, l) \/ QueueExpiry(r, l)
+           \/ \E expiry \in replicas[r].expiries : PlanExpiry(r, expiry)
+           \/ ConfirmAtOnce(r) \/ SendBatch(r) \/ ReachLog(r) \/ Acknowledge(r) \/ FailBatch(r)
+
+Spec == Init /\ [][Next]_variables
+
+(* Replicas and leases differ only in their names, so TLC need not check the same run with other names. *)
+Symmetry == Permutations(Replicas) \cup Permutations(Leases)
+
+-----------------------------------------------------------------------------
+(* The promises *)
+
+NoLeaseExpiresEarly == \A l \in Leases : promised[l] > 0 => store.leases[l] \in {"live", "revoked"}
+
+KeysGoWithTheirLease == \A k \in Keys : k \in store.keys <=> \E l \in store.leaseOf[k] : IsLive(store, l)
+=============================================================================
