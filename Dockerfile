@@ -8,7 +8,7 @@ FROM ${BASE_IMAGE} AS requirements
 COPY pyproject.toml ./
 RUN python3 -c 'import tomllib; \
 extras = tomllib.load(open("pyproject.toml", "rb"))["project"]["optional-dependencies"]; \
-print(*extras["operator"], *extras["replica"], sep="\n")' > /requirements.txt
+print(*extras["client"], *extras["operator"], *extras["replica"], sep="\n")' > /requirements.txt
 
 FROM ${BASE_IMAGE} AS build
 # Optional path of a mounted CA bundle for pip, if the system's CAs are not enough.
@@ -31,13 +31,14 @@ RUN /build/pip/bin/pip --python /app/bin/python install --no-compile -r requirem
 # mypyc compiles the replica. It runs in pip's venv, and reads the types of the dependencies through app.pth.
 RUN /build/pip/bin/pip install mypy setuptools -c constraints.txt \
     && realpath /app/lib/python3*/site-packages > "$(realpath /build/pip/lib/python3*/site-packages)/app.pth"
-# Compiling takes a minute. This layer stays cached when only the operator changes.
+# Compiling takes a minute. This layer stays cached when only the operator or the client changes.
 COPY setup.py ./
 COPY replica replica
 RUN SHAREDLOGKV_COMPILE=1 /build/pip/bin/python setup.py -q build_ext \
     --build-lib "/build/compiled/$(cd /app && echo lib/python3*/site-packages)"
 
 COPY LICENSE pyproject.toml ./
+COPY client client
 COPY operator operator
 RUN /build/pip/bin/pip --python /app/bin/python install --no-compile --no-deps --prefix /build/own . \
     && /app/bin/python -m compileall -q -s /build/own -p /app --invalidation-mode unchecked-hash /build/own/lib

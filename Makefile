@@ -52,7 +52,7 @@ demo-down: ## Remove the demo's cluster (on your own cluster: the demo's namespa
 venv: $(VENV)/.installed ## Create .venv with the project and all that its tests need
 
 $(VENV)/.installed: pyproject.toml constraints.txt
-	tests/support/create-venv $(PYTHON) operator,replica,dev
+	tests/support/create-venv $(PYTHON) client,operator,replica,dev
 	touch $@ $(VENV)/.replica
 
 $(VENV)/.replica: pyproject.toml constraints.txt
@@ -82,7 +82,7 @@ lint: venv ## Lint
 
 .PHONY: types
 types: venv ## Check the types
-	$(BIN)/mypy operator replica tests
+	$(BIN)/mypy client operator replica tests
 
 .PHONY: layers
 layers: venv ## Check the import layers

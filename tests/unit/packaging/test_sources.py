@@ -42,7 +42,7 @@ print(operator.__file__, operator.add(1, 2))
     assert shown[1] == "3"
 
 
-@pytest.mark.parametrize("folder", ["operator", "replica"])
+@pytest.mark.parametrize("folder", ["client", "operator", "replica"])
 def test_a_source_root_holds_packages_only(folder: str) -> None:
     assert [p.name for p in (REPOSITORY / folder).glob("*.py")] == []
 

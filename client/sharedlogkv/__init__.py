@@ -1,0 +1,1 @@
+"""Programs and libraries that use a SharedLogKV store through its HTTP API."""

@@ -1,0 +1,61 @@
+"""The asyncio client of a SharedLogKV store. docs/python-client.md is the guide; `Store` is the entry point."""
+
+from sharedlogkv.client.errors import (
+    ConditionFailed,
+    Forbidden,
+    HistoryGone,
+    LeaseLost,
+    LeaseNotFound,
+    LogChanged,
+    NotDone,
+    OutcomeUnknown,
+    Refused,
+    ResultsLost,
+    StoreError,
+    Unauthenticated,
+    Unavailable,
+    Unsupported,
+)
+from sharedlogkv.client.leases import HeldLease, Lease, Leases, LeaseStatus
+from sharedlogkv.client.mirror import Mirror
+from sharedlogkv.client.model import Change, Consistency, Event, Item, Snapshot, Written
+from sharedlogkv.client.store import Store
+from sharedlogkv.client.transactions import Compare, Delete, Get, Operation, OperationResult, Put, TransactionResult
+from sharedlogkv.client.watch import Watch
+
+__all__ = [
+    "Change",
+    "Compare",
+    "ConditionFailed",
+    "Consistency",
+    "Delete",
+    "Event",
+    "Forbidden",
+    "Get",
+    "HeldLease",
+    "HistoryGone",
+    "Item",
+    "Lease",
+    "LeaseLost",
+    "LeaseNotFound",
+    "LeaseStatus",
+    "Leases",
+    "LogChanged",
+    "Mirror",
+    "NotDone",
+    "Operation",
+    "OperationResult",
+    "OutcomeUnknown",
+    "Put",
+    "Refused",
+    "ResultsLost",
+    "Snapshot",
+    "Store",
+    "StoreError",
+    "TransactionResult",
+    "Unauthenticated",
+    "Unavailable",
+    "Unsupported",
+    "Watch",
+    "Written",
+]

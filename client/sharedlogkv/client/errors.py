@@ -1,0 +1,108 @@
+"""The client's errors. The class of an error says whether the store has carried out the request."""
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+
+class StoreError(Exception):
+    """Base class of all errors of the client.
+
+    Attributes:
+        problem: the store's problem document (RFC 9457); empty if the store sent none.
+    """
+
+    def __init__(self, message: str, problem: Mapping[str, Any] | None = None) -> None:
+        super().__init__(message)
+        self.problem: Mapping[str, Any] = problem or {}
+
+    @property
+    def code(self) -> str:
+        """The name of the problem in docs/http-api.md, such as `store-full`; empty without a problem document."""
+        return str(self.problem.get("type", "")).rpartition("/")[2]
+
+
+class NotDone(StoreError):
+    """The request has changed nothing, and will not change anything later."""
+
+
+class OutcomeUnknown(StoreError):
+    """The write may have happened, may still happen, or may be lost."""
+
+
+class ResultsLost(StoreError):
+    """The transaction was carried out once, but the answer with its results was lost."""
+
+
+class LeaseLost(StoreError):
+    """A held lease has ended, or may end before the next keepalive is confirmed."""
+
+
+class Unavailable(NotDone):
+    """No replica served the request in time. The same request may succeed later."""
+
+
+class Refused(NotDone):
+    """The store refused the request. Repeating it does not help."""
+
+
+class ConditionFailed(Refused):
+    """A condition of the write does not hold."""
+
+
+class Unauthenticated(Refused):
+    """The credentials are missing, invalid or expired."""
+
+
+class Forbidden(Refused):
+    """The caller lacks a permission, or the readable part of a watched range has changed."""
+
+
+class Unsupported(Refused):
+    """Conditions, transactions and leases need a store with `writeMode: Leader`."""
+
+
+class LeaseNotFound(Refused):
+    """The lease has ended, never existed, or belongs to another user."""
+
+
+class LogChanged(Refused):
+    """The store now has another log. All revisions, versions and tokens from before are meaningless."""
+
+
+class HistoryGone(Refused):
+    """The revision is older than the replica's history."""
+
+    @property
+    def oldest_revision(self) -> int | None:
+        """The oldest revision that the replica could serve, if it named one."""
+        return self.problem.get("oldestRevision")
+
+
+_CLASSES: Final[Mapping[str, type[StoreError]]] = {
+    "conditions-unsupported": Unsupported,
+    "forbidden": Forbidden,
+    "history-gone": HistoryGone,
+    "internal-error": OutcomeUnknown,
+    "lease-not-found": LeaseNotFound,
+    "outcome-unknown": OutcomeUnknown,
+    "precondition-failed": ConditionFailed,
+    "read-timeout": Unavailable,
+    "token-of-another-log": LogChanged,
+    "unauthenticated": Unauthenticated,
+}
+
+
+def build_error(status: int, problem: Mapping[str, Any]) -> StoreError:
+    """Return the error for an HTTP status and its problem document, which is empty if a proxy has answered."""
+    code = str(problem.get("type", "")).rpartition("/")[2]
+    if code in _CLASSES:
+        error_class = _CLASSES[code]
+    elif status in (408, 429) or (status == 503 and code):
+        error_class = Unavailable
+    elif status >= 500 and not code:
+        error_class = OutcomeUnknown  # A proxy may have passed the request on before it failed.
+    else:
+        error_class = Refused
+    if not code:
+        return error_class(f"HTTP status {status} without a problem document; check the URL and any proxy")
+    return error_class(f"{code}: {problem.get('detail') or problem.get('title')}", problem)

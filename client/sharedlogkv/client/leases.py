@@ -1,0 +1,169 @@
+"""Leases: the requests of `/v1/leases`, and a context manager that keeps a lease alive."""
+
+import asyncio
+import contextlib
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from typing import Final
+
+from sharedlogkv.client.errors import LeaseLost, LeaseNotFound, OutcomeUnknown, StoreError
+from sharedlogkv.client.model import parse_key
+from sharedlogkv.client.transport import Request, Transport, backoff_seconds, logger, percent_encode
+
+KEEPALIVE_FRACTION: Final = 1 / 3
+"""Part of the TTL between two keepalives, as in etcd's client."""
+
+TRUSTED_FRACTION: Final = 0.9
+"""Part of the TTL for which the holder relies on a keepalive. The rest is the holder's time to stop."""
+
+
+@dataclass(frozen=True, slots=True)
+class Lease:
+    """A lease. Its keys are deleted when it gets no keepalive for `ttl_seconds`."""
+
+    id: str
+    ttl_seconds: int
+
+
+@dataclass(frozen=True, slots=True)
+class LeaseStatus(Lease):
+    """A lease with its remaining time at the leader, and those of its keys that the caller may read."""
+
+    remaining_seconds: float
+    keys: tuple[str, ...]
+
+
+class HeldLease:
+    """A lease that `Leases.hold` keeps alive.
+
+    Attributes:
+        id: the id, for the argument `lease` of a put.
+        ttl_seconds: the time to live.
+    """
+
+    def __init__(self, lease: Lease, granted_at: float) -> None:
+        self.id = lease.id
+        self.ttl_seconds = lease.ttl_seconds
+        self._confirmed_at = granted_at  # the loop's time before the last confirmed request was sent
+        self._error: StoreError | None = None
+        self._has_ended = False
+
+    @property
+    def remaining_seconds(self) -> float:
+        """The lease does not expire within this time. 0 means that it may be lost."""
+        if self._has_ended:
+            return 0.0
+        return max(0.0, self._trusted_until - asyncio.get_running_loop().time())
+
+    @property
+    def _trusted_until(self) -> float:
+        return self._confirmed_at + self.ttl_seconds * TRUSTED_FRACTION
+
+
+class Leases:
+    """The leases of a store: `Store.leases`. Methods with an id raise `LeaseNotFound` if the lease has ended."""
+
+    def __init__(self, transport: Transport) -> None:
+        self._transport = transport
+
+    @contextlib.asynccontextmanager
+    async def hold(self, ttl_seconds: int) -> AsyncIterator[HeldLease]:
+        """Grant a lease, keep it alive during the block, and revoke it afterwards.
+
+        Raises:
+            LeaseLost: the lease was revoked, or no keepalive was confirmed in time. The block is cancelled, as by
+                `asyncio.timeout`, before the lease can expire.
+        """
+        granted_at = asyncio.get_running_loop().time()
+        lease = HeldLease(await self.grant(ttl_seconds), granted_at)
+        timeout = asyncio.timeout_at(lease._trusted_until)
+        keepalives = asyncio.create_task(self._keep_held(lease, timeout))
+        try:
+            async with timeout:
+                yield lease
+        except TimeoutError:
+            if not timeout.expired():
+                raise
+            reason = lease._error or "no keepalive was confirmed in time"
+            raise LeaseLost(f"the lease {lease.id} may be lost: {reason}") from lease._error
+        finally:
+            keepalives.cancel()
+            remaining_seconds, lease._has_ended = lease.remaining_seconds, True
+            await asyncio.wait([keepalives])
+            if remaining_seconds > 0:
+                await self._release(lease, remaining_seconds)
+
+    async def _keep_held(self, lease: HeldLease, timeout: asyncio.Timeout) -> None:
+        loop = asyncio.get_running_loop()
+        pauses = backoff_seconds()
+        while True:
+            await asyncio.sleep(lease._confirmed_at + lease.ttl_seconds * KEEPALIVE_FRACTION - loop.time())
+            sent_at = loop.time()
+            try:
+                await self._keep_alive(lease.id, min(lease.ttl_seconds, self._transport.timeout_seconds))
+            except LeaseNotFound as error:
+                lease._error, lease._has_ended = error, True
+            except StoreError as error:
+                lease._error = error
+                await asyncio.sleep(next(pauses))
+                continue
+            if timeout.expired():
+                return
+            if lease._has_ended:
+                timeout.reschedule(loop.time())
+                return
+            lease._confirmed_at, lease._error, pauses = sent_at, None, backoff_seconds()
+            timeout.reschedule(lease._trusted_until)
+
+    async def _release(self, lease: HeldLease, remaining_seconds: float) -> None:
+        """Revoke a lease. A failure is only logged, because the lease then expires."""
+        request = Request("DELETE", _path(lease.id))
+        try:
+            await self._transport.call_now(request, min(remaining_seconds, self._transport.timeout_seconds))
+        except LeaseNotFound:
+            pass
+        except StoreError as error:
+            logger.warning("the lease %s was not revoked, and will expire: %s", lease.id, error)
+
+    async def grant(self, ttl_seconds: int) -> Lease:
+        """Create a lease. The caller must keep it alive."""
+        request = Request("POST", "/v1/leases", {"ttl": ttl_seconds}).with_idempotency_key()
+        document = (await self._transport.call(request)).json()
+        return Lease(document["id"], document["ttl"])
+
+    async def keep_alive(self, lease_id: str) -> Lease:
+        """Give a lease its full time to live again."""
+        return await self._keep_alive(lease_id, self._transport.timeout_seconds)
+
+    async def _keep_alive(self, lease_id: str, timeout_seconds: float) -> Lease:
+        request = Request("POST", f"{_path(lease_id)}/keepalive")
+        document = (await self._transport.call_now(request, timeout_seconds)).json()
+        return Lease(document["id"], document["ttl"])
+
+    async def revoke(self, lease_id: str) -> None:
+        """End a lease, and delete its keys at one revision."""
+        try:
+            await self._transport.call(Request("DELETE", _path(lease_id)).with_idempotency_key())
+        except OutcomeUnknown as error:
+            if not isinstance(error.__cause__, LeaseNotFound):
+                raise
+
+    async def get(self, lease_id: str) -> LeaseStatus:
+        """Return the remaining time and the keys of a lease."""
+        document = (await self._transport.call(Request("GET", _path(lease_id)))).json()
+        keys = tuple(map(parse_key, document["keys"]))
+        return LeaseStatus(document["id"], document["ttl"], document["remainingSeconds"], keys)
+
+    async def list(self) -> tuple[Lease, ...]:
+        """Return all leases of the caller."""
+        leases: list[Lease] = []
+        cursor = None
+        while True:
+            page = (await self._transport.call(Request("GET", "/v1/leases", {"limit": 1000, "cursor": cursor}))).json()
+            leases.extend(Lease(lease["id"], lease["ttl"]) for lease in page["leases"])
+            if (cursor := page.get("cursor")) is None:
+                return tuple(leases)
+
+
+def _path(lease_id: str) -> str:
+    return f"/v1/leases/{percent_encode(lease_id)}"

@@ -1,0 +1,124 @@
+"""Items, snapshots and events, and their form in the JSON of the HTTP API.
+
+A key is a `str`. Bytes that are not UTF-8 appear in it as surrogates, as in file names (PEP 383). A value is `bytes`.
+Arguments accept both types.
+"""
+
+import base64
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any, Literal, TypeAlias
+
+Consistency: TypeAlias = Literal["eventual", "bounded", "linearizable"]
+Json: TypeAlias = Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Item:
+    """A key with its value. `version` is the revision that last wrote the key; `lease` is the id of its lease."""
+
+    key: str
+    value: bytes
+    version: int
+    lease: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Written:
+    """The result of a write. After a put, `revision` is the key's version, and `lease` is the id of its lease."""
+
+    revision: int
+    lease: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Snapshot:
+    """The items of a range at one revision, ordered by the bytes of their keys. Iterating yields the items."""
+
+    revision: int
+    items: tuple[Item, ...]
+
+    def __iter__(self) -> Iterator[Item]:
+        return iter(self.items)
+
+    def __len__(self) -> int:
+        return len(self.items)
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """The change of one key.
+
+    Attributes:
+        key: the changed key.
+        item: the key after the change; None if it was deleted.
+        previous: the key before the change, without its lease; None if it did not exist or the watch did not ask.
+    """
+
+    key: str
+    item: Item | None
+    previous: Item | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """The events of one transaction in the watched range. A progress notification has no events."""
+
+    revision: int
+    events: tuple[Event, ...]
+
+
+def to_bytes(data: str | bytes) -> bytes:
+    """Return the bytes that the store keeps for a key or a value."""
+    return data.encode("utf-8", "surrogateescape") if isinstance(data, str) else data
+
+
+def to_key(data: str | bytes) -> str:
+    """Return a key in the form that results have."""
+    return to_bytes(data).decode("utf-8", "surrogateescape")
+
+
+def build_member(name: str, data: str | bytes) -> dict[str, Any]:
+    """Return the JSON member `name` with text, or `nameBase64` if the data is not UTF-8."""
+    raw = to_bytes(data)
+    try:
+        return {name: raw.decode()}
+    except UnicodeDecodeError:
+        return {f"{name}Base64": base64.b64encode(raw).decode()}
+
+
+def parse_member(document: Json, name: str) -> bytes:
+    """Return the bytes of the JSON member `name` or `nameBase64`."""
+    return to_bytes(document[name]) if name in document else base64.b64decode(document[f"{name}Base64"])
+
+
+def parse_key(document: Json) -> str:
+    """Return the key of an item or an event."""
+    return to_key(parse_member(document, "key"))
+
+
+def parse_item(document: Json) -> Item:
+    """Parse an item of a list or a transaction, or the event of a put."""
+    return Item(parse_key(document), parse_member(document, "value"), document["version"], document.get("lease"))
+
+
+def parse_event(document: Json) -> Event:
+    """Parse an event of a watch."""
+    key, previous = parse_key(document), document.get("previous")
+    return Event(
+        key,
+        parse_item(document) if document["type"] == "put" else None,
+        Item(key, parse_member(previous, "value"), previous["version"]) if previous else None,
+    )
+
+
+def parse_token(token: str) -> tuple[str, int]:
+    """Return the log id and the revision of a token.
+
+    Raises:
+        ValueError: the text is no token.
+    """
+    log_id, _, revision = token.partition(":")
+    if not log_id or not revision.isdecimal():
+        raise ValueError(f"{token[:80]!r} is not a token; pass the value of `Store.token` or SLKV-Token unchanged")
+    return log_id, int(revision)

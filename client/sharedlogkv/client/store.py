@@ -1,0 +1,293 @@
+"""`Store`, the client's entry point."""
+
+import json
+import os
+import ssl
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from typing import Final, Self
+
+from sharedlogkv.client.errors import HistoryGone, Refused, Unsupported
+from sharedlogkv.client.leases import Leases
+from sharedlogkv.client.mirror import Mirror
+from sharedlogkv.client.model import Consistency, Item, Snapshot, Written, parse_item, to_bytes, to_key
+from sharedlogkv.client.transactions import (
+    Compare,
+    Operation,
+    TransactionResult,
+    build_transaction,
+    has_writes,
+    parse_transaction_result,
+)
+from sharedlogkv.client.transport import Request, Transport, percent_encode
+from sharedlogkv.client.watch import Watch
+
+PAGE_ITEMS: Final = 1000
+"""The largest page that a replica serves."""
+
+LIST_ATTEMPTS: Final = 3
+"""A list begins again if its revision leaves the history between two pages."""
+
+
+class Store:
+    """A client of one store. Open it with `async with`, and share it between the tasks of one event loop.
+
+    Every read includes all that this object has written or seen before, at any replica.
+
+    Args:
+        urls: the URL of the store's Service, or the URLs of several replicas.
+        bearer_token: the secret of a user or a service account. A function is called for each request, so
+            `Path(...).read_text` follows a file that is renewed.
+        ca_file: PEM file with the CAs to trust, instead of the system's CAs.
+        cert_file: PEM file with a client certificate.
+        key_file: PEM file with the key of the client certificate, unless `cert_file` contains it.
+        timeout_seconds: the time for one request with all its retries.
+
+    Attributes:
+        leases: the operations on leases.
+    """
+
+    def __init__(
+        self,
+        urls: str | Sequence[str],
+        *,
+        bearer_token: str | Callable[[], str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        cert_file: str | os.PathLike[str] | None = None,
+        key_file: str | os.PathLike[str] | None = None,
+        timeout_seconds: float = 15.0,
+    ) -> None:
+        if key_file is not None and cert_file is None:
+            raise ValueError("key_file is given without cert_file; a client certificate needs both")
+        if timeout_seconds <= 0:
+            raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be greater than 0")
+        tls = None
+        if ca_file is not None or cert_file is not None:
+            tls = ssl.create_default_context(cafile=ca_file)
+            if cert_file is not None:
+                tls.load_cert_chain(cert_file, key_file)
+        self._transport = Transport(
+            [urls] if isinstance(urls, str) else urls,
+            bearer_token=bearer_token,
+            tls=tls,
+            timeout_seconds=timeout_seconds,
+        )
+        self._accepts_idempotency_keys = True
+        self.leases = Leases(self._transport)
+
+    async def __aenter__(self) -> Self:
+        self._transport.open()
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        await self._transport.close()
+
+    @property
+    def token(self) -> str | None:
+        """Names the newest state that this client has written or seen. None before the first answer."""
+        return self._transport.token
+
+    def observe(self, token: str | None) -> None:
+        """Make all later reads include the state that another client's `token` names."""
+        if token is not None:
+            self._transport.observe(token)
+
+    async def get(
+        self,
+        key: str | bytes,
+        *,
+        consistency: Consistency | None = None,
+        max_lag_seconds: float | None = None,
+        revision: int | None = None,
+    ) -> Item | None:
+        """Return the item of a key, or None if the key does not exist.
+
+        Args:
+            key: the key.
+            consistency: which writes of other clients the answer must include; by default the store's setting.
+            max_lag_seconds: the bound of `consistency="bounded"`.
+            revision: read the state at this past revision. Raises `HistoryGone` if it is too old.
+        """
+        query = _build_read_query(consistency, max_lag_seconds) | {"revision": revision}
+        try:
+            answer = await self._transport.call(Request("GET", _path(key), query))
+        except Refused as error:
+            if error.code == "key-not-found":
+                return None
+            raise
+        return Item(to_key(key), answer.body, answer.version, answer.headers.get("SLKV-Lease"))
+
+    async def put(
+        self,
+        key: str | bytes,
+        value: str | bytes,
+        *,
+        if_version: int | None = None,
+        lease: str | None = None,
+        ttl_seconds: int | None = None,
+    ) -> Written:
+        """Write a value.
+
+        Args:
+            key: the key.
+            value: the value; text is written as UTF-8.
+            if_version: raise `ConditionFailed` unless the key has this version. 0 means that it must not exist.
+            lease: delete the key when the lease with this id ends.
+            ttl_seconds: delete the key after this time, by a new lease.
+        """
+        query = {"lease": lease, "ttl": ttl_seconds}
+        request = Request("PUT", _path(key), query, _build_condition(if_version), to_bytes(value))
+        return await self._write(request)
+
+    async def delete(self, key: str | bytes, *, if_version: int | None = None) -> Written:
+        """Delete a key if it exists. With `if_version`, raise `ConditionFailed` unless the key has this version."""
+        return await self._write(Request("DELETE", _path(key), headers=_build_condition(if_version)))
+
+    async def _write(self, request: Request) -> Written:
+        needs_leader = bool(request.headers) or any(value is not None for value in request.query.values())
+        answer = None
+        if needs_leader or self._accepts_idempotency_keys:
+            try:
+                answer = await self._transport.call(request.with_idempotency_key())
+            except Unsupported:
+                if needs_leader:
+                    raise
+            self._accepts_idempotency_keys = answer is not None
+        if answer is None:
+            answer = await self._transport.call(replace(request, is_write=True))
+        return Written(answer.version, answer.headers.get("SLKV-Lease"))
+
+    async def list(
+        self,
+        prefix: str | bytes = "",
+        *,
+        start: str | bytes | None = None,
+        end: str | bytes | None = None,
+        limit: int | None = None,
+        consistency: Consistency | None = None,
+        max_lag_seconds: float | None = None,
+        revision: int | None = None,
+    ) -> Snapshot:
+        """Return the items of a range at one revision, from as many pages as needed.
+
+        Args:
+            prefix: only keys that begin with it.
+            start: only keys from this key on.
+            end: only keys below this key.
+            limit: at most this many items; by default all.
+            consistency: as for `get`.
+            max_lag_seconds: as for `get`.
+            revision: as for `get`.
+        """
+        query = {
+            "prefix": prefix or None,
+            "start": start,
+            "end": end,
+            "limit": PAGE_ITEMS if limit is None else min(limit, PAGE_ITEMS),
+            "revision": revision,
+            **_build_read_query(consistency, max_lag_seconds),
+        }
+        for _ in range(LIST_ATTEMPTS - 1 if revision is None else 0):
+            try:
+                return await self._read_pages(query, limit)
+            except HistoryGone:
+                continue
+        return await self._read_pages(query, limit)
+
+    async def _read_pages(self, query: Mapping[str, str | bytes | int | None], limit: int | None) -> Snapshot:
+        items: list[Item] = []
+        cursor = None
+        while True:
+            page = (await self._transport.call(Request("GET", "/v1/kv", {**query, "cursor": cursor}))).json()
+            items.extend(map(parse_item, page["items"]))
+            if (cursor := page.get("cursor")) is None or (limit is not None and len(items) >= limit):
+                return Snapshot(page["revision"], tuple(items[:limit]))
+
+    async def transaction(
+        self,
+        *,
+        if_: Sequence[Compare] = (),
+        then: Sequence[Operation] = (),
+        else_: Sequence[Operation] | None = None,
+    ) -> TransactionResult:
+        """Run `then` if all conditions hold, and otherwise `else_`, at one revision.
+
+        Raises:
+            ConditionFailed: a condition does not hold, and `else_` is not given.
+        """
+        body = json.dumps(build_transaction(if_, then, else_), ensure_ascii=False, separators=(",", ":")).encode()
+        request = Request("POST", "/v1/txn", headers={"Content-Type": "application/json"}, body=body)
+        is_write = has_writes(then) or has_writes(else_)
+        while True:
+            answer = await self._transport.call(request.with_idempotency_key() if is_write else request)
+            document = answer.json()
+            branch = then if document["succeeded"] else else_
+            is_replayed = "Idempotency-Replayed" in answer.headers and bool(branch)
+            # A replayed answer has no results. If its branch only read, nothing has happened, so run it anew.
+            if not is_replayed or has_writes(branch):
+                return parse_transaction_result(document, is_replayed=is_replayed)
+
+    def watch(
+        self,
+        prefix: str | bytes = "",
+        *,
+        key: str | bytes | None = None,
+        start: str | bytes | None = None,
+        end: str | bytes | None = None,
+        after: int | str | None = None,
+        previous: bool = False,
+        progress: bool = False,
+        progress_seconds: int = 5,
+        consistency: Consistency | None = None,
+    ) -> Watch:
+        """Return a watch: `async with store.watch("jobs/") as watch: async for change in watch: ...`.
+
+        Starting and iterating raise `HistoryGone` if changes are no longer known, and `Forbidden` if the readable part
+        of the range changes.
+
+        Args:
+            prefix: only keys that begin with it.
+            key: only this key, instead of a range.
+            start: only keys from this key on.
+            end: only keys below this key.
+            after: deliver the changes after this revision or token, or after `"oldest"`; by default from now on.
+            previous: fill in `Event.previous`.
+            progress: also deliver a change without events when the watch has caught up, and then at each interval.
+            progress_seconds: that interval, 1 to 60. After two intervals and a second of silence, the watch reconnects.
+            consistency: how new "now" must be, as for `get`.
+        """
+        query = {
+            "prefix": prefix or None,
+            "key": key,
+            "start": start,
+            "end": end,
+            "from": after,
+            "previous": "true" if previous else None,
+            "consistency": consistency,
+        }
+        return Watch(self._transport, query, progress=progress, progress_seconds=progress_seconds)
+
+    def mirror(self, prefix: str | bytes = "", *, progress_seconds: int = 1) -> Mirror:
+        """Return a local copy of the keys with a prefix: `async with store.mirror("flags/") as flags: flags["dark"]`.
+
+        Every `progress_seconds`, the mirror learns the store's revision and its own staleness.
+        """
+        return Mirror(
+            to_bytes(prefix),
+            lambda: self.watch(prefix, progress=True, progress_seconds=progress_seconds),
+            lambda: self.list(prefix),
+        )
+
+
+def _path(key: str | bytes) -> str:
+    return f"/v1/kv/{percent_encode(key)}"
+
+
+def _build_condition(version: int | None) -> dict[str, str]:
+    if version is None:
+        return {}
+    return {"If-None-Match": "*"} if version == 0 else {"If-Match": f'"{version}"'}
+
+
+def _build_read_query(consistency: Consistency | None, max_lag_seconds: float | None) -> dict[str, str | int | None]:
+    return {"consistency": consistency, "max_lag_ms": None if max_lag_seconds is None else int(max_lag_seconds * 1000)}

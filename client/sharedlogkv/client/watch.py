@@ -1,0 +1,188 @@
+"""A watch: the changes of a range in order, across broken connections and replicas."""
+
+import asyncio
+import json
+import math
+import time
+from collections.abc import Mapping
+from typing import Final, Self
+
+import aiohttp
+
+from sharedlogkv.client.errors import OutcomeUnknown, Unauthenticated, Unavailable, build_error
+from sharedlogkv.client.model import Change, Json, parse_event, parse_token
+from sharedlogkv.client.transport import Request, Transport, backoff_seconds, logger
+
+STALE_REPLICA_SECONDS: Final = 10.0
+"""A watch leaves a replica that reports a greater staleness, but at most once in this time."""
+
+PROGRESS_TOLERANCE: Final = 1.1
+"""Factor by which the replica's interval between progress lines may exceed the requested one."""
+
+
+class _Stream:
+    """The lines of one answer to `GET /v1/watch`."""
+
+    def __init__(self, response: aiohttp.ClientResponse, endpoint: int, sent_at: float, progress_seconds: int) -> None:
+        self.response = response
+        self.endpoint = endpoint
+        self.sent_at = sent_at
+        self._progress_seconds = progress_seconds
+        self._progress_made_at = sent_at - progress_seconds * PROGRESS_TOLERANCE
+        self._buffer = bytearray()
+
+    async def read_line(self) -> Json:
+        """Return the next line, of any length. A cancellation loses no data.
+
+        Raises:
+            Unavailable: the connection has ended, or two progress lines are missing.
+            StoreError: the line is the replica's last line, with an error.
+        """
+        searched = 0
+        while (end := self._buffer.find(b"\n", searched)) < 0:
+            searched = len(self._buffer)
+            try:
+                async with asyncio.timeout(2 * self._progress_seconds + 1):
+                    chunk = await self.response.content.readany()
+            except (aiohttp.ClientError, OSError) as cause:
+                raise Unavailable(f"the connection of the watch failed: {str(cause) or 'it is silent'}") from cause
+            if not chunk:
+                raise Unavailable("the replica ended the watch")
+            self._buffer += chunk
+        line: Json = json.loads(self._buffer[:end])
+        del self._buffer[: end + 1]
+        if "error" in line:
+            raise build_error(line["error"].get("status", 500), line["error"])
+        return line
+
+    def date_progress(self) -> float:
+        """Return the monotonic time at which the replica made the progress line that was just read.
+
+        A line that arrives late may have waited in a buffer. So it is dated to the time at which it was due.
+        """
+        due_at = self._progress_made_at + self._progress_seconds * PROGRESS_TOLERANCE
+        self._progress_made_at = min(time.monotonic(), due_at)
+        return self._progress_made_at
+
+
+class Watch:
+    """An asynchronous iterator of `Change`s, for one task. `Store.watch` creates it, and `async with` starts it.
+
+    Once started, it resumes after every passing fault, for any length of time, without a gap or a repetition.
+
+    Attributes:
+        revision: all changes up to this revision have been delivered. A new watch can continue `after` it.
+        complete: False if a change may merge several transactions, because the topic's compaction lag is short.
+    """
+
+    def __init__(
+        self,
+        transport: Transport,
+        query: Mapping[str, str | bytes | int | None],
+        *,
+        progress: bool,
+        progress_seconds: int,
+    ) -> None:
+        self._transport = transport
+        self._query = {**query, "progress": f"{progress_seconds}s"}
+        self._yields_progress = progress
+        self._progress_seconds = progress_seconds
+        self._stream: _Stream | None = None
+        self._is_open = False
+        self._log_id = ""
+        self._fresh_at = -math.inf
+        self._pauses = backoff_seconds()
+        self.revision = 0
+        self.complete = True
+
+    @property
+    def staleness_seconds(self) -> float:
+        """Every write that was acknowledged longer ago than this has been delivered. Infinite while unknown."""
+        return time.monotonic() - self._fresh_at
+
+    @property
+    def token(self) -> str:
+        """The token of `revision`."""
+        return f"{self._log_id}:{self.revision}"
+
+    async def __aenter__(self) -> Self:
+        await self._connect(self._query)
+        self._is_open = True
+        return self
+
+    async def __aexit__(self, *_: object) -> None:
+        self._is_open = False
+        self._disconnect()
+
+    def __aiter__(self) -> Self:
+        return self
+
+    async def __anext__(self) -> Change:
+        while True:
+            line = await self._read_line()
+            self.revision = line["revision"]
+            if "events" in line:
+                self._transport.observe(self.token)
+                return Change(self.revision, tuple(map(parse_event, line["events"])))
+            if self._yields_progress:
+                return Change(self.revision, ())
+
+    async def _read_line(self) -> Json:
+        """Return the next line with events or progress, from any replica."""
+        while self._is_open:
+            try:
+                stream = self._stream or await self._connect({**self._query, "from": self.token})
+                line = await stream.read_line()
+            except (Unavailable, OutcomeUnknown, Unauthenticated) as error:
+                # Credentials that expire during a watch may have been renewed. A new request finds that out.
+                if isinstance(error, Unauthenticated) and self._stream is None:
+                    raise
+                logger.warning("resuming a watch: %s", error)
+                self._leave_replica()
+                await asyncio.sleep(next(self._pauses))
+                continue
+            except Exception:
+                self._is_open = False
+                self._disconnect()
+                raise
+            if "events" not in line:
+                self._note_progress(stream, line)
+            return line
+        raise RuntimeError("the watch is not running; use it inside `async with store.watch(...) as watch`")
+
+    def _note_progress(self, stream: _Stream, line: Json) -> None:
+        self._note_staleness(line, stream.date_progress())
+        age_seconds = time.monotonic() - stream.sent_at
+        if age_seconds > self._progress_seconds:
+            self._pauses = backoff_seconds()
+        if min(age_seconds, (line.get("stalenessMs") or 0) / 1000) > STALE_REPLICA_SECONDS:
+            logger.warning("resuming a watch: the replica is %s ms behind", line["stalenessMs"])
+            self._leave_replica()
+
+    def _note_staleness(self, line: Json, made_at: float) -> None:
+        if line.get("stalenessMs") is not None:
+            self._fresh_at = max(self._fresh_at, made_at - line["stalenessMs"] / 1000)
+
+    async def _connect(self, query: Mapping[str, str | bytes | int | None]) -> _Stream:
+        async def read(response: aiohttp.ClientResponse, endpoint: int, sent_at: float) -> tuple[_Stream, Json]:
+            stream = _Stream(response, endpoint, sent_at, self._progress_seconds)
+            return stream, await stream.read_line()
+
+        request = Request("GET", "/v1/watch", query)
+        stream, first = await self._transport.send(request, read, self._transport.timeout_seconds, is_pooled=False)
+        self._stream = stream
+        self._log_id, _ = parse_token(stream.response.headers["SLKV-Token"])
+        self.revision = first["revision"]
+        self.complete = self.complete and first["complete"]
+        self._note_staleness(first, stream.sent_at)
+        return stream
+
+    def _leave_replica(self) -> None:
+        if self._stream is not None:
+            self._transport.leave(self._stream.endpoint)
+        self._disconnect()
+
+    def _disconnect(self) -> None:
+        if self._stream is not None:
+            self._stream.response.close()
+            self._stream = None
