@@ -16,7 +16,7 @@ from typing import Final
 from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, Target
 from tests.bench.group import Group
-from tests.bench.load import Watch
+from tests.bench.load import Observer
 from tests.bench.replica import Replica
 from tests.bench.silence import Observation
 from tests.bench.site import Site
@@ -97,14 +97,14 @@ def _measure(site: Site, group: Group, change: Change) -> list[Figure]:
 def _observe(group: Group, change: Change, prefix: str) -> Seen:
     leader, term = group.await_leader()
     survivors = [replica for replica in group.replicas if replica is not leader]
-    with Watch([replica.url for replica in survivors], connections=CONNECTIONS, prefix=prefix) as watch:
+    with Observer([replica.url for replica in survivors], connections=CONNECTIONS, prefix=prefix) as observer:
         time.sleep(_BEFORE_SECONDS)  # followers report to the leader once a second; no status shows it
         begin = time.time()
         change.go(group, leader)
         group.await_leader(after=term, gone=leader if change.ends else None)
         time.sleep(_AFTER_SECONDS)  # requests in flight end, and faults of the new leader can appear
         until = time.time()
-        observation = watch.finish()
+        observation = observer.finish()
     require_unharmed(observation, {replica.name: _keys(replica, prefix) for replica in survivors}.items())
     if change.ends:
         leader.await_end()

@@ -105,7 +105,7 @@ def fill(url: str, *, keys: int) -> None:
     _run(["-target", url, "-operation", "fill", "-keys", str(keys)], timeout_seconds=_FILL_SECONDS)
 
 
-class Watch:
+class Observer:
     """Clients that write to and read from all targets during a `with` block. Each pauses after every answer.
 
     The block begins once every client has received an answer.
@@ -118,7 +118,7 @@ class Watch:
 
     def __init__(self, urls: Sequence[str], *, connections: int, prefix: str) -> None:
         size = ["-connections", str(connections), "-keys-prefix", prefix, "-value-bytes", str(VALUE_BYTES)]
-        self._command = [_program(), "-target", ",".join(urls), "-operation", "watch", *size]
+        self._command = [_program(), "-target", ",".join(urls), "-operation", "observe", *size]
         self._process: subprocess.Popen[str] | None = None
 
     def __enter__(self) -> Self:

@@ -6,7 +6,7 @@
 //	load -target http://127.0.0.1:8080,http://127.0.0.1:8081 -operation put -connections 64 -seconds 8
 //	load -target http://127.0.0.1:8080 -operation put -connections 100 -depth 10 -seconds 8
 //	load -target http://127.0.0.1:8080 -other http://127.0.0.1:8081 -operation visible -seconds 5
-//	load -target http://127.0.0.1:8080,http://127.0.0.1:8081 -operation watch -connections 16 -keys-prefix run-
+//	load -target http://127.0.0.1:8080,http://127.0.0.1:8081 -operation observe -connections 16 -keys-prefix run-
 package main
 
 import (
@@ -69,8 +69,8 @@ func main() {
 	flag.Float64Var(&s.warmUp, "warm-up", 1, "seconds before that, not counted")
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys, of 20 bytes, from which each request takes one at random")
 	flag.IntVar(&s.valueBytes, "value-bytes", 100, "size of a value")
-	flag.StringVar(&s.prefix, "keys-prefix", "", "watch: what the names of its keys begin with")
-	flag.DurationVar(&s.pause, "pause", 10*time.Millisecond, "watch: from an answer to the next request")
+	flag.StringVar(&s.prefix, "keys-prefix", "", "observe: what the names of its keys begin with")
+	flag.DurationVar(&s.pause, "pause", 10*time.Millisecond, "observe: from an answer to the next request")
 	flag.Parse()
 
 	var result any
@@ -80,8 +80,8 @@ func main() {
 		err = fill(s)
 	case "visible":
 		result, err = measureVisibility(s)
-	case "watch":
-		result, err = watch(s, os.Stdin, os.Stdout)
+	case "observe":
+		result, err = observe(s, os.Stdin, os.Stdout)
 	default:
 		result, err = measure(s)
 	}

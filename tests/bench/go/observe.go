@@ -26,15 +26,15 @@ type acknowledgement struct {
 	At  int64  `json:"at"`
 }
 
-// watch writes on half of the connections and reads on the others, across all targets, until its input ends. It prints
+// observe writes on half of the connections and reads on the others, across all targets, until its input ends. It prints
 // a line once every client has received an answer, so that the caller can start the fault after the start-up. Each
 // write has its own key, so that no write hides the loss of another.
-func watch(s settings, input io.Reader, output io.Writer) (observation, error) {
+func observe(s settings, input io.Reader, output io.Writer) (observation, error) {
 	targets := strings.Split(s.target, ",")
 	if s.connections < 2*len(targets) {
 		return observation{}, fmt.Errorf("%d connections are not enough to write to and read from each target", s.connections)
 	}
-	w := &watcher{settings: s, seen: observation{Answered: map[string][]int64{}}}
+	o := &observer{settings: s, seen: observation{Answered: map[string][]int64{}}}
 	var workers sync.WaitGroup
 	var begun sync.WaitGroup
 	begun.Add(s.connections)
@@ -43,9 +43,9 @@ func watch(s settings, input io.Reader, output io.Writer) (observation, error) {
 		c := newHTTPClient(strings.TrimPrefix(target, "http://"))
 		workers.Go(func() {
 			if i%2 == 0 {
-				w.write(c, i, begun.Done)
+				o.write(c, i, begun.Done)
 			} else {
-				w.read(c, target, begun.Done)
+				o.read(c, target, begun.Done)
 			}
 		})
 	}
@@ -56,12 +56,12 @@ func watch(s settings, input io.Reader, output io.Writer) (observation, error) {
 	if _, err := io.Copy(io.Discard, input); err != nil {
 		return observation{}, err
 	}
-	w.stop.Store(true)
+	o.stop.Store(true)
 	workers.Wait()
-	return w.seen, nil
+	return o.seen, nil
 }
 
-type watcher struct {
+type observer struct {
 	settings settings
 	stop     atomic.Bool
 	mutex    sync.Mutex
@@ -69,58 +69,58 @@ type watcher struct {
 }
 
 // write puts one key after the other, and calls begun once, when the first is acknowledged.
-func (w *watcher) write(c *httpClient, number int, begun func()) {
+func (o *observer) write(c *httpClient, number int, begun func()) {
 	once := sync.OnceFunc(begun)
-	value := newValue(w.settings.valueBytes)
-	for count := 0; !w.stop.Load(); count++ {
-		key := fmt.Sprintf("%s%d-%d", w.settings.prefix, number, count)
+	value := newValue(o.settings.valueBytes)
+	for count := 0; !o.stop.Load(); count++ {
+		key := fmt.Sprintf("%s%d-%d", o.settings.prefix, number, count)
 		err := c.send(http.MethodPut, keyPath(key), value)
-		w.noteWrite(key, err)
+		o.noteWrite(key, err)
 		if err == nil {
 			once()
 		}
-		time.Sleep(w.settings.pause)
+		time.Sleep(o.settings.pause)
 	}
 	once()
 }
 
-func (w *watcher) noteWrite(key string, err error) {
+func (o *observer) noteWrite(key string, err error) {
 	at := time.Now().UnixNano()
-	w.mutex.Lock()
-	defer w.mutex.Unlock()
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
 	var r *refusal
 	switch {
 	case err == nil:
-		w.seen.Acknowledged = append(w.seen.Acknowledged, acknowledgement{key, at})
+		o.seen.Acknowledged = append(o.seen.Acknowledged, acknowledgement{key, at})
 	case errors.As(err, &r) && r.status == http.StatusServiceUnavailable:
-		w.seen.NotWritten++
+		o.seen.NotWritten++
 	default:
-		w.seen.Unknown++
+		o.seen.Unknown++
 	}
 }
 
 // read gets one key repeatedly, with the default consistency. A missing key counts as an answer.
-func (w *watcher) read(c *httpClient, target string, begun func()) {
+func (o *observer) read(c *httpClient, target string, begun func()) {
 	once := sync.OnceFunc(begun)
-	for !w.stop.Load() {
+	for !o.stop.Load() {
 		err := c.send(http.MethodGet, keyPath(keyName(0)), nil)
-		w.noteRead(target, err)
+		o.noteRead(target, err)
 		once()
-		time.Sleep(w.settings.pause)
+		time.Sleep(o.settings.pause)
 	}
 }
 
-func (w *watcher) noteRead(target string, err error) {
+func (o *observer) noteRead(target string, err error) {
 	at := time.Now().UnixNano()
-	w.mutex.Lock()
-	defer w.mutex.Unlock()
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
 	var r *refusal
 	if err == nil || (errors.As(err, &r) && r.status == http.StatusNotFound) {
-		w.seen.Answered[target] = append(w.seen.Answered[target], at)
+		o.seen.Answered[target] = append(o.seen.Answered[target], at)
 		return
 	}
-	w.seen.FailedReads++
-	if w.seen.FirstFailure == "" {
-		w.seen.FirstFailure = target + ": " + err.Error()
+	o.seen.FailedReads++
+	if o.seen.FirstFailure == "" {
+		o.seen.FirstFailure = target + ": " + err.Error()
 	}
 }
