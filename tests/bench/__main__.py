@@ -4,6 +4,7 @@
     python -m tests.bench run                   measure everything
     python -m tests.bench run reads failover    measure some
     python -m tests.bench run --check           and exit with 1 when a target is missed
+    python -m tests.bench run --baseline DIR    also compare with the replica of another checkout
 
 `run` needs `SLKV_KAFKA` (a testbed's shell sets it) and `etcd` on PATH. `prepare` needs the package registries.
 """
@@ -12,6 +13,7 @@ import argparse
 import json
 import os
 import platform
+import shlex
 import subprocess
 import sys
 import tempfile
@@ -21,6 +23,7 @@ from pathlib import Path
 
 from tests.bench import (
     consistent_reads,
+    cpu_per_request,
     failover,
     follower_reads,
     footprint,
@@ -30,13 +33,15 @@ from tests.bench import (
     reads,
     replay,
     secure_reads,
+    transactions,
     visibility,
+    watches,
 )
 from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, format_table, unmet
 from tests.bench.programs import find_program
 from tests.bench.site import Site
-from tests.support.commands import run
+from tests.support.commands import CommandFailed, run
 from tests.support.replica_program import replica_program, require_compiled
 
 MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
@@ -45,6 +50,10 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "replay": replay.measure,
     "led-puts": puts.measure_led,
     "leaderless-puts": puts.measure_leaderless,
+    "transactions": transactions.measure,
+    "watch-latency": watches.measure_latency,
+    "watch-fan-out": watches.measure_fan_out,
+    "cpu-per-request": cpu_per_request.measure,
     "consistent-reads": consistent_reads.measure,
     "follower-reads": follower_reads.measure,
     "failover": failover.measure,
@@ -84,6 +93,9 @@ def _run(options: argparse.Namespace) -> int:
         raise BenchError("SLKV_KAFKA is not set: run `make bench`, or set it to host:port of a Kafka for benchmarks")
     if (os.cpu_count() or 1) < 2:
         raise BenchError("two processors are needed: one for the server, one for the load generator")
+    if "cpu-per-request" in options.measurements and options.baseline is None:
+        raise BenchError("cpu-per-request compares with another checkout: name it by --baseline")
+    baseline = None if options.baseline is None else _baseline_program(options.baseline.absolute())
     begin = time.monotonic()
 
     def say(what: str) -> None:
@@ -95,7 +107,9 @@ def _run(options: argparse.Namespace) -> int:
     with options.output.open("w") as output, tempfile.TemporaryDirectory(prefix="slkv-bench-") as folder:
         output.write(json.dumps({"machine": machine}) + "\n")
         program = _replica_program(options.python)
-        site = Site(bootstrap_servers, python=options.python, program=program, folder=Path(folder), say=say)
+        site = Site(
+            bootstrap_servers, python=options.python, program=program, baseline=baseline, folder=Path(folder), say=say
+        )
         try:
             site.warm_up()
             for name in options.measurements or MEASUREMENTS:
@@ -129,6 +143,22 @@ def _replica_program(python: Path) -> tuple[str, ...]:
     return replica_program()
 
 
+def _baseline_program(checkout: Path) -> list[str]:
+    """Return the command that starts the compiled replica of another checkout.
+
+    Raises:
+        BenchError: The checkout has no current build.
+    """
+    script = (
+        "import shlex; from tests.support.replica_program import replica_program, require_compiled; "
+        "require_compiled(); print(shlex.join(replica_program()))"
+    )
+    try:
+        return shlex.split(run("env", f"--chdir={checkout}", str(checkout / ".venv/bin/python"), "-c", script))
+    except CommandFailed as error:
+        raise BenchError(f"{checkout} has no compiled replica: run `make compiled` there\n{error}") from error
+
+
 def _parser() -> argparse.ArgumentParser:
     raw = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser(prog="python -m tests.bench", description=__doc__, formatter_class=raw)
@@ -139,6 +169,8 @@ def _parser() -> argparse.ArgumentParser:
     measure.add_argument("measurements", nargs="*", metavar="MEASUREMENT", help=f"of {names} (default: all)")
     text = "the Python of the virtual environment whose replica is measured (default: this one)"
     measure.add_argument("--python", type=Path, default=Path(sys.executable), help=text)
+    text = "for cpu-per-request: another checkout, in which `make compiled` has run"
+    measure.add_argument("--baseline", type=Path, metavar="DIR", help=text)
     measure.add_argument("--output", type=Path, default=RESULTS, help=f"for JSON lines (default: {RESULTS})")
     measure.add_argument("--check", action="store_true", help="exit with 1 when a target is missed")
     measure.set_defaults(act=_run)

@@ -121,6 +121,17 @@ class EtcdCluster:
         """The addresses of all members in the load generator's format."""
         return ",".join(member.url for member in self._members)
 
+    def leader(self) -> Etcd:
+        """Return the member that leads.
+
+        Raises:
+            BenchError: There is none.
+        """
+        for member in self._members:
+            if member.leads():
+                return member
+        raise BenchError("etcd has no leader")
+
     def follower(self) -> Etcd:
         """A member that does not lead.
 

@@ -1,6 +1,7 @@
 """Replicas of one store in the write mode Leader, as local processes that elect a leader."""
 
 import secrets
+from collections.abc import Sequence
 from contextlib import ExitStack
 from types import TracebackType
 from typing import Final, Self
@@ -23,14 +24,32 @@ class Group:
         topic: Topic of the store.
         name: Prefix of the replicas' names.
         size: Number of replicas.
+        core: The processor that they must stay on; None for any.
+        program: The command that starts a replica; by default the site's.
     """
 
-    def __init__(self, site: Site, topic: str, *, name: str, size: int) -> None:
+    def __init__(
+        self,
+        site: Site,
+        topic: str,
+        *,
+        name: str,
+        size: int,
+        core: int | None = None,
+        program: Sequence[str] | None = None,
+    ) -> None:
         secret_file = site.folder / f"{name}.secret"
         secret_file.write_text(secrets.token_urlsafe(32))
         access = ["--access-file", str(write_open_access_file(site.folder / f"{name}.access.json"))]
         self.replicas = [
-            Replica(site, topic, name=f"{name}-{number}", options=access + _peer_options(str(secret_file)))
+            Replica(
+                site,
+                topic,
+                name=f"{name}-{number}",
+                options=access + _peer_options(str(secret_file)),
+                core=core,
+                program=program,
+            )
             for number in range(1, size + 1)
         ]
         self._stack = ExitStack()
@@ -54,11 +73,11 @@ class Group:
         """The processor time that all replicas have used so far."""
         return sum(replica.cpu_seconds() for replica in self.replicas)
 
-    def await_ready(self) -> None:
-        """Wait until all replicas serve and there is a leader."""
+    def await_ready(self) -> Replica:
+        """Wait until all replicas serve and there is a leader. Return the leader."""
         for replica in self.replicas:
             replica.await_ready()
-        self.await_leader()
+        return self.await_leader()[0]
 
     def await_leader(self, *, after: int = -1, gone: Replica | None = None) -> tuple[Replica, int]:
         """Wait until all running replicas agree on a leader with a valid lease. Return the leader and its term.

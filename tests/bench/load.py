@@ -3,6 +3,7 @@
 import json
 import statistics
 import subprocess
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
@@ -10,13 +11,16 @@ from types import TracebackType
 from typing import Any, Literal, Self, TypeAlias
 
 from tests.bench.errors import BenchError
+from tests.bench.etcd import Etcd
 from tests.bench.figures import Figure, Target, latency_note, paired_ratio
+from tests.bench.programs import pinned
+from tests.bench.replica import Replica
 from tests.bench.silence import Observation
 from tests.bench.site import KEYS, VALUE_BYTES
 from tests.support.commands import run
 from tests.support.go_program import build_go, cached
 
-Operation: TypeAlias = Literal["put", "get", "get-linearizable"]
+Operation: TypeAlias = Literal["put", "get", "get-linearizable", "transaction"]
 
 SOURCE = Path(__file__).with_name("go")
 PROGRAM = cached("sharedlogkv-bench/load")
@@ -55,6 +59,33 @@ class Visibility:
     round_trip_p99_ms: float
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Delivery:
+    """The events of steady writes at the watchers of one server. Latencies are in milliseconds.
+
+    Attributes:
+        events: Number of measured events, at all watchers together.
+        missing: Number of events that did not arrive.
+        first_error: The reason why a watcher missed events; empty if none did.
+        writes_per_second: The rate at which the writes were sent.
+        p50_ms: Median time from a write's acknowledgement to its event; negative if the event arrives first.
+        p99_ms: The 99th percentile of the same time.
+        sent_p50_ms: Median time from sending a write to its event.
+        sent_p99_ms: The 99th percentile of the same time.
+        cpu_percent: Processor time of the watched server, in percent of one core.
+    """
+
+    events: int
+    missing: int
+    first_error: str
+    writes_per_second: float
+    p50_ms: float
+    p99_ms: float
+    sent_p50_ms: float
+    sent_p99_ms: float
+    cpu_percent: float
+
+
 def build() -> None:
     """Build the load generator. Go's cache skips the work if nothing has changed.
 
@@ -65,15 +96,30 @@ def build() -> None:
 
 
 def drive(
-    url: str, operation: Operation, *, connections: int, seconds: float, keys: int = KEYS, depth: int = 1
+    url: str,
+    operation: Operation,
+    *,
+    connections: int,
+    seconds: float,
+    keys: int = KEYS,
+    depth: int = 1,
+    core: int | None = None,
+    warm_up_seconds: float = WARM_UP_SECONDS,
 ) -> Load:
     """Keep `depth` requests in flight on each connection. Comma-separated targets share the connections.
+
+    With a `core`, the load generator stays on that processor.
 
     Raises:
         BenchError: A request failed, so the measurement is invalid.
     """
     size = ["-connections", str(connections), "-depth", str(depth), "-seconds", str(seconds), "-keys", str(keys)]
-    report = _run(["-target", url, "-operation", operation, *size], timeout_seconds=seconds + 60)
+    report = _run(
+        ["-target", url, "-operation", operation, *size],
+        timeout_seconds=seconds + 60,
+        core=core,
+        warm_up_seconds=warm_up_seconds,
+    )
     if report["errors"]:
         raise BenchError(f"{report['errors']} connections of {url} met errors: {report['firstError']}")
     return Load(
@@ -97,6 +143,40 @@ def measure_visibility(producer: str, reader: str, *, seconds: float) -> Visibil
         visible_p99_ms=report["visibleP99Milliseconds"],
         round_trip_p50_ms=report["roundTripP50Milliseconds"],
         round_trip_p99_ms=report["roundTripP99Milliseconds"],
+    )
+
+
+def measure_delivery(
+    url: str, watched: Etcd | Replica, *, watchers: int, writes_per_second: int, seconds: float
+) -> Delivery:
+    """Write to `url` at a steady rate, while watchers follow the keys at another server.
+
+    Raises:
+        BenchError: A watch was refused or a write failed. The load generator has printed the reason.
+    """
+    size = ["-connections", str(watchers), "-rate", str(writes_per_second), "-seconds", str(seconds)]
+    command = _command(["-target", url, "-other", watched.url, "-operation", "watch", *size], WARM_UP_SECONDS)
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
+
+        def await_line(line: str) -> tuple[float, float]:
+            assert process.stdout is not None
+            if process.stdout.readline() != line:
+                raise BenchError(f"the watchers of {watched.url} failed: status {process.wait()}")
+            return time.monotonic(), watched.cpu_seconds()
+
+        (begin, cpu_before), (end, cpu_after) = await_line("begun\n"), await_line("ended\n")
+        assert process.stdout is not None
+        report = json.load(process.stdout)
+    return Delivery(
+        events=report["events"],
+        missing=report["missing"],
+        first_error=report.get("firstError", ""),
+        writes_per_second=report["writesPerSecond"],
+        p50_ms=report["p50Milliseconds"],
+        p99_ms=report["p99Milliseconds"],
+        sent_p50_ms=report["sentP50Milliseconds"],
+        sent_p99_ms=report["sentP99Milliseconds"],
+        cpu_percent=100 * (cpu_after - cpu_before) / (end - begin),
     )
 
 
@@ -154,9 +234,15 @@ def _program() -> str:
     return str(PROGRAM)
 
 
-def _run(arguments: list[str], *, timeout_seconds: float) -> dict[str, Any]:
-    size = ["-value-bytes", str(VALUE_BYTES), "-warm-up", str(WARM_UP_SECONDS)]
-    report: dict[str, Any] = json.loads(run(_program(), *arguments, *size, timeout_seconds=timeout_seconds) or "{}")
+def _command(arguments: list[str], warm_up_seconds: float) -> list[str]:
+    return [_program(), *arguments, "-value-bytes", str(VALUE_BYTES), "-warm-up", str(warm_up_seconds)]
+
+
+def _run(
+    arguments: list[str], *, timeout_seconds: float, core: int | None = None, warm_up_seconds: float = WARM_UP_SECONDS
+) -> dict[str, Any]:
+    command = pinned(_command(arguments, warm_up_seconds), core)
+    report: dict[str, Any] = json.loads(run(*command, timeout_seconds=timeout_seconds) or "{}")
     return report
 
 

@@ -22,6 +22,7 @@ class Replica(Program):
         name: Its name.
         core: The processor that it must stay on; None for any.
         options: Further options of the command line.
+        program: The command that starts it; by default the site's.
     """
 
     def __init__(
@@ -32,10 +33,11 @@ class Replica(Program):
         name: str = "replica",
         core: int | None = None,
         options: Sequence[str] = (),
+        program: Sequence[str] | None = None,
     ) -> None:
         self.port = free_port()
         self._admin_port = free_port()
-        command = [*site.program, "--log", site.log_url(topic), "--host", "127.0.0.1", "--name", name]
+        command = [*(program or site.program), "--log", site.log_url(topic), "--host", "127.0.0.1", "--name", name]
         ports = ["--http-port", str(self.port), "--admin-port", str(self._admin_port)]
         quick = ["--drain-seconds", "0", "--stop-seconds", "5"]
         super().__init__(name, [*command, *ports, *quick, *options], log=site.folder / f"{name}.log", core=core)
@@ -70,3 +72,7 @@ class Replica(Program):
         with self.admin() as client:
             document: dict[str, Any] = client.request("GET", "/status").json()
         return document
+
+    def served_requests(self) -> int:
+        """Return the number of requests that the data port has answered so far."""
+        return int(self.status()["load"]["servedRequests"])

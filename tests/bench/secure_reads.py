@@ -81,15 +81,11 @@ def _measure_us(replica: Replica, token: str | None) -> float:
             token=token,
         )
         wait_until(lambda: _has_all_connections(replica), what="the connections of wrk", timeout_seconds=SECONDS)
-        requests, cpu_seconds = _count_requests(replica), replica.cpu_seconds()
+        requests, cpu_seconds = replica.served_requests(), replica.cpu_seconds()
         load.result()
-    return (replica.cpu_seconds() - cpu_seconds) / (_count_requests(replica) - requests) * 1e6
+    return (replica.cpu_seconds() - cpu_seconds) / (replica.served_requests() - requests) * 1e6
 
 
 def _has_all_connections(replica: Replica) -> bool:
     with replica.admin() as client:
         return b"\nslkv_replica_http_connections %d.0\n" % CONNECTIONS in client.request("GET", "/metrics").body
-
-
-def _count_requests(replica: Replica) -> int:
-    return int(replica.status()["load"]["servedRequests"])

@@ -47,16 +47,25 @@ class Site:
     Attributes:
         python: The interpreter of the virtual environment that is measured.
         program: The command that starts a replica, without options.
+        baseline: The same command for the replica of another checkout; None if none was named.
         folder: For logs and data of the programs; on the disk that the machine's temporary files are on.
         say: Prints a progress message.
     """
 
     def __init__(
-        self, bootstrap_servers: str, *, python: Path, program: Sequence[str], folder: Path, say: Callable[[str], None]
+        self,
+        bootstrap_servers: str,
+        *,
+        python: Path,
+        program: Sequence[str],
+        baseline: Sequence[str] | None,
+        folder: Path,
+        say: Callable[[str], None],
     ) -> None:
         self.bootstrap_servers = bootstrap_servers
         self.python = python
         self.program = program
+        self.baseline = baseline
         self.folder = folder
         self.say = say
         self._cluster = KafkaCluster(bootstrap_servers)

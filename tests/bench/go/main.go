@@ -6,6 +6,7 @@
 //	load -target http://127.0.0.1:8080,http://127.0.0.1:8081 -operation put -connections 64 -seconds 8
 //	load -target http://127.0.0.1:8080 -operation put -connections 100 -depth 10 -seconds 8
 //	load -target http://127.0.0.1:8080 -other http://127.0.0.1:8081 -operation visible -seconds 5
+//	load -target http://127.0.0.1:8080 -other http://127.0.0.1:8081 -operation watch -connections 1000 -rate 50
 //	load -target http://127.0.0.1:8080,http://127.0.0.1:8081 -operation observe -connections 16 -keys-prefix run-
 package main
 
@@ -30,6 +31,7 @@ type settings struct {
 	operation   string
 	connections int
 	depth       int
+	rate        int
 	seconds     float64
 	warmUp      float64
 	keys        int
@@ -61,9 +63,10 @@ func main() {
 	log.SetFlags(0)
 	var s settings
 	flag.StringVar(&s.target, "target", "", "etcd://host:port or http://host:port; several, with commas between, share the connections")
-	flag.StringVar(&s.other, "other", "", "visible: the replica that is read")
-	flag.StringVar(&s.operation, "operation", "put", "put, get, get-linearizable, fill, visible or watch")
-	flag.IntVar(&s.connections, "connections", 1, "connections")
+	flag.StringVar(&s.other, "other", "", "visible, watch: the server that is read or watched")
+	flag.StringVar(&s.operation, "operation", "put", "put, get, get-linearizable, transaction, fill, visible, watch or observe")
+	flag.IntVar(&s.connections, "connections", 1, "connections; watch: watchers")
+	flag.IntVar(&s.rate, "rate", 50, "watch: writes a second")
 	flag.IntVar(&s.depth, "depth", 1, "requests under way on each connection; over HTTP, more than one are pipelined")
 	flag.Float64Var(&s.seconds, "seconds", 5, "how long is measured")
 	flag.Float64Var(&s.warmUp, "warm-up", 1, "seconds before that, not counted")
@@ -80,6 +83,8 @@ func main() {
 		err = fill(s)
 	case "visible":
 		result, err = measureVisibility(s)
+	case "watch":
+		result, err = measureDelivery(s, os.Stdout)
 	case "observe":
 		result, err = observe(s, os.Stdin, os.Stdout)
 	default:
@@ -99,6 +104,9 @@ func connect(s settings, number int) (client, error) {
 	target, err := url.Parse(targets[number%len(targets)])
 	if err != nil {
 		return nil, err
+	}
+	if s.operation == "transaction" {
+		return connectTransactor(target.Scheme, target.Host, s, number)
 	}
 	if target.Scheme == "etcd" {
 		return connectEtcd(target.Host, s)

@@ -20,8 +20,10 @@ func quantiles(latencies ...[]time.Duration) (p50, p99 float64, count int) {
 	return at(0.50), at(0.99), len(all)
 }
 
+const keyPrefix = "key-"
+
 // keyName is a key of 20 bytes.
-func keyName(number int) string { return fmt.Sprintf("key-%016d", number) }
+func keyName(number int) string { return fmt.Sprintf(keyPrefix+"%016d", number) }
 
 // newValue returns the value for all writes of a client, so that building it is not measured.
 func newValue(size int) []byte { return bytes.Repeat([]byte("x"), size) }

@@ -1,0 +1,98 @@
+"""Processor time of a GET and of a PUT without watchers, compared with the compiled replica of another checkout.
+
+Each side is the only replica of a led store with its own topic. Both replicas run on the same processor, and the load
+generator on another. The sides take turns to run first in a pair, so that a drift of the machine favours neither.
+"""
+
+import statistics
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+
+from tests.bench import load, wrk
+from tests.bench.figures import Figure, Target, paired_ratio
+from tests.bench.group import Group
+from tests.bench.programs import CLIENT_CORE, SERVER_CORE
+from tests.bench.replica import Replica
+from tests.bench.site import Site
+from tests.support.waiting import wait_until
+
+KEYS: Final = 100_000
+CONNECTIONS: Final = 64
+PAIRS: Final = 9
+SECONDS: Final = 2
+TARGET: Final = Target("ratio", "at most", 1.05)
+_FILL_DEPTH: Final = 10
+_FILL_SECONDS: Final = 300.0
+
+
+def measure(site: Site) -> Iterator[Figure]:
+    """Yield the figures of PUT and GET; none without a baseline."""
+    if site.baseline is None:
+        site.say("no replica to compare with: name another checkout by --baseline")
+        return
+
+    def store(name: str, program: Sequence[str]) -> Group:
+        topic = site.create_filled_topic(keys=KEYS, copies=1)
+        return Group(site, topic, name=name, size=1, core=SERVER_CORE, program=program)
+
+    with store("cpu-baseline", site.baseline) as baseline_store, store("cpu-ours", site.program) as our_store:
+        baseline, ours = baseline_store.await_ready(), our_store.await_ready()
+        site.say("writing until the history is full")
+        _fill_history(baseline, ours)
+        for method, drive in (("PUT", _put), ("GET", _get)):
+            site.say(f"one pair of {method} to warm up, then {PAIRS} pairs, {SECONDS} s each")
+            _, *pairs = [_measure_pair(baseline, ours, drive, number) for number in range(1 + PAIRS)]
+            yield _figure(method, pairs)
+
+
+def _fill_history(baseline: Replica, ours: Replica) -> None:
+    """Write to both stores until ours drops old events, as a replica does for each write after some time of service."""
+
+    def write() -> int:
+        for replica in (baseline, ours):
+            load.drive(replica.url, "put", connections=CONNECTIONS, depth=_FILL_DEPTH, seconds=1.0, keys=KEYS)
+        return int(ours.status()["store"]["oldestRevision"])
+
+    oldest = write()
+    wait_until(lambda: write() > oldest, what="the history to be full", timeout_seconds=_FILL_SECONDS)
+
+
+def _put(replica: Replica) -> None:
+    load.drive(
+        replica.url, "put", connections=CONNECTIONS, seconds=SECONDS, keys=KEYS, core=CLIENT_CORE, warm_up_seconds=0
+    )
+
+
+def _get(replica: Replica) -> None:
+    # wrk keeps the replica busy. With the slower client in Go, the time would include many wake-ups of the replica.
+    wrk.drive_reads(replica.port, keys=KEYS, connections=CONNECTIONS, seconds=SECONDS, core=CLIENT_CORE)
+
+
+def _measure_pair(
+    baseline: Replica, ours: Replica, drive: Callable[[Replica], None], number: int
+) -> tuple[float, float]:
+    """Return the microseconds of a request at the baseline and at our replica."""
+    order = (ours, baseline) if number % 2 else (baseline, ours)
+    measured_us = {replica: _measure_us(replica, drive) for replica in order}
+    return measured_us[baseline], measured_us[ours]
+
+
+def _measure_us(replica: Replica, drive: Callable[[Replica], None]) -> float:
+    requests, cpu_seconds = replica.served_requests(), replica.cpu_seconds()
+    drive(replica)
+    return 1e6 * (replica.cpu_seconds() - cpu_seconds) / (replica.served_requests() - requests)
+
+
+def _figure(method: str, pairs: Sequence[tuple[float, float]]) -> Figure:
+    baseline_us, our_us = zip(*pairs, strict=True)
+    return Figure(
+        name=f"{method.lower()}-cpu",
+        title=f"processor time of a {method} without watchers, {CONNECTIONS} connections",
+        unit="µs",
+        ours=statistics.median(our_us),
+        peer="baseline",
+        peers=statistics.median(baseline_us),
+        ratio=paired_ratio(our_us, baseline_us),
+        target=TARGET,
+        details={"pair_ratios": [our / baseline for baseline, our in pairs]},
+    )
