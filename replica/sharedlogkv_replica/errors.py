@@ -2,7 +2,8 @@
 
 There are three families, because the caller must act differently:
     - Mistakes of the user: `ConfigError`, `InvalidToken`, `TokenOfAnotherLog`, `ConsistencyUnavailable`,
-      `RecordTooLarge`, `StoreFull`, `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`.
+      `RecordTooLarge`, `InvalidTransaction`, `TransactionTooLarge`, `LeaseNotFound`, `StoreFull`, `HistoryGone`,
+      `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`.
     - Temporary failures: `NotReady`, `LogUnavailable`, `NoLeader`, `Fenced`, `OutcomeUnknown`, `WaitTimeout`,
       `PeerRefused`.
     - The followed log was replaced or lost records: `LogReplaced`, `LogTruncated`.
@@ -37,6 +38,29 @@ class NotReady(ReplicaError):
 
 class RecordTooLarge(ReplicaError):
     """A record or an atomic group is larger than the log accepts in one batch. Nothing was written."""
+
+
+class InvalidTransaction(ReplicaError):
+    """A transaction contradicts itself, or grants a lease that exists. Nothing was written."""
+
+
+class TransactionTooLarge(ReplicaError):
+    """A transaction has too many operations, or reads or changes too much. Nothing was written."""
+
+
+class LeaseNotFound(ReplicaError):
+    """A lease has ended, has never existed, or belongs to another user. Nothing was written."""
+
+
+class HistoryGone(ReplicaError):
+    """A watch or a read needs a revision below `oldest_revision`, at which this replica's history begins."""
+
+    def __init__(self, revision: int, oldest_revision: int) -> None:
+        super().__init__(
+            f"revision {revision} is older than this replica's history, which begins at {oldest_revision}; read the "
+            "current state, and continue from its revision"
+        )
+        self.oldest_revision = oldest_revision
 
 
 class StoreFull(ReplicaError):

@@ -37,8 +37,9 @@ gauge ready: 1 while the replica answers data requests.
 gauge readiness{reason}: 1 for the current reason why the replica is ready or not ready, 0 for all others.
 gauge keys: Keys in the map.
 gauge data_bytes: Size of the keys and values in the map, without the map's own overhead.
-gauge size_bytes: Size of the store as its limit counts it: keys, values, and 300 bytes for each key.
+gauge size_bytes: Size of the store as its limit counts it: keys, values, 300 bytes a key, and 600 bytes a lease.
 gauge max_bytes: Size limit of the store.
+gauge leases: Leases of clients that have not ended.
 counter applied_records: Records applied to the map.
 counter skipped_records: Records read from the log that are not data of users, such as barriers.
 gauge revision: Revision of the map: the number of the last change.
@@ -168,6 +169,7 @@ def _read_replica(replica: Replica, http: HttpCounters) -> dict[str, Value]:
         "readiness": {reason.value: reason is readiness.reason for reason in Reason},
         "keys": len(follower.store),
         **_select(follower.store, "data_bytes", "size_bytes", "max_bytes", "skipped_records"),
+        "leases": len(follower.store.leases.granted),
         "applied_records": follower.records,
         "log_end": follower.lag.end,
         "lag_records": follower.lag.lag_records,
@@ -203,7 +205,7 @@ def _read_writes(replica: Replica) -> dict[str, Value]:
         "queued_writes": len(committer.queue),
         "committed_batches": counters.batches,
         "committed_records": counters.written,
-        "failed_writes": _select(counters, "unavailable", "unknown", "refused", "too_large", "store_full"),
+        "failed_writes": _select(counters, "unavailable", "unknown", "refused", "too_large", "invalid", "store_full"),
         "barriers": barrier_committer.barriers,
     }
 
@@ -226,6 +228,7 @@ def _read_leader_mode(replica: Replica) -> dict[str, Value]:
         "leader_writes_without_record": {
             "repeated": counters.repeated,
             "condition_failed": counters.condition_failures,
+            "unchanged": counters.unchanged,
             "request_mismatch": counters.mismatches,
         },
         "idempotency_keys": len(replica.window),

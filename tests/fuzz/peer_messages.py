@@ -3,9 +3,21 @@
 import asyncio
 import contextlib
 
-from sharedlogkv_replica.core.commands import Condition, RequestId, Write
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.records import Position, Revision
+from sharedlogkv_replica.core.records import LeaseId, Position, Revision
+from sharedlogkv_replica.core.transactions import (
+    Condition,
+    Delete,
+    Get,
+    GrantLease,
+    KeepLeaseAlive,
+    LeaseState,
+    Put,
+    RequestId,
+    RequestMismatch,
+    Transaction,
+    TransactionResult,
+)
 from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.peers import messages
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, Challenge, ClientHandshake, Proof, Refusal
@@ -17,14 +29,22 @@ from tests.support.transport import RecordingTransport
 _LOOP = asyncio.new_event_loop()
 _CLIENT = ClientHandshake(identity(), nonce=bytes(NONCE_BYTES))
 _LENGTH_BYTES = 4
-_WRITE = Write(b"key", b"value", Condition(match=frozenset({Revision(3)})), RequestId("order-9", "f3c1"))
+_LEASE = LeaseId("694d77aa9e38260f")
+_TRANSACTION = Transaction(
+    then=(GrantLease(_LEASE, 60), Put(b"key", b"value", _LEASE), Delete(b"old/", is_prefix=True)),
+    conditions=(Condition(b"key", match=frozenset({Revision(3)})),),
+    otherwise=(Get(b"key"), KeepLeaseAlive(_LEASE)),
+    request=RequestId("order-9", "f3c1"),
+    user="ada",
+)
+_RESULT = TransactionResult(Revision(4), results=(None, 2, [(b"key", b"3", b"value")], LeaseState(60, 41.2, (b"key",))))
 _FRAMES = [
     Challenge("leader", bytes(NONCE_BYTES), bytes(32), 1024),
     Refusal("log", "another log"),
-    [messages.request_of(_WRITE, timeout_seconds=1), messages.ReadIndexRequest()],
+    [messages.WriteRequest(_TRANSACTION, timeout_seconds=1), messages.ReadIndexRequest()],
     [messages.LeadershipRequest(Term(1)), messages.ReportRequest(Position(7), eligible=True)],
-    [messages.WrittenResponse(0, Revision(4), repeated=False), messages.ErrorResponse(1, "no-leader", "later")],
-    [messages.ConditionFailedResponse(0, None, Revision(4)), messages.MismatchResponse(1), messages.GoAway()],
+    [messages.WriteResponse(0, _RESULT), messages.ErrorResponse(1, "no-leader", "later")],
+    [messages.WriteResponse(1, RequestMismatch()), messages.GoAway()],
 ]
 SEEDS = [
     _CLIENT.hello,

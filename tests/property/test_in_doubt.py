@@ -10,8 +10,6 @@ from collections.abc import Callable
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.batch_planner import Certainty, PlannedResult
-from sharedlogkv_replica.core.commands import Written
 from sharedlogkv_replica.core.control_records import BatchHeader, Claim, ProducerFenced, ProducerIdentity
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, ReplicaError
@@ -19,11 +17,9 @@ from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from tests.support import virtual_time
 from tests.support.sent_batches import OURS, TERM, Sent, SentBatches
+from tests.support.transactions import repeated, written
 
-PLAN = tuple(
-    PlannedResult(result, Certainty.WITH_BATCH)
-    for result in (Written(Revision(21)), Written(Revision(21), repeated=True), Written(Revision(22)))
-)
+PLAN = (written(21), repeated(21), written(22))
 
 NEWS: dict[str, Callable[[InDoubtBatches, SentBatch], object]] = {
     "acknowledged": lambda in_doubt, batch: in_doubt.batch_written(batch),

@@ -10,7 +10,6 @@ from random import Random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.control_records import BatchHeader, Claim, Ownership, decode_control_record
 from sharedlogkv_replica.core.records import START
 from sharedlogkv_replica.core.revisions import revision_of
@@ -20,6 +19,7 @@ from tests.support import virtual_time
 from tests.support.memory import Fault, MemoryBroker
 from tests.support.owned_store import owned_replica
 from tests.support.slow_log import SlowLog
+from tests.support.transactions import is_written, put
 
 CLUSTERS = ("a", "b", "c")
 
@@ -56,10 +56,10 @@ class World:
 
     async def _write(self, name: str, replica: Replica) -> None:
         try:
-            result = await replica.write(Write(b"key", name.encode()))
+            result = await replica.write(put(b"key", name.encode()))
         except ReplicaError:
             return
-        self.written += isinstance(result, Written)
+        self.written += is_written(result)
 
     async def take_over(self) -> None:
         """Suspend the owner. All other clusters request a take-over at once."""

@@ -10,7 +10,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.batch_planner import BatchPlanner
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.control_records import (
     Claim,
     OffsetNumbering,
@@ -20,17 +19,16 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
     records_of_claim,
 )
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.store import Store
+from tests.support.transactions import put_or_delete
 
 Writes: TypeAlias = list[tuple[bytes, bytes | None]]
 
 WRITES = st.lists(st.tuples(st.sampled_from([b"a", b"b", b"c"]), st.sampled_from([b"1", b"22", None])), max_size=3)
 EVENTS = ("claim", "lead", "lead", "lead", "resign", "leaderless", "leaderless", "barrier", "foreign", "marker")
 CLAIM = Claim(ProducerIdentity(7, 1), "leader", "", 3000)
-NO_REQUESTS = IdempotencyWindow()
 
 
 class FollowedLog:
@@ -82,9 +80,11 @@ class FollowedLog:
 
     def _lead(self, term: Term, writes: Writes) -> None:
         """Append a leader's batch, or a heartbeat. See `Committer`."""
-        planner = BatchPlanner(self.store, revision=Revision(max(1, self.revisions.revision)), window=NO_REQUESTS)
+        planner = BatchPlanner(
+            self.store, revision=Revision(max(1, self.revisions.revision)), room_bytes=100_000, now=0.0
+        )
         for key, value in writes:
-            planner.add(Write(key, value))
+            planner.add(put_or_delete(key, value))
         self._batch += 1
         header = planner.batch_header(term, batch=self._batch)
         self._append([encode_control_record(header), *planner.entries])

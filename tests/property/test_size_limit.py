@@ -7,11 +7,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.batch_planner import BatchPlanner
-from sharedlogkv_replica.core.commands import Write
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.records import Offset, Revision, records_from
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.errors import StoreFull
+from tests.support.transactions import put_or_delete
 
 Writes: TypeAlias = list[tuple[bytes, bytes | None]]
 
@@ -19,7 +18,6 @@ MAX_BYTES = 1000
 """Three small keys fit into such a store."""
 VALUES = st.one_of(st.none(), st.sampled_from([b"", b"v" * 10, b"v" * 100, b"v" * 350]))
 WRITES = st.lists(st.tuples(st.sampled_from([b"a", b"b", b"c", b"d"]), VALUES), max_size=8)
-NO_REQUESTS = IdempotencyWindow()
 
 
 def size_of(model: dict[bytes, bytes]) -> int:
@@ -44,13 +42,13 @@ def test_a_write_is_refused_if_it_makes_the_store_larger_and_leaves_it_above_the
     store.apply([(Offset(index), key, value, None) for index, (key, value) in enumerate(from_elsewhere)])
     model = {key: value for key, (_, value) in store.scan(b"", None)}
     for batch in batches:
-        planner = BatchPlanner(store, revision=Revision(100) if has_leader else None, window=NO_REQUESTS)
+        planner = BatchPlanner(store, revision=Revision(100) if has_leader else None, room_bytes=100_000, now=0.0)
         for key, value in batch:
             if not is_allowed(model, key, value):
                 with pytest.raises(StoreFull):
-                    planner.add(Write(key, value))
+                    planner.add(put_or_delete(key, value))
                 continue
-            planner.add(Write(key, value))
+            planner.add(put_or_delete(key, value))
             if value is None:
                 model.pop(key, None)
             else:

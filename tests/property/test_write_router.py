@@ -2,7 +2,7 @@
 
 | the client was told | its write is in the log |
 |---|---|
-| `Written` | once, with that revision |
+| a result | once, with that revision |
 | `NoLeader`, or another error that says so | never |
 | `OutcomeUnknown` | at most once |
 """
@@ -16,10 +16,10 @@ from typing import TypeAlias
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.commands import RequestId, Write, Written
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Position, Revision
+from sharedlogkv_replica.core.transactions import RequestId, Transaction, TransactionResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.limits import PeerLimits
@@ -33,6 +33,7 @@ from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRoute
 from tests.support import virtual_time
 from tests.support.network import Network
 from tests.support.peers import identity
+from tests.support.transactions import is_written, key_of, put, repeated, written
 
 NAMES = ("me", "a", "b")
 ME = NAMES[0]
@@ -79,15 +80,15 @@ class ModelLeader:
     def commit(self) -> None:
         """Append the collected writes."""
         for pending in self._take():
-            written = self._carry_out(pending.write)
+            result = self._carry_out(pending.transaction)
             if not pending.done():
-                pending.set_result(written)
+                pending.set_result(result)
 
     def lose(self, *, written: bool) -> None:
         """Lose the leadership while a batch is in flight, without learning its outcome."""
         for pending in self._take():
             if written:
-                self._carry_out(pending.write)
+                self._carry_out(pending.transaction)
             pending.fail_attempt(OutcomeUnknown("deposed"))
 
     def depose(self) -> None:
@@ -99,15 +100,15 @@ class ModelLeader:
         queue, self.queue = self.queue, []
         return queue
 
-    def _carry_out(self, write: Write) -> Written:
+    def _carry_out(self, write: Transaction) -> TransactionResult:
         log = self.log
         if write.request is not None and write.request.id in log.ids:
-            return Written(log.ids[write.request.id], repeated=True)
-        log.records.append(write.key)
+            return repeated(log.ids[write.request.id])
+        log.records.append(key_of(write))
         revision = Revision(len(log.records))
         if write.request is not None:
             log.ids[write.request.id] = revision
-        return Written(revision)
+        return written(revision)
 
     async def read_index(self) -> Offset | None:
         return None
@@ -192,7 +193,7 @@ class Scenario:
         )
         limits = WriteRouterLimits(timeout_seconds)
         self.router = WriteRouter(self.replicas[ME], limits, connect=self.connector.connect_to)
-        self.asked: list[tuple[Write, PendingWrite]] = []
+        self.asked: list[tuple[Transaction, PendingWrite]] = []
 
     def _listen(self, name: str) -> None:
         server = PeerServer(
@@ -217,7 +218,7 @@ class Scenario:
         match step:
             case Ask(with_id):
                 name = f"{len(self.asked)}"
-                write = Write(name.encode(), b"v", request=RequestId(name, "print") if with_id else None)
+                write = put(name.encode(), b"v", request=RequestId(name, "print") if with_id else None)
                 self.asked.append((write, self.router.write(write)))
             case Elect(name, end, heard):
                 self.elect(name, end)
@@ -279,12 +280,12 @@ async def play(steps: Sequence[tuple[Step, Wait]], *, calm: bool, timeout_second
 def judge(scenario: Scenario) -> None:
     """Compare the clients' answers with the log."""
     for write, future in scenario.asked:
-        times = scenario.log.records.count(write.key)
+        times = scenario.log.records.count(key_of(write))
         error = future.exception()
         if error is None:
             result = future.result()
-            assert isinstance(result, Written)
-            assert (times, scenario.log.records[result.revision - 1]) == (1, write.key)
+            assert is_written(result)
+            assert (times, scenario.log.records[result.revision - 1]) == (1, key_of(write))
         elif isinstance(error, OutcomeUnknown):
             assert times <= 1
         else:

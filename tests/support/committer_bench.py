@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from typing import cast
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
     Claim,
@@ -21,6 +20,7 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.election import Election
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.records import START, Entry, LogRecord, Offset
+from sharedlogkv_replica.core.transactions import Transaction
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.committer import Committer
@@ -98,7 +98,13 @@ class CommitterBench:
         self.follower = Follower(self.log)
         self.follower.subscribe(on_applied=self._on_applied, on_lost=lambda: None)
         self.committer = Committer(
-            self.log, self.follower, self.window, batch_limit_bytes=100_000, needs_term=needs_term, limits=limits
+            self.log,
+            self.follower,
+            self.window,
+            batch_limit_bytes=100_000,
+            needs_term=needs_term,
+            limits=limits,
+            clock=asyncio.get_running_loop().time,
         )
         if needs_term:
             self.committer.attach_election(cast(Election, self.callbacks), self.callbacks)
@@ -106,10 +112,10 @@ class CommitterBench:
         self._timeout_seconds = timeout_seconds
         self._completions = CompletionQueue()
 
-    def write(self, write: Write) -> PendingWrite:
+    def write(self, transaction: Transaction) -> PendingWrite:
         """Submit a write to the committer."""
         deadline = asyncio.get_running_loop().time() + self._timeout_seconds
-        pending = PendingWrite(write, deadline, self._completions)
+        pending = PendingWrite(transaction, deadline, self._completions)
         self.committer.queue.submit(pending)
         return pending
 

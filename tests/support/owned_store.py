@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.control_records import Ownership, decode_control_record
 from sharedlogkv_replica.core.records import START, Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
@@ -13,6 +12,7 @@ from sharedlogkv_replica.replication.replica import Replica
 from tests.support.eventually import eventually
 from tests.support.memory import MemoryBroker
 from tests.support.slow_log import SlowLog
+from tests.support.transactions import put
 
 WRITE_TIMEOUT_SECONDS = 5.0
 
@@ -69,7 +69,7 @@ async def new_store(owner: str, *, write_mode: WriteMode = WriteMode.LEADER) -> 
     """Return the log of a store that has written `key`, and was suspended long enough for a take-over."""
     broker = MemoryBroker()
     async with owned_replica(broker, owner, write_mode=write_mode) as replica:
-        await replica.write(Write(b"key", b"1"))
+        await replica.write(put(b"key", b"1"))
         await await_owner(replica, owner)
     return broker
 

@@ -3,10 +3,10 @@
 import asyncio
 from dataclasses import dataclass, field
 
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Position, Revision
+from sharedlogkv_replica.core.transactions import Transaction, TransactionResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.handshake import PeerIdentity
@@ -19,6 +19,7 @@ from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
 from tests.support.network import Network
+from tests.support.transactions import repeated, written
 
 SECRET = b"the secret that all replicas of one resource share"
 LOG = "31p46z8rQ1CUmOLGhmY2OQ"
@@ -39,7 +40,7 @@ class ScriptedLeader:
         peers: the last report of each peer, by name.
         timeouts: seconds until the deadline of each write, at its arrival.
         indexes: number of requests for the read index.
-        written: offset by request id; a repetition gets the first offset.
+        written: revision by request id; a repetition gets the first revision.
     """
 
     is_ready = True
@@ -47,7 +48,7 @@ class ScriptedLeader:
     connection_failure = None
 
     def __init__(self) -> None:
-        self.taken: list[Write] = []
+        self.taken: list[Transaction] = []
         self.kept: list[PendingWrite] = []
         self.keeps = False
         self.hangs = False
@@ -63,7 +64,7 @@ class ScriptedLeader:
     def write(self, pending: PendingWrite) -> None:
         """Answer the write, or keep it."""
         timeout_seconds = pending.deadline - asyncio.get_running_loop().time()
-        self.taken.append(pending.write)
+        self.taken.append(pending.transaction)
         self.timeouts.append(timeout_seconds)
         if self.keeps:
             self.kept.append(pending)
@@ -71,29 +72,29 @@ class ScriptedLeader:
         elif self.refusal is not None:
             pending.fail_attempt(self.refusal)
         else:
-            pending.set_result(self.commit(pending.write))
+            pending.set_result(self.commit(pending.transaction))
 
     def _expire(self, pending: PendingWrite) -> None:
         if pending in self.kept and not self.hangs:
             pending.fail_attempt(OutcomeUnknown("kept for too long"))
 
-    def commit(self, write: Write) -> Written:
-        """Return the result of `write`. A repeated request id gets the first revision."""
-        if write.request is not None and write.request.id in self.written:
-            return Written(self.written[write.request.id], repeated=True)
+    def commit(self, transaction: Transaction) -> TransactionResult:
+        """Return the result of `transaction`. A repeated request id gets the first revision."""
+        if transaction.request is not None and transaction.request.id in self.written:
+            return repeated(self.written[transaction.request.id])
         self._revision = Revision(self._revision + 1)
-        if write.request is not None:
-            self.written[write.request.id] = self._revision
-        return Written(self._revision)
+        if transaction.request is not None:
+            self.written[transaction.request.id] = self._revision
+        return written(self._revision)
 
     def release(self) -> None:
         """Answer the kept writes with success."""
         kept, self.kept = self.kept, []
         for pending in kept:
             if not pending.cancelled():
-                written = self.commit(pending.write)
+                result = self.commit(pending.transaction)
                 if not pending.done():
-                    pending.set_result(written)
+                    pending.set_result(result)
 
     def depose(self) -> None:
         """End the term: the kept writes and all new ones fail with `NoLeader`."""

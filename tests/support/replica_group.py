@@ -5,12 +5,12 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.election import Election
 from sharedlogkv_replica.core.election_events import ElectionConfig
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.transactions import Transaction
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.committer import Committer
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
@@ -56,9 +56,9 @@ class Member:
     def _on_open(self, description: LogDescription) -> None:
         self.window.window_ms = description.compaction_lag_seconds * 1000
 
-    def write(self, write: Write) -> PendingWrite:
+    def write(self, transaction: Transaction) -> PendingWrite:
         """Submit a write to the committer."""
-        pending = PendingWrite(write, asyncio.get_running_loop().time() + 5.0, self._completions)
+        pending = PendingWrite(transaction, asyncio.get_running_loop().time() + 5.0, self._completions)
         self.committer.queue.submit(pending)
         return pending
 

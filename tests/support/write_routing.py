@@ -4,9 +4,10 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from sharedlogkv_replica.core.commands import RequestId, Write
+from sharedlogkv_replica.core.transactions import RequestId, Transaction
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.replication.write_router import WriteRouterLimits
+from tests.support import transactions
 from tests.support.eventually import eventually
 from tests.support.peers import Cluster, ScriptedLeader, forwarding_cluster
 
@@ -27,9 +28,9 @@ async def cluster(
         await asyncio.sleep(0)  # the router handles the errors of lost writes in the next turn
 
 
-def put(n: int = 0, *, request: str | None = None) -> Write:
+def put(n: int = 0, *, request: str | None = None) -> Transaction:
     """Return a small write to key `n`, with or without a request id."""
-    return Write(b"key-%d" % n, b"value", request=None if request is None else RequestId(request, "print"))
+    return transactions.put(b"key-%d" % n, b"value", request=None if request is None else RequestId(request, "print"))
 
 
 async def sent(leader: ScriptedLeader, count: int = 1) -> None:

@@ -1,177 +1,339 @@
-"""Plan a leader's batch: check the conditions of the writes against the map, and log only the effects.
+"""Plan a leader's batch: run transactions one after the other on a draft of the map, and log only their effects.
 
-A batch is planned when no other batch is in flight and the map contains all earlier ones. So a condition depends only
-on the map and on earlier writes in the same batch. The writes of a batch are appended together or not at all.
+A batch is planned when no other batch is in flight and the map contains all earlier ones. So a transaction sees the map
+and the earlier transactions of the same batch, and transactions are strictly serializable. The records of a batch are
+appended together or not at all.
 
-The log contains the effects of writes, never their conditions. Compaction keeps the newest record of a key. If this
-record had a failed condition, the valid value before it would be lost.
+The log contains the effects of transactions, never their conditions. Compaction keeps the newest record of a key. If
+this record had a failed condition, the valid value before it would be lost.
 
-The leader also numbers the changes. So it knows every result before the batch is appended, but it must not answer too
-early:
+A transaction runs as in etcd:
 
-| result of a write | may be sent |
-|---|---|
-| It becomes a record of the batch. | `WITH_BATCH` |
-| Its condition fails because of an earlier write in the same batch. | `WITH_BATCH` |
-| It repeats a request of the same batch. | `WITH_BATCH` |
-| Its condition fails against the map. | `WITH_LEASE`: without a lease, another leader may have changed the key |
-| It repeats a request that is in the log. | `ALWAYS` |
-| Another request had the same id (`RequestMismatch`). | `ALWAYS` |
+1. The conditions are checked against the state before the transaction. They select one branch.
+2. The operations of this branch run in order. A read sees the writes before it.
+3. If a key has changed, the transaction takes the next revision.
 
-**Size limit.** A write fails with `StoreFull` if it makes the store larger, and leaves it above `Store.max_bytes`. A
-write to an existing key may exceed this limit by a tenth. Deletions always pass, so every store can be emptied. The
-error is sent at once, because nothing is written in any case.
+An error in any step undoes the whole transaction. The planner knows every result before the batch is appended.
+`replication/write_queue.py` decides when a result may be sent.
 
-The write mode `Leaderless` has no conditions and no request ids, and offsets number the changes. The planner counts
-from 1 in each batch, and `WriteQueue.end_batch` adds the offset. The map may lack the latest writes of this replica and
-of others, so the store may exceed its size limit by them.
+**Size limit.** A transaction fails with `StoreFull` if it makes the store larger, and leaves it above
+`Store.max_bytes`. If it creates neither a key nor a lease, it may exceed this limit by a tenth. Deletions always pass,
+so every store can be emptied.
+
+The write mode `Leaderless` has only transactions with one put or one delete, and offsets number the changes. The
+planner counts from 1 in each batch, and `WriteQueue.end_batch` adds the offset. The map may lack the latest writes of
+this replica and of others. So every deletion becomes a record, and the store may exceed its size limit by these writes.
 """
 
-import enum
-from typing import Final, final
+from typing import Final, assert_never, final
 
-from sharedlogkv_replica.core.commands import (
-    UNCONDITIONAL,
+from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
+from sharedlogkv_replica.core.draft import Draft
+from sharedlogkv_replica.core.leases import Lease
+from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Position, Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, record_bound_bytes, revision_of
+from sharedlogkv_replica.core.store import Store, Versioned
+from sharedlogkv_replica.core.transactions import (
     Condition,
-    ConditionFailed,
+    Delete,
+    DescribeLease,
+    ExpireLease,
+    Get,
+    GrantLease,
+    Item,
+    KeepLeaseAlive,
+    LeaseState,
+    Operation,
+    OperationResult,
+    Put,
     RequestId,
     RequestMismatch,
-    Write,
+    RevokeLease,
+    Transaction,
+    TransactionResult,
     WriteResult,
-    Written,
 )
-from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
-from sharedlogkv_replica.core.foreign_records import NO_VERSION
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.records import Entry, Position, Revision, ValueObject
-from sharedlogkv_replica.core.revisions import build_rev, revision_of
-from sharedlogkv_replica.core.store import Store, Versioned, entry_size
-from sharedlogkv_replica.errors import StoreFull
+from sharedlogkv_replica.errors import (
+    InvalidTransaction,
+    LeaseNotFound,
+    RecordTooLarge,
+    ReplicaError,
+    StoreFull,
+    TransactionTooLarge,
+)
+
+REQUEST_BYTES: Final = 72
+"""Maximum size of one request in a batch header, without its id: revision, fingerprint, `succeeded` and quotes."""
+
+READ_LIMIT_KEYS: Final = 1000
+READ_LIMIT_BYTES: Final = 2 << 20
+"""Limits of the keys and values that all reads of one transaction return."""
+
+LEASE_LIMIT_BYTES: Final = 512 << 10
+"""Limit of `Draft.deletion_bytes`. The keys of a lease disappear at one revision, so they must fit one batch."""
 
 
-class Certainty(enum.Enum):
-    """When a planned result may be sent to the client."""
+def holds(condition: Condition, found: Versioned | None) -> bool:
+    """Return whether `condition` holds for a key with this header and value. None means that the key does not exist."""
+    match, none_match = condition.match, condition.none_match
+    if found is None:
+        return match is None and condition.value is None and condition.lease is None
+    rev, value = found
+    if match and (rev == FOREIGN_REV or revision_of(rev) not in match):
+        return False
+    if none_match is not None and (not none_match or revision_of(rev) in none_match):
+        return False
+    return condition.value in (None, value) and condition.lease in (None, lease_of(rev))
 
-    ALWAYS = enum.auto()
-    WITH_LEASE = enum.auto()
-    """While the leader's lease holds, or once a batch is acknowledged that was sent later."""
-    WITH_BATCH = enum.auto()
-    """Once the batch is acknowledged."""
+
+def request_bound_bytes(request: RequestId) -> int:
+    """Return an upper bound of the bytes that a request adds to a batch header."""
+    escapes = request.id.count('"') + request.id.count("\\")  # JSON adds a character for each
+    return REQUEST_BYTES + len(request.id) + escapes
 
 
 @final
-class PlannedResult(ValueObject):
-    """Result of a write, and when it is certain."""
-
-    __slots__ = ("certainty", "result")
-
-    def __init__(self, result: WriteResult, certainty: Certainty) -> None:
-        self.result: Final = result
-        self.certainty: Final = certainty
-
-    def parts(self) -> tuple[object, ...]:
-        """See `ValueObject`."""
-        return self.result, self.certainty
-
-
-def holds(condition: Condition, version: Revision | None) -> bool:
-    """Return whether `condition` holds for a key with this version. None means that the key does not exist."""
-    match, none_match = condition.match, condition.none_match
-    if match is not None and (version is None or (match and version not in match)):
-        return False
-    return none_match is None or version is None or bool(none_match and version not in none_match)
-
-
 class BatchPlanner:
     """Plans one batch.
 
     Args:
         store: the map.
         revision: revision of the map; None if offsets number the changes.
-        window: the requests that are already completed.
+        room_bytes: room for the records and requests of the batch.
+        now: the present time by the monotonic clock, for the deadlines of leases.
 
     Attributes:
         entries: the records to append.
         revision: revision of the store after the batch. Without a leader, the number of writes in the batch.
     """
 
-    def __init__(self, store: Store, *, revision: Revision | None, window: IdempotencyWindow) -> None:
-        self.entries: list[Entry] = []
+    def __init__(self, store: Store, *, revision: Revision | None, room_bytes: int, now: float) -> None:
+        self._draft = Draft(store)
+        self.entries: Final = self._draft.entries
         self.revision = revision or Revision(0)
-        self._applied_revision = self.revision
         self._has_leader = revision is not None
-        self._get = store.get
-        self._foreign = store.foreign.pending
+        self._store = store
+        self._room_bytes = room_bytes
+        self._now = now
         self._rewrites_below = 0
-        self._max_bytes = store.max_bytes
-        self._max_bytes_of_updates = store.max_bytes * 11 // 10
-        self._size_bytes = store.size_bytes  # after the batch
-        self._window = window
-        self._written: dict[bytes, Versioned | None] = {}  # keys that the batch changes, as the map will have them
-        self._requests: dict[str, tuple[Revision, str]] = {}  # request id: revision and fingerprint
+        self._requests: dict[str, RecordedRequest] = {}  # by id
+        self._requests_bytes = 0
+        self._read_keys = self._read_bytes = 0  # of the current transaction
+        self._entries_limit_bytes = 0  # above this `Draft.entries_bytes`, the current transaction fits no batch
 
-    def add(self, write: Write) -> PlannedResult:
-        """Plan the next write, in order of arrival.
+    @property
+    def is_empty(self) -> bool:
+        """True if the batch has neither a record nor a request id, so that it need not be appended."""
+        return not self.entries and not self._requests
+
+    def add(self, transaction: Transaction) -> WriteResult | None:
+        """Plan the next transaction, and return its result. Return None if it must wait for the next batch.
+
+        After an error, and with None, nothing is planned.
 
         Raises:
-            StoreFull: the store has no room for the write. Nothing is planned.
+            InvalidTransaction: it grants a lease that exists.
+            LeaseNotFound: it uses a lease that does not exist, or that belongs to another user.
+            RecordTooLarge: one of its records fits no batch.
+            StoreFull: the store has no room for it.
+            TransactionTooLarge: its records fit no batch, it reads too much, or a lease gets too many keys.
         """
-        if write.request is not None:
-            repeated = self._find_repeated(write.request)
-            if repeated is not None:
-                return repeated
-        key, value = write.key, write.value
-        is_in_batch = key in self._written
-        found = self._written[key] if is_in_batch else self._get(key)
-        is_foreign = not is_in_batch and key in self._foreign
-        if write.condition is not UNCONDITIONAL:
-            version = None if found is None else revision_of(found[0])
-            # A foreign record matches only `If-Match: *`, which is the empty set.
-            if not holds(write.condition, version) or (is_foreign and write.condition.match):
-                if is_foreign and version is not None:
-                    version = NO_VERSION
-                if is_in_batch:
-                    return PlannedResult(ConditionFailed(version, self.revision), Certainty.WITH_BATCH)
-                return PlannedResult(ConditionFailed(version, self._applied_revision), Certainty.WITH_LEASE)
-        growth = entry_size(key, value) - (0 if found is None else entry_size(key, found[1]))
-        max_bytes = self._max_bytes if found is None else self._max_bytes_of_updates
-        if growth > 0 and self._size_bytes + growth > max_bytes:
-            raise StoreFull(
-                f"the store has {self._size_bytes} bytes, and the write would add {growth}; its limit is {max_bytes}; "
-                f"delete keys, or raise maxBytes"
-            )
-        self._size_bytes += growth
-        self.revision = Revision(self.revision + 1)
-        rev = None
-        if self._has_leader:
-            rev = build_rev(self.revision, None if found is None or is_foreign else found[0], deletes=value is None)
-        self.entries.append(Entry(key, value, rev))
-        self._written[key] = None if value is None else (rev or b"", value)
-        if write.request is not None:
-            self._requests[write.request.id] = (self.revision, write.request.fingerprint)
-        return PlannedResult(Written(self.revision), Certainty.WITH_BATCH)
+        draft, request = self._draft, transaction.request
+        if request is not None and request.id in self._requests:
+            return self._repeat(request)
+        request_bytes = 0 if request is None else request_bound_bytes(request)
+        records_before, size_before = len(draft.entries), draft.size_bytes
+        draft.begin()
+        self._read_keys = self._read_bytes = 0
+        self._entries_limit_bytes = draft.entries_bytes + self._room_bytes - request_bytes
+        succeeded = self._all_hold(transaction.conditions)
+        try:
+            branch: tuple[Operation, ...] = transaction.then if succeeded else transaction.otherwise
+            results = [self._run(operation, transaction) for operation in branch]
+            if draft.left_leases:
+                self._end_leases_without_keys()
+            self._check_limits(size_before)
+        except ReplicaError:
+            draft.undo()
+            raise
+        if draft.entries_bytes + self._requests_bytes + request_bytes > self._room_bytes:
+            draft.undo()
+            return None
+        if draft.has_changed_keys:
+            self.revision = Revision(self.revision + 1)
+        if request is not None:
+            self._requests[request.id] = RecordedRequest(self.revision, request.id, request.fingerprint, succeeded)
+            self._requests_bytes += request_bytes
+        return TransactionResult(self.revision, succeeded, tuple(results), len(draft.entries) > records_before)
 
     def add_rewrite(self, key: bytes, value: bytes | None, *, position: Position) -> None:
         """Give a foreign record the next revision. The map is at `position`. Do not mix this with `add`."""
         self.revision = Revision(self.revision + 1)
-        self.entries.append(Entry(key, value, build_rev(self.revision, None)))
+        self._draft.append(Entry(key, value, build_rev(self.revision, None)))
         self._rewrites_below = position
 
     def batch_header(self, term: Term, *, batch: int, standbys: tuple[str, ...] = ()) -> BatchHeader:
         """Return the header of this batch."""
-        requests = tuple(
-            RecordedRequest(revision, request_id, fingerprint)
-            for request_id, (revision, fingerprint) in self._requests.items()
-        )
+        requests = tuple(self._requests.values())
         return BatchHeader(term, batch, len(self.entries), self.revision, requests, standbys, self._rewrites_below)
 
-    def _find_repeated(self, request: RequestId) -> PlannedResult | None:
-        completed = self._window.find(request)
-        if completed is not None:
-            return PlannedResult(completed, Certainty.ALWAYS)
-        if request.id not in self._requests:
-            return None
-        revision, fingerprint = self._requests[request.id]
-        if fingerprint != request.fingerprint:
-            return PlannedResult(RequestMismatch(), Certainty.ALWAYS)
-        return PlannedResult(Written(revision, repeated=True), Certainty.WITH_BATCH)
+    def _repeat(self, request: RequestId) -> WriteResult:
+        """Return the result of a request whose id is already in this batch."""
+        first = self._requests[request.id]
+        if first.fingerprint != request.fingerprint:
+            return RequestMismatch()
+        return TransactionResult(first.revision, first.succeeded, repeated=True)
+
+    def _all_hold(self, conditions: tuple[Condition, ...]) -> bool:
+        return all(holds(condition, self._draft.get(condition.key)) for condition in conditions)
+
+    def _run(self, operation: Operation, transaction: Transaction) -> OperationResult:
+        if isinstance(operation, Put):
+            self._put(operation, transaction)
+        elif isinstance(operation, Delete):
+            return self._delete(operation)
+        elif isinstance(operation, Get):
+            return self._get(operation)
+        elif isinstance(operation, GrantLease):
+            self._grant(operation.lease, Lease(operation.ttl_seconds, transaction.user, ends_with_keys=False))
+        elif isinstance(operation, KeepLeaseAlive):
+            return self._keep_alive(operation.lease, transaction)
+        elif isinstance(operation, DescribeLease):
+            return self._describe_lease(operation.lease, transaction)
+        elif isinstance(operation, RevokeLease):
+            self._require_lease(operation.lease, transaction)
+            self._end_lease(operation.lease)
+        elif isinstance(operation, ExpireLease):
+            self._expire(operation.lease)
+        else:
+            assert_never(operation)
+        return None
+
+    # --- keys ---
+
+    def _put(self, put: Put, transaction: Transaction) -> None:
+        lease_id = put.lease
+        if lease_id and put.ttl_seconds:
+            self._grant(lease_id, Lease(put.ttl_seconds, transaction.user, ends_with_keys=True))
+        elif lease_id:
+            self._require_lease(lease_id, transaction)
+        self._write(put.key, put.value, lease_id)
+        if lease_id:
+            limit_bytes = min(LEASE_LIMIT_BYTES, self._room_bytes // 2)
+            if self._draft.deletion_bytes(lease_id) > limit_bytes:
+                raise TransactionTooLarge(
+                    f"deleting the keys of the lease {lease_id} would take more than {limit_bytes} bytes in the log; "
+                    "use another lease"
+                )
+
+    def _delete(self, delete: Delete) -> int:
+        if delete.is_prefix:
+            keys = self._draft.find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(b"", None))
+        else:
+            keys = [] if self._has_leader and self._draft.get(delete.key) is None else [delete.key]
+        for key in keys:
+            self._write(key, None, NO_LEASE)
+        return len(keys)
+
+    def _write(self, key: bytes, value: bytes | None, lease_id: LeaseId) -> None:
+        """Add the record that writes a key, or deletes it if `value` is None."""
+        size_bytes = record_bound_bytes(key, value)
+        if size_bytes > self._room_bytes:
+            raise RecordTooLarge(f"a record of {size_bytes} bytes does not fit the log's {self._room_bytes} bytes")
+        previous, rev = self._draft.get(key), None
+        if self._has_leader:
+            previous_rev = None if previous is None or previous[0] == FOREIGN_REV else previous[0]
+            rev = build_rev(Revision(self.revision + 1), previous_rev, deletes=value is None, lease=lease_id)
+        self._draft.write(key, value, rev, previous=previous)
+        self._check_room()
+
+    def _get(self, get: Get) -> list[Item]:
+        items: list[Item] = []
+        for key in self._draft.find_keys(get.key, limit=READ_LIMIT_KEYS) if get.is_prefix else [get.key]:
+            found = self._draft.get(key)
+            if found is not None:
+                value = b"" if get.keys_only else found[1]
+                items.append((key, found[0], value))
+                self._read_keys += 1
+                self._read_bytes += len(key) + len(value)
+        if self._read_keys > READ_LIMIT_KEYS or self._read_bytes > READ_LIMIT_BYTES:
+            raise TransactionTooLarge(
+                f"the transaction reads more than {READ_LIMIT_KEYS} keys or {READ_LIMIT_BYTES} bytes; use a list"
+            )
+        return items
+
+    # --- leases ---
+
+    def _require_lease(self, lease_id: LeaseId, transaction: Transaction) -> Lease:
+        lease = self._draft.get_lease(lease_id)
+        if lease is None or not (transaction.is_admin or lease.user == transaction.user):
+            raise LeaseNotFound(f"the lease {lease_id} has ended, or this user has no such lease; create a new one")
+        return lease
+
+    def _grant(self, lease_id: LeaseId, lease: Lease) -> None:
+        if self._draft.get_lease(lease_id) is not None:
+            raise InvalidTransaction(f"the lease {lease_id} exists already; use a new Idempotency-Key")
+        self._draft.write_lease(lease_id, lease)
+
+    def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
+        """Move the deadline. If the batch fails, the deadline stays, which only lets the lease last longer."""
+        ttl_seconds = self._require_lease(lease_id, transaction).ttl_seconds
+        if self._find_deadline(lease_id) is not None:
+            self._store.leases.timers.extend(lease_id, self._now + ttl_seconds)
+        return LeaseState(ttl_seconds, float(ttl_seconds))
+
+    def _describe_lease(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
+        ttl_seconds = self._require_lease(lease_id, transaction).ttl_seconds
+        deadline = self._find_deadline(lease_id)
+        remaining_seconds = float(ttl_seconds) if deadline is None else max(0.0, deadline - self._now)
+        return LeaseState(ttl_seconds, remaining_seconds, tuple(self._draft.keys_of_lease(lease_id)))
+
+    def _expire(self, lease_id: LeaseId) -> None:
+        """End a lease, unless it has ended or got a keepalive since its timer ran out."""
+        deadline = self._find_deadline(lease_id)
+        if deadline is not None and deadline <= self._now:
+            self._end_lease(lease_id)
+
+    def _find_deadline(self, lease_id: LeaseId) -> float | None:
+        """Return the deadline of a lease; None if its timer has not started, or if this batch has ended the lease.
+
+        The batch may also have granted the id again. Then the timer still belongs to the old lease.
+        """
+        leases = self._store.leases
+        is_same_lease = self._draft.get_lease(lease_id) is leases.granted.get(lease_id)
+        return leases.timers.deadline(lease_id) if is_same_lease else None
+
+    def _end_lease(self, lease_id: LeaseId) -> None:
+        for key in self._draft.keys_of_lease(lease_id):
+            self._write(key, None, NO_LEASE)
+        self._draft.write_lease(lease_id, None)
+
+    def _end_leases_without_keys(self) -> None:
+        if not self._has_leader:  # the lease expires when there is a leader again
+            return
+        for lease_id in self._draft.left_leases:
+            lease = self._draft.get_lease(lease_id)
+            if lease is not None and lease.ends_with_keys and not self._draft.deletion_bytes(lease_id):
+                self._draft.write_lease(lease_id, None)
+
+    # --- limits ---
+
+    def _check_room(self) -> None:
+        if self._draft.entries_bytes > self._entries_limit_bytes:
+            raise TransactionTooLarge(
+                f"the changes take more than the {self._room_bytes} bytes that the log accepts at once; change fewer "
+                "keys in one transaction"
+            )
+
+    def _check_limits(self, size_before: int) -> None:
+        self._check_room()
+        size_bytes, max_bytes = self._draft.size_bytes, self._store.max_bytes
+        if size_bytes <= size_before or size_bytes <= max_bytes:
+            return
+        if not self._draft.has_new_key:
+            max_bytes += max_bytes // 10
+        if size_bytes > max_bytes:
+            raise StoreFull(
+                f"the store has {size_before} bytes, and the write would add {size_bytes - size_before}; its limit is "
+                f"{max_bytes}; delete keys, or raise maxBytes"
+            )

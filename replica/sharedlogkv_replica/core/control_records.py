@@ -96,17 +96,19 @@ class Resignation:
 
 @dataclass(frozen=True, slots=True)
 class RecordedRequest:
-    """One write with a client's request id, as recorded in the batch header.
+    """One transaction with a client's request id, as recorded in the batch header.
 
     Attributes:
-        revision: revision of the write.
+        revision: revision of the store after the transaction.
         id: the client's id.
         fingerprint: digest of the whole request. The same id with another fingerprint is a mistake of the client.
+        succeeded: True if the conditions of the transaction held.
     """
 
     revision: Revision
     id: str
     fingerprint: str
+    succeeded: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,7 +120,7 @@ class BatchHeader:
         batch: number of the batch within the term, from 1 on.
         records: number of records that follow in the batch; 0 for a heartbeat.
         revision: revision of the store after the batch.
-        requests: the writes in the batch whose clients sent a request id.
+        requests: the transactions in the batch whose clients sent a request id.
         standbys: names of the replicas that are eligible to lead next, the best one first. Empty means no change.
         rewrites_below: if the batch rewrites foreign records (`core/foreign_records.py`), the position up to which the
             leader had read the log. Otherwise 0.
@@ -242,7 +244,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
             header_fields: dict[str, object] = {"term": term, "batch": batch, "records": records, "revision": revision}
             if record.requests:
                 header_fields["requests"] = [
-                    (request.revision, request.id, request.fingerprint) for request in record.requests
+                    (request.revision, request.id, request.fingerprint, request.succeeded)
+                    for request in record.requests
                 ]
             if record.standbys:
                 header_fields["standbys"] = record.standbys
@@ -330,8 +333,8 @@ def _decode_batch_header(fields: Mapping[str, object]) -> BatchHeader:
         records=_integer(fields["records"]),
         revision=Revision(_integer(fields["revision"])),
         requests=tuple(
-            RecordedRequest(Revision(_integer(revision)), str(name), str(fingerprint))
-            for revision, name, fingerprint in requests
+            RecordedRequest(Revision(_integer(revision)), str(name), str(fingerprint), bool(succeeded))
+            for revision, name, fingerprint, succeeded in requests
         ),
         standbys=tuple(str(name) for name in standbys),
         rewrites_below=_integer(fields.get("rewritesBelow", 0)),

@@ -8,11 +8,11 @@ alone may jump: when a broker with another clock takes over, and when a replica 
 the batch headers for the same time (`min.compaction.lag.ms`), so a new replica knows as much as an old one.
 
 **Memory.** A busy store completes millions of requests within the window. So each request takes only 24 bytes in a hash
-table: its revision, a hash of its id, and a hash of its fingerprint. Each bucket of the table is one byte string with
-its requests in log order.
+table: its age, its result, a hash of its id, and a hash of its fingerprint. Each bucket of the table is one byte string
+with its requests in log order.
 
-A new request whose id has the same hash as another one gets a wrong answer. The hashes have 64 bits, so this happens to
-one request in 10^12 if the window is full. Clients can't cause it, because Python hashes strings with a secret key
+A new request whose id has the same hash as another one gets a wrong answer. These hashes have 64 bits, so this happens
+to one request in 10^12 if the window is full. Clients can't cause it, because Python hashes strings with a secret key
 (PEP 456).
 """
 
@@ -20,16 +20,20 @@ import struct
 from collections import deque
 from typing import Final
 
-from sharedlogkv_replica.core.commands import RequestId, RequestMismatch, Written
 from sharedlogkv_replica.core.control_records import BatchHeader
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.transactions import RequestId, RequestMismatch, TransactionResult, WriteResult
 
 MAX_REQUESTS: Final = 10_000_000
 """Limit of the remembered requests. They take about 256 MiB. At the limit, a leader refuses new requests that have an
 id, until old ones expire."""
 
 BUCKETS: Final = 1 << 17  # 1 MiB of references; a full bucket has 76 requests
-_REQUEST: Final = struct.Struct(">Qqq")  # revision, hash of the id, hash of the fingerprint
-_ID_AT: Final = 8  # place of the id's hash in a request
+_REQUEST: Final = struct.Struct(">IqIQ")
+"""Number of the request's group, hash of the id, hash of the fingerprint, and 2 * revision + `succeeded`. The requests
+of one second of the log's time form a group, and are forgotten together."""
+_ID_AT: Final = 4  # place of the id's hash in a request
+_FINGERPRINT_MASK: Final = (1 << 32) - 1
 
 
 class IdempotencyWindow:
@@ -47,10 +51,11 @@ class IdempotencyWindow:
     def clear(self) -> None:
         """Remove all requests, because the map and its log were lost."""
         self._buckets = [b""] * BUCKETS
-        self._begin = b""  # requests up to this revision are forgotten; encoded as in `_REQUEST`
+        self._begin = b""  # requests up to this group are forgotten; encoded as in `_REQUEST`
         self._added = self._forgotten = 0  # numbers of requests
-        # For each second of the log's time: the second, the time of the last `add`, the revision after its batch, and
-        # the value of `_added`. So small batches take no additional memory.
+        self._group = 0  # number of the newest group
+        # For each group: its second of the log's time, the time of the last `add`, its number, and the value of
+        # `_added`. So small batches take no additional memory.
         self._seconds: deque[tuple[int, float, int, int]] = deque()
 
     def __len__(self) -> int:
@@ -71,21 +76,24 @@ class IdempotencyWindow:
         """
         if not batch_header.requests:
             return
+        second = timestamp_ms // 1000
+        if self._seconds and self._seconds[-1][0] == second:
+            now = max(now, self._seconds.pop()[1])
+        else:
+            self._group += 1
         buckets, begin = self._buckets, self._begin
         for request in batch_header.requests:
             id_hash = hash(request.id)
             bucket = buckets[id_hash % BUCKETS]
             while bucket and bucket[:_ID_AT] <= begin:  # the first request has expired
                 bucket = bucket[_REQUEST.size :]
-            written = _REQUEST.pack(request.revision, id_hash, hash(request.fingerprint))
-            buckets[id_hash % BUCKETS] = bucket + written
+            result = 2 * request.revision + request.succeeded
+            packed = _REQUEST.pack(self._group, id_hash, hash(request.fingerprint) & _FINGERPRINT_MASK, result)
+            buckets[id_hash % BUCKETS] = bucket + packed
         self._added += len(batch_header.requests)
-        second = timestamp_ms // 1000
-        if self._seconds and self._seconds[-1][0] == second:
-            now = max(now, self._seconds.pop()[1])
-        self._seconds.append((second, now, batch_header.revision, self._added))
+        self._seconds.append((second, now, self._group, self._added))
 
-    def find(self, request: RequestId) -> Written | RequestMismatch | None:
+    def find(self, request: RequestId) -> WriteResult | None:
         """Return the result of a request that repeats a completed one; None if no completed request has its id."""
         id_hash = hash(request.id)
         bucket, wanted = self._buckets[id_hash % BUCKETS], id_hash.to_bytes(8, "big", signed=True)
@@ -94,8 +102,10 @@ class IdempotencyWindow:
             found = bucket.rfind(wanted, 0, found + 7)
         if found < 0 or bucket[found - _ID_AT : found] <= self._begin:
             return None
-        revision, _, fingerprint_hash = _REQUEST.unpack_from(bucket, found - _ID_AT)
-        return Written(revision, repeated=True) if fingerprint_hash == hash(request.fingerprint) else RequestMismatch()
+        _, _, fingerprint_hash, result = _REQUEST.unpack_from(bucket, found - _ID_AT)
+        if fingerprint_hash != hash(request.fingerprint) & _FINGERPRINT_MASK:
+            return RequestMismatch()
+        return TransactionResult(Revision(result // 2), bool(result % 2), repeated=True)
 
     def forget_expired(self, log_ms: int, *, now: float) -> None:
         """Forget the requests whose time is over by both clocks. Call it regularly.
@@ -104,5 +114,5 @@ class IdempotencyWindow:
         """
         seconds, oldest_second, oldest = self._seconds, (log_ms - self.window_ms) // 1000, now - self.window_ms / 1000
         while seconds and seconds[0][0] < oldest_second and seconds[0][1] < oldest:
-            _, _, end, self._forgotten = seconds.popleft()
-            self._begin = end.to_bytes(8, "big")
+            _, _, group, self._forgotten = seconds.popleft()
+            self._begin = group.to_bytes(_ID_AT, "big")

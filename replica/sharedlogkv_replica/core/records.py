@@ -9,7 +9,7 @@ it:
 | value | The user's value, which may be empty. |
 | null value | Deletes the key. |
 | header `slkv-rev` | The number of the change, if a leader wrote the record (`core/revisions.py`). |
-| key that begins with byte 0x00 | Reserved for control records and barriers. |
+| key that begins with byte 0x00 | Reserved for control records, leases and barriers. |
 """
 
 from collections.abc import Iterable, Sequence
@@ -26,6 +26,9 @@ Position = NewType("Position", int)
 Revision = NewType("Revision", int)
 """Number of a change of the store. A later change has a higher revision. 0 means that the log is empty."""
 
+LeaseId = NewType("LeaseId", str)
+"""Name of a client's lease (`core/leases.py`): `LEASE_ID_DIGITS` hexadecimal digits in lower case."""
+
 LogRecord: TypeAlias = tuple[Offset, bytes | None, bytes | None, bytes | None]
 """Offset, key, value and header `slkv-rev` of a record in the log. It is a plain tuple, because a replay creates
 millions of them."""
@@ -34,6 +37,13 @@ START: Final = Position(0)
 RESERVED_PREFIX: Final = b"\x00"
 BARRIER_KEY: Final = b"\x00B"
 KEY_LIMIT_BYTES: Final = 4096
+NO_LEASE: Final = LeaseId("")
+LEASE_ID_DIGITS: Final = 16
+
+RECORD_OVERHEAD_BYTES: Final = 21
+"""Largest size of a record without headers, not counting its key and value. These bytes hold the record's length, its
+attributes, the deltas of timestamp and offset, the lengths of key and value, and the header count. All numbers have a
+variable length. Source: Kafka's record batch format, version 2 (KIP-98)."""
 
 
 class ValueObject:

@@ -20,10 +20,11 @@ text:
 | `1043` | Revision 1043 created the key. |
 | `1050 1043 3` | Revision 1050 wrote the key. Revision 1043 created it. This is the third write, with the creation. |
 | `1051 1043 3`, null value | Revision 1051 deleted the key after three writes. |
-| `1051`, null value | Revision 1051 deleted a key that did not exist. |
+| `1051`, null value | Revision 1051 deleted a key that had no revision (`core/foreign_records.py`). |
+| `1060 1060 1 694d77aa9e38260f` | Revision 1060 created the key, and attached it to this lease. |
 
-The numbers are etcd's `mod_revision`, `create_revision` and `version`. In our API, the *version* of a key is its
-`mod_revision`.
+All records of a transaction have the same revision. The numbers are etcd's `mod_revision`, `create_revision` and
+`version`. In our API, the *version* of a key is its `mod_revision`.
 
 The map keeps the header as text, because decoding it for every record would slow down a replay.
 
@@ -47,13 +48,30 @@ from sharedlogkv_replica.core.control_records import (
     Resignation,
     decode_control_record,
 )
-from sharedlogkv_replica.core.records import LogRecord, Offset, Position, Revision
+from sharedlogkv_replica.core.records import (
+    LEASE_ID_DIGITS,
+    NO_LEASE,
+    RECORD_OVERHEAD_BYTES,
+    LeaseId,
+    LogRecord,
+    Offset,
+    Position,
+    Revision,
+)
 
 _DIGITS: Final = 18  # such a number fits 64 bits
-_REV: Final = re.compile(rb"[0-9]{1,%d}( [0-9]{1,%d}){2}" % (_DIGITS, _DIGITS))
+_REV: Final = re.compile(rb"[0-9]{1,%d}(?: [0-9]{1,%d}){2}(?: [0-9a-f]{%d})?" % (_DIGITS, _DIGITS, LEASE_ID_DIGITS))
 
-REV_LIMIT_BYTES: Final = 72
-"""Upper bound of the bytes that the header adds to a record: its name, three numbers and their lengths."""
+REV_LIMIT_BYTES: Final = 88
+"""Upper bound of the bytes that the header adds to a record: its name, three numbers, a lease and the lengths."""
+
+FOREIGN_REV: Final = b"0"
+"""Stands for the header of a foreign record, which has no revision yet. Clients see the version 0."""
+
+
+def record_bound_bytes(key: bytes, value: bytes | None) -> int:
+    """Return an upper bound of the bytes that a record with a header `slkv-rev` adds to a batch."""
+    return RECORD_OVERHEAD_BYTES + REV_LIMIT_BYTES + len(key) + (0 if value is None else len(value))
 
 
 def is_rev(header: bytes) -> bool:
@@ -66,19 +84,33 @@ def revision_of(rev: bytes) -> Revision:
     return Revision(int(rev.partition(b" ")[0]))
 
 
-def build_rev(revision: Revision, previous: bytes | None, *, deletes: bool = False) -> bytes:
+def lease_of(rev: bytes) -> LeaseId:
+    """Return the lease in a header `slkv-rev`; `NO_LEASE` if it has none. This runs for every record."""
+    if len(rev) <= LEASE_ID_DIGITS or rev.count(b" ") < 3:
+        return NO_LEASE
+    return LeaseId(rev[-LEASE_ID_DIGITS:].decode("ascii"))
+
+
+def build_rev(revision: Revision, previous: bytes | None, *, deletes: bool = False, lease: LeaseId = NO_LEASE) -> bytes:
     """Return the header `slkv-rev` of a write.
 
     Args:
         revision: revision of the write.
         previous: the header of the value that the write replaces or deletes; None if the key did not exist.
         deletes: True for a deletion.
+        lease: the lease of the key after the write.
     """
     if previous is None:
-        return b"%d" % revision
-    numbers = previous.split(b" ")
-    created, writes = (numbers[1], int(numbers[2])) if len(numbers) >= 3 else (numbers[0], 1)
-    return b"%d %b %d" % (revision, created, writes if deletes else writes + 1)
+        return b"%d %d 1 %b" % (revision, revision, lease.encode()) if lease else b"%d" % revision
+    created, writes = _parse_origin(previous)
+    rev = b"%d %b %d" % (revision, created, writes if deletes else writes + 1)
+    return b"%b %b" % (rev, lease.encode()) if lease else rev
+
+
+def _parse_origin(rev: bytes) -> tuple[bytes, int]:
+    """Return the revision that created the key, as text, and the number of its writes."""
+    numbers = rev.split(b" ")
+    return (numbers[1], int(numbers[2])) if len(numbers) >= 3 else (numbers[0], 1)
 
 
 class RevisionTracker:

@@ -10,14 +10,18 @@ from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.foreign_records import ForeignRecords
 from sharedlogkv_replica.core.key_index import KeyIndex
+from sharedlogkv_replica.core.leases import LEASE_KEY_PREFIX, Leases
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LogRecord
-from sharedlogkv_replica.core.revisions import is_rev
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, lease_of
 
 Versioned: TypeAlias = tuple[bytes, bytes]
 """Header `slkv-rev` and value of a key (`core/revisions.py`). The version of a key is the revision in this header."""
 
 KEY_OVERHEAD_BYTES: Final = 300
 """Approximate memory that the map takes for each key, beside the key and its value."""
+
+LEASE_OVERHEAD_BYTES: Final = 600
+"""Approximate memory that a lease takes, with its timer and its set of keys."""
 
 NO_LIMIT: Final = 1 << 60
 
@@ -35,6 +39,7 @@ class Store:
             records of other programs with an invalid key.
         records_without_rev: number of applied records with a user key and without a valid header `slkv-rev`.
         foreign: the records of other programs that wait for a revision. The follower updates it.
+        leases: the leases of clients.
     """
 
     __slots__ = (
@@ -44,6 +49,7 @@ class Store:
         "data_bytes",
         "foreign",
         "get",
+        "leases",
         "max_bytes",
         "records_without_rev",
         "skipped_records",
@@ -58,6 +64,7 @@ class Store:
         self.skipped_records = 0
         self.records_without_rev = 0
         self.foreign = ForeignRecords()
+        self.leases = Leases()
         self.get = self._map.get  # the hot path: a look-up without an extra Python call
 
     def __len__(self) -> int:
@@ -65,39 +72,49 @@ class Store:
 
     @property
     def size_bytes(self) -> int:
-        """Size of the store, as `max_bytes` counts it: the sum of `entry_size` over all keys."""
-        return self.data_bytes + KEY_OVERHEAD_BYTES * len(self._map)
+        """Size of the store, as `max_bytes` counts it: the sum of `entry_size` over all keys, and the leases."""
+        return self.data_bytes + KEY_OVERHEAD_BYTES * len(self._map) + LEASE_OVERHEAD_BYTES * len(self.leases.granted)
+
+    def get_visible(self, key: bytes) -> Versioned | None:
+        """Return header and value of a key as clients see them: a foreign record has `FOREIGN_REV`."""
+        found = self._map.get(key)
+        return (FOREIGN_REV, found[1]) if found is not None and key in self.foreign.pending else found
 
     def apply(self, records: Iterable[LogRecord]) -> list[LogRecord]:
-        """Apply records in log order, and return the records with a reserved key.
+        """Apply records in log order, and return the records with a reserved key, except for leases.
 
         A value puts the key, and a null value deletes it. A record without a valid user key (null, empty, longer than
         `KEY_LIMIT_BYTES`, or reserved) is only counted. This is the hot loop of a replay.
         """
-        data, get, index = self._map, self._map.get, self._index
+        data, index, leases = self._map, self._index, self.leases
         grown = skipped = uncounted = 0
         reserved: list[LogRecord] = []
         for record in records:
             offset, key, value, rev = record
             if not key or not key[0] or len(key) > KEY_LIMIT_BYTES:
                 skipped += 1
-                if key and not key[0]:
+                if key and key.startswith(LEASE_KEY_PREFIX):
+                    leases.apply(key, value)
+                elif key and not key[0]:
                     reserved.append(record)
                 continue
             if rev is None or not is_rev(rev):
                 rev = b"%d" % (offset + 1)
                 uncounted += 1
-            if value is not None:
-                old = get(key)
-                data[key] = (rev, value)
-                if old is not None:
-                    grown += len(value) - len(old[1])
-                else:
-                    grown += len(key) + len(value)
-                    if index is not None:
-                        index.add(key)
-            elif (old := data.pop(key, None)) is not None:
+            old = data.get(key)
+            if old is not None:
                 grown -= len(key) + len(old[1])
+                if lease_id := lease_of(old[0]):
+                    leases.detach(lease_id, key)
+            if value is not None:
+                data[key] = (rev, value)
+                grown += len(key) + len(value)
+                if lease_id := lease_of(rev):
+                    leases.attach(lease_id, key)
+                if old is None and index is not None:
+                    index.add(key)
+            elif old is not None:
+                del data[key]
                 if index is not None:
                     index.discard(key)
         self.data_bytes += grown
@@ -137,6 +154,7 @@ class Store:
         self._is_indexed = False
         self.data_bytes = 0
         self.foreign.clear()
+        self.leases.clear()
 
     def scan(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, Versioned]]:
         """Yield the keys from `start` (inclusive) to `end` (exclusive) in byte order, with their versions and values.

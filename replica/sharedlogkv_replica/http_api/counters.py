@@ -4,7 +4,7 @@ import bisect
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-METHODS: Final = ("GET", "HEAD", "PUT", "DELETE", "other")
+METHODS: Final = ("GET", "HEAD", "PUT", "POST", "DELETE", "other")
 STATUS_CLASSES: Final = ("1xx", "2xx", "3xx", "4xx", "5xx")
 LATENCY_BOUNDS_SECONDS: Final[tuple[float, ...]] = (
     0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
@@ -51,7 +51,7 @@ class HttpCounters:
         read_timeouts: reads whose wait exceeded its timeout.
         slow_client_aborts: connections closed because the client stopped reading its responses.
         held_body_bytes: size of the request bodies in memory now that no handler has got yet, complete or not.
-        write_seconds: time from a complete PUT or DELETE to its response, whatever the status.
+        write_seconds: time from a complete write to its response, whatever the status.
         read_wait_seconds: time from a complete request to its response, for the reads that waited.
     """
 

@@ -15,10 +15,10 @@ from typing import Final
 import orjson
 
 from sharedlogkv_replica.core.authorization import Action, Caller, allowed_ranges, key_end
-from sharedlogkv_replica.core.foreign_records import NO_VERSION
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
-from sharedlogkv_replica.core.revisions import revision_of
-from sharedlogkv_replica.core.store import Store, Versioned, prefix_end
+from sharedlogkv_replica.core.revisions import FOREIGN_REV
+from sharedlogkv_replica.core.store import Store, prefix_end
+from sharedlogkv_replica.http_api.items import JsonObject, describe_item
 from sharedlogkv_replica.http_api.problems import RequestRefused
 from sharedlogkv_replica.http_api.urls import parse_number
 
@@ -49,7 +49,7 @@ def parse_span(parameters: Mapping[str, bytes]) -> Span:
     Raises:
         RequestRefused: the limit or the cursor is not valid.
     """
-    limit = parse_number(parameters, "limit", minimum=1, maximum=MAX_LIMIT) or DEFAULT_LIMIT
+    limit = parse_limit(parameters)
     prefix = parameters.get("prefix", b"")
     start = max(prefix, parameters.get("start", b""))
     ends = [end for end in (parameters.get("end"), prefix_end(prefix)) if end is not None]
@@ -62,6 +62,11 @@ def parse_span(parameters: Mapping[str, bytes]) -> Span:
             )
         start = key_end(last)
     return Span(start, min(ends, default=None), limit)
+
+
+def parse_limit(parameters: Mapping[str, bytes]) -> int:
+    """Return the maximum number of items on a page. Raises `RequestRefused` if `limit` is not valid."""
+    return parse_number(parameters, "limit", minimum=1, maximum=MAX_LIMIT) or DEFAULT_LIMIT
 
 
 def encode_cursor(last: bytes) -> str:
@@ -90,7 +95,7 @@ def render_page(store: Store, span: Span, caller: Caller) -> bytes:
     Keys that `caller` may not read are not scanned, so they affect neither the items nor the cursor.
     """
     scans = (store.scan(start, end) for start, end in allowed_ranges(caller, Action.READ, span.start, span.end))
-    items: list[dict[str, str | int]] = []
+    items: list[JsonObject] = []
     size = 0
     last = b""
     document: dict[str, object] = {"items": items}
@@ -99,21 +104,6 @@ def render_page(store: Store, span: Span, caller: Caller) -> bytes:
         if len(items) == span.limit or (items and size > PAGE_BYTES):
             document["cursor"] = encode_cursor(last)
             break
-        items.append(_item(key, versioned, is_foreign=key in store.foreign.pending))
+        items.append(describe_item(key, FOREIGN_REV if key in store.foreign.pending else versioned[0], versioned[1]))
         last = key
     return orjson.dumps(document)
-
-
-def _item(key: bytes, versioned: Versioned, *, is_foreign: bool) -> dict[str, str | int]:
-    rev, value = versioned
-    key_name, key_text = _text("key", key)
-    value_name, value_text = _text("value", value)
-    return {key_name: key_text, value_name: value_text, "version": NO_VERSION if is_foreign else revision_of(rev)}
-
-
-def _text(name: str, raw: bytes) -> tuple[str, str]:
-    """Return (member name, text) of `raw` for JSON: UTF-8 as it is, other bytes in base64 under `<name>Base64`."""
-    try:
-        return name, raw.decode("utf-8")
-    except UnicodeDecodeError:
-        return name + "Base64", base64.b64encode(raw).decode("ascii")

@@ -9,6 +9,7 @@ from sharedlogkv_replica.core.authorization import Caller
 from sharedlogkv_replica.http_api.session import Session
 
 CONTINUE: Final = b"HTTP/1.1 100 Continue\r\n\r\n"
+NO_STORE: Final = b"Cache-Control: no-store\r\n"
 
 _STATUS_LINES: Final = {status.value: f"HTTP/1.1 {status.value} {status.phrase}\r\n".encode() for status in HTTPStatus}
 _BODILESS: Final = frozenset({204, 304})

@@ -13,28 +13,32 @@ import re
 from collections.abc import Mapping
 from typing import Final
 
-from sharedlogkv_replica.core.commands import REQUEST_ID_LIMIT_BYTES, UNCONDITIONAL, Condition, RequestId
+import msgspec
+
 from sharedlogkv_replica.core.foreign_records import NO_VERSION
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.transactions import REQUEST_ID_LIMIT_BYTES, Condition, RequestId, Transaction
 from sharedlogkv_replica.http_api.problems import RequestRefused
 from sharedlogkv_replica.http_api.urls import printable
 
 FIELDS: Final = (b"if-match", b"if-none-match", b"idempotency-key")
 
 _VERSION: Final = re.compile(rb'"(0|[1-9][0-9]{0,17})"')
+_ENCODER: Final = msgspec.msgpack.Encoder(order="deterministic")
 _IDEMPOTENCY_KEY: Final = re.compile(rb"[\x21-\x7e]{1,%d}" % REQUEST_ID_LIMIT_BYTES)
 
 
-def parse_condition(headers: Mapping[bytes, bytes]) -> Condition:
-    """Return the condition of a write from its header fields.
+def parse_condition(headers: Mapping[bytes, bytes], key: bytes) -> Condition | None:
+    """Return the condition on `key` in the header fields of a request; None if there is none.
 
     Raises:
         RequestRefused: a field is neither `*` nor a list of versions.
     """
     match, none_match = headers.get(b"if-match"), headers.get(b"if-none-match")
     if match is None and none_match is None:
-        return UNCONDITIONAL
+        return None
     return Condition(
+        key,
         match=None if match is None else _parse_versions("If-Match", match, weak_comparison=False),
         none_match=None if none_match is None else _parse_versions("If-None-Match", none_match, weak_comparison=True),
     )
@@ -75,27 +79,18 @@ def parse_idempotency_key(headers: Mapping[bytes, bytes]) -> str | None:
     return text.decode("ascii")
 
 
-def build_request_id(
-    idempotency_key: str, *, user: str, key: bytes, value: bytes | None, condition: Condition
-) -> RequestId:
-    """Return the request id of a write: digests of its user and `Idempotency-Key`, and of key, value and condition.
+def build_request_id(idempotency_key: str, *, user: str, transaction: Transaction) -> RequestId:
+    """Return the request id of a write: digests of its user and `Idempotency-Key`, and of its transaction.
 
     Each user has its own ids, so it can neither block nor detect the writes of another user.
     """
-    parts = [key, b"delete" if value is None else b"put", value or b""]
-    parts += [_spell(condition.match), _spell(condition.none_match)]
-    return RequestId(_digest([user.encode(), idempotency_key.encode()]), _digest(parts))
+    return RequestId(digest([user.encode(), idempotency_key.encode()]), digest([_ENCODER.encode(transaction)]))
 
 
-def _digest(parts: list[bytes]) -> str:
-    digest = hashlib.blake2b(digest_size=16)
+def digest(parts: list[bytes]) -> str:
+    """Return a hash of `parts` as 32 hexadecimal digits."""
+    hashed = hashlib.blake2b(digest_size=16)
     for part in parts:
-        digest.update(b"%d:" % len(part))
-        digest.update(part)
-    return digest.hexdigest()
-
-
-def _spell(versions: frozenset[Revision] | None) -> bytes:
-    if versions is None:
-        return b""
-    return b",".join(b"%d" % version for version in sorted(versions)) or b"*"
+        hashed.update(b"%d:" % len(part))
+        hashed.update(part)
+    return hashed.hexdigest()

@@ -47,6 +47,7 @@ PROBLEMS: Final = {
     "key-invalid": ProblemKind(400, "The key is not valid"),
     "key-not-found": ProblemKind(404, "The key does not exist"),
     "key-reserved": ProblemKind(400, "The key is reserved"),
+    "lease-not-found": ProblemKind(404, "The lease does not exist"),
     "log-unavailable": ProblemKind(503, "The log is not available at the moment", retry=True),
     "method-not-allowed": ProblemKind(405, "The method is not allowed here"),
     "no-leader": ProblemKind(503, "No replica leads at the moment", retry=True),
@@ -65,6 +66,7 @@ PROBLEMS: Final = {
     "token-invalid": ProblemKind(400, "The token is malformed"),
     "token-of-another-log": ProblemKind(410, "The token belongs to another log"),
     "too-many-requests": ProblemKind(429, "The caller exceeds its limits", retry=True),
+    "transaction-too-large": ProblemKind(413, "The transaction is too large"),
     "unauthenticated": ProblemKind(401, "The credentials are missing or not valid"),
     "uri-too-long": ProblemKind(414, "The request target or its key is too long"),
     "value-too-large": ProblemKind(413, "The value is too large"),
@@ -74,6 +76,8 @@ PROBLEMS: Final = {
 _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.ConsistencyUnavailable: "consistency-unavailable",
     errors.InvalidToken: "token-invalid",
+    errors.InvalidTransaction: "bad-request",
+    errors.LeaseNotFound: "lease-not-found",
     errors.LogRefused: "log-unavailable",
     errors.LogReplaced: "not-ready",
     errors.LogTruncated: "not-ready",
@@ -86,6 +90,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.StoreFull: "store-full",
     errors.TakeOverRefused: "take-over-refused",
     errors.TokenOfAnotherLog: "token-of-another-log",
+    errors.TransactionTooLarge: "transaction-too-large",
     errors.WaitTimeout: "read-timeout",
 }
 

@@ -16,20 +16,21 @@ from dataclasses import dataclass
 from typing import Final, final
 
 from sharedlogkv_replica.core.authorization import Action, Caller, allowed_ranges, is_allowed, key_end
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RESERVED_PREFIX
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from sharedlogkv_replica.http_api import cors
 from sharedlogkv_replica.http_api.guard import Guard
 from sharedlogkv_replica.http_api.messages import Answer, Request
 from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import percent_decode, split_target
+from sharedlogkv_replica.http_api.urls import check_key, percent_decode, split_target
 
 READ_METHODS: Final = (b"GET", b"HEAD")
 _KEY: Final = "{key}"
+_ID: Final = "{id}"
 
 
 class Scope(enum.Enum):
-    """The keys on which a caller needs an action. With `ANY_KEY`, the endpoint must leave out the other keys."""
+    """The keys on which a caller needs an action. With `ANY_KEY`, the endpoint must check each key itself."""
 
     KEY = "this key"
     ANY_KEY = "at least one prefix"
@@ -38,10 +39,11 @@ class Scope(enum.Enum):
 
 @dataclass(frozen=True, slots=True)
 class Permission:
-    """The permission that an endpoint needs."""
+    """The permission that an endpoint needs: `action`, or else `alternative`, on the keys of `scope`."""
 
     action: Action
     scope: Scope
+    alternative: Action | None = None
 
 
 PUBLIC: Final = None
@@ -54,9 +56,10 @@ class Endpoint:
 
     Attributes:
         methods: the methods.
-        path: the path. `{key}` at its end stands for the rest of the request's path.
+        path: the path. `{key}` at its end stands for the rest of the request's path, and `{id}` for one segment.
         permission: the permission that a caller needs, or `PUBLIC`.
-        route: takes the request, its query and its key, which is empty if the path has none. See `Handler.route`.
+        route: takes the request, its query, and its key or id, which is empty if the path has none. See
+            `Handler.route`.
     """
 
     methods: tuple[bytes, ...]
@@ -73,6 +76,7 @@ class Router:
         self.endpoints = endpoints
         self._guard = guard
         self._key_paths = [each.path.removesuffix(_KEY).encode() for each in endpoints if each.path.endswith(_KEY)]
+        self._id_paths = {each.path.partition(_ID)[0].encode() for each in endpoints if _ID in each.path}
         self._by_path: dict[bytes, dict[bytes, Endpoint]] = {}
         for endpoint in endpoints:
             by_method = self._by_path.setdefault(endpoint.path.removesuffix(_KEY).encode(), {})
@@ -111,7 +115,8 @@ class Router:
             else:
                 caller = guard.admit(request, check_rate=check_rate)
                 _require(caller, endpoint.permission, key)
-                if b"if-match" in request.headers or b"if-none-match" in request.headers:
+                has_condition = b"if-match" in request.headers or b"if-none-match" in request.headers
+                if has_condition and endpoint.permission.scope is Scope.KEY:
                     _require_read_for_condition(caller, key)
                 request.caller = caller
         except AccessDenied as denial:
@@ -120,29 +125,36 @@ class Router:
         return endpoint, query, key
 
     def _match(self, request: Request) -> tuple[Endpoint, bytes, bytes]:
-        """Return the endpoint, the query and the key of `request`.
+        """Return the endpoint, the query, and the key or id of `request`.
 
         Raises:
             RequestRefused: path, method or key are not valid.
         """
         path, query = split_target(request.target)
-        encoded_key = None
-        for key_path in self._key_paths:
-            if path.startswith(key_path):
-                path, encoded_key = key_path, path[len(key_path) :]
-                break
+        path, parameter = self._split_path(path)
         by_method = self._by_path.get(path)
         if by_method is None:
             paths = ", ".join(sorted({each.path for each in self.endpoints}))
             raise RequestRefused("no-such-path", f"the paths of this port are {paths}")
         endpoint = by_method.get(request.method)
         if endpoint is not None:
-            return endpoint, query, b"" if encoded_key is None else _parse_key(encoded_key)
+            return endpoint, query, _parse_key(parameter) if path in self._key_paths else parameter
         methods = b", ".join(sorted(by_method))
         if cors.is_preflight(request):
             return _build_preflight(methods), query, b""
         detail = f"{request.method.decode('ascii')} is not possible here; use {methods.decode()}"
         raise RequestRefused("method-not-allowed", detail, headers=b"Allow: %b\r\n" % methods)
+
+    def _split_path(self, path: bytes) -> tuple[bytes, bytes]:
+        """Return the path as the table has it, and the encoded key or the id in it."""
+        for key_path in self._key_paths:
+            if path.startswith(key_path):
+                return key_path, path[len(key_path) :]
+        for id_path in self._id_paths:
+            if path.startswith(id_path):
+                segment, slash, rest = path[len(id_path) :].partition(b"/")
+                return id_path + _ID.encode() + slash + rest, segment
+        return path, b""
 
 
 def _build_preflight(methods: bytes) -> Endpoint:
@@ -150,21 +162,23 @@ def _build_preflight(methods: bytes) -> Endpoint:
 
 
 def _require(caller: Caller, permission: Permission, key: bytes) -> None:
-    action, scope = permission.action, permission.scope
-    if scope is Scope.KEY:
-        has_permission = is_allowed(caller, action, key, key_end(key))
-    elif scope is Scope.ANY_KEY:
-        has_permission = bool(allowed_ranges(caller, action, b"", None))
-    else:
-        has_permission = is_allowed(caller, action, b"", None)
-    if not has_permission:
+    action, scope, alternative = permission.action, permission.scope, permission.alternative
+    if not _may(caller, action, scope, key) and (alternative is None or not _may(caller, alternative, scope, key)):
         who = f"the user {caller.name!r}" if caller.name else "without an access file, every caller"
         detail = f"{who} lacks a rule that allows {action.value} on {scope.value}"
         raise AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
 
 
+def _may(caller: Caller, action: Action, scope: Scope, key: bytes) -> bool:
+    if scope is Scope.KEY:
+        return is_allowed(caller, action, key, key_end(key))
+    if scope is Scope.ANY_KEY:
+        return bool(allowed_ranges(caller, action, b"", None))
+    return is_allowed(caller, action, b"", None)
+
+
 def _require_read_for_condition(caller: Caller, key: bytes) -> None:
-    if key and not is_allowed(caller, Action.READ, key, key_end(key)):
+    if not is_allowed(caller, Action.READ, key, key_end(key)):
         detail = f"a condition reveals the key's version, so the user {caller.name!r} also needs read on this key"
         raise AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
 
@@ -184,6 +198,4 @@ def _parse_key(text: bytes) -> bytes:
         raise RequestRefused("key-invalid", "the key is empty; to list keys, ask for /v1/kv")
     if len(key) > KEY_LIMIT_BYTES:
         raise RequestRefused("uri-too-long", f"the key has {len(key)} bytes; at most {KEY_LIMIT_BYTES} are possible")
-    if key.startswith(RESERVED_PREFIX):
-        raise RequestRefused("key-reserved", "keys that begin with byte 0x00 are the store's own")
-    return key
+    return check_key(key)

@@ -13,12 +13,13 @@ from typing import Final
 from sharedlogkv_replica.core.authorization import Action
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
-from sharedlogkv_replica.core.revisions import revision_of
+from sharedlogkv_replica.core.revisions import lease_of, revision_of
 from sharedlogkv_replica.core.token import parse_token
 from sharedlogkv_replica.errors import WaitTimeout
-from sharedlogkv_replica.http_api import cors, listing, preconditions, read_options
+from sharedlogkv_replica.http_api import cors, leases, listing, preconditions, read_options, transactions
 from sharedlogkv_replica.http_api.counters import HttpCounters
 from sharedlogkv_replica.http_api.guard import Guard
+from sharedlogkv_replica.http_api.items import JSON_TYPE
 from sharedlogkv_replica.http_api.messages import (
     UNESCAPED_BYTES,
     Answer,
@@ -30,8 +31,8 @@ from sharedlogkv_replica.http_api.messages import (
 )
 from sharedlogkv_replica.http_api.problems import problem, refuse_fields
 from sharedlogkv_replica.http_api.router import READ_METHODS, Endpoint, Permission, Router, Scope
-from sharedlogkv_replica.http_api.state_headers import etag_header, lag_header, state_headers
-from sharedlogkv_replica.http_api.urls import parse_query
+from sharedlogkv_replica.http_api.state_headers import etag_header, lag_header, lease_header, state_headers
+from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, parse_query
 from sharedlogkv_replica.http_api.writes import Writes
 from sharedlogkv_replica.replication.reads import ReadOptions, Reads
 from sharedlogkv_replica.replication.replica import Replica
@@ -41,7 +42,6 @@ KEY_PATH: Final = b"/v1/kv/"
 _FAST_TARGET_BYTES: Final = len(KEY_PATH) + KEY_LIMIT_BYTES
 _FAST_VALUE_BYTES: Final = 32 * 1024
 _LISTING_PARAMETERS: Final = read_options.PARAMETERS | listing.PARAMETERS
-_NO_PARAMETERS: Final[frozenset[str]] = frozenset()
 _FIELDS: Final = frozenset({b"content-range", b"if-unmodified-since", *preconditions.FIELDS, *cors.FIELDS})
 
 # Clients may store a response, but must revalidate it by its ETag before they use it again. Shared caches
@@ -88,10 +88,19 @@ class DataHandler:
         self._fast_head_tick = 0.0
         self._fast_head_revision: Revision | None = None
         self._fast_head_log = b""
+        transaction = transactions.TransactionEndpoint(self._writes, guard)
+        lease = leases.LeaseEndpoints(self._writes)
+        writer = Permission(Action.WRITE, Scope.ANY_KEY)
         endpoints = [
             Endpoint(READ_METHODS, "/v1/kv/{key}", Permission(Action.READ, Scope.KEY), self._route_read),
-            Endpoint((b"PUT", b"DELETE"), "/v1/kv/{key}", Permission(Action.WRITE, Scope.KEY), self._route_write),
+            Endpoint((b"PUT", b"DELETE"), "/v1/kv/{key}", Permission(Action.WRITE, Scope.KEY), self._writes.route),
             Endpoint(READ_METHODS, "/v1/kv", Permission(Action.READ, Scope.ANY_KEY), self._route_listing),
+            Endpoint((b"POST",), "/v1/txn", Permission(Action.READ, Scope.ANY_KEY, Action.WRITE), transaction.route),
+            Endpoint((b"POST",), "/v1/leases", writer, lease.route_grant),
+            Endpoint(READ_METHODS, "/v1/leases", writer, self._route_lease_listing),
+            Endpoint(READ_METHODS, "/v1/leases/{id}", writer, lease.route_describe),
+            Endpoint((b"DELETE",), "/v1/leases/{id}", writer, lease.route_revoke),
+            Endpoint((b"POST",), "/v1/leases/{id}/keepalive", writer, lease.route_keepalive),
             Endpoint(READ_METHODS, "/v1/openapi.yaml", Permission(Action.READ, Scope.ANY_KEY), self._route_openapi),
         ]
         self.router = Router(guard, endpoints)
@@ -119,13 +128,8 @@ class DataHandler:
         """See `Handler`."""
         return self.router.route(request)
 
-    def _route_write(self, request: Request, query: bytes, key: bytes) -> Callable[[], Answer]:
-        if query:
-            parse_query(query, _NO_PARAMETERS)  # refuses every parameter
-        return self._writes.route(request, key)
-
     def _route_openapi(self, _request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
-        parse_query(query, _NO_PARAMETERS)
+        parse_query(query, NO_PARAMETERS)
         return lambda: Response(200, _FRESHNESS + b"Content-Type: application/yaml\r\n", self._openapi)
 
     # --- reads ---
@@ -140,6 +144,21 @@ class DataHandler:
         parameters = parse_query(query, _LISTING_PARAMETERS)
         span = listing.parse_span(parameters)
         return self._admit_read(request, parameters, functools.partial(self._render_page, request, span))
+
+    def _route_lease_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
+        refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
+        # A grant takes no revision, so a token does not guarantee that the map has the lease.
+        parameters = {
+            "consistency": b"linearizable",
+            **parse_query(query, read_options.PARAMETERS | leases.PAGE_PARAMETERS),
+        }
+        page = leases.parse_lease_page(parameters)
+        self._writes.require_leader("leases")
+        return self._admit_read(request, parameters, functools.partial(self._render_lease_page, request, page))
+
+    def _render_lease_page(self, request: Request, page: leases.LeasePage) -> Response:
+        body = leases.render_lease_page(self._replica.store.leases, page, request.require_caller())
+        return Response(200, _FRESHNESS + JSON_TYPE + state_headers(self._replica), body)
 
     def _admit_read(
         self, request: Request, parameters: Mapping[str, bytes], render: Callable[[], Response]
@@ -188,6 +207,7 @@ class DataHandler:
             return problem("key-not-found", "no such key at the revision of this answer's token")
         version, value = revision_of(found[0]), found[1]
         headers = state_headers(self._replica) + etag_header(version, is_weak=key in self._foreign)
+        headers += lease_header(lease_of(found[0]))
         if _matches(request.headers.get(b"if-none-match"), b'"%d"' % version):
             return Response(304, _FRESHNESS + headers)
         return Response(200, _FRESHNESS + _VALUE_TYPE + headers, value)
@@ -199,7 +219,7 @@ class DataHandler:
     # --- fast path ---
 
     def fast_get(self, target: bytes, request: Request) -> bytes | None:
-        """Return the response to a simple GET of an existing key without escapes, otherwise None.
+        """Return the response to a simple GET of an existing key without escapes or lease, otherwise None.
 
         The response is 200 with the value, or 503 if the read is shed.
 
@@ -217,6 +237,7 @@ class DataHandler:
         if (
             not (self._follower.readiness.ready and self._allows_fast_get)
             or (self._foreign and key in self._foreign)
+            or lease_of(rev)
             or len(value) > _FAST_VALUE_BYTES
             or len(target) > _FAST_TARGET_BYTES
         ):

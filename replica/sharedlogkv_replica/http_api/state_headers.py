@@ -1,10 +1,10 @@
-"""Header lines that describe the state behind a response: token, version (ETag) and lag.
+"""Header lines that describe the state behind a response: token, version (ETag), lease and lag.
 
 The token of a response is never older than the token of its request. So a client can always send the latest token that
 it received, whatever the status was, and never sees older data than before.
 """
 
-from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.records import LeaseId, Revision
 from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import InvalidToken
 from sharedlogkv_replica.replication.replica import Replica
@@ -41,6 +41,11 @@ def token_header(log_id: str, revision: Revision) -> bytes:
 def lag_header(replica: Replica) -> bytes:
     """Return the lag of the map behind the log; nothing while the replica is not ready."""
     return b"SLKV-Lag-Ms: %d\r\n" % replica.lag_ms() if replica.follower.readiness.ready else b""
+
+
+def lease_header(lease_id: LeaseId) -> bytes:
+    """Return the lease of a key; nothing for `NO_LEASE`."""
+    return b"SLKV-Lease: %b\r\n" % lease_id.encode() if lease_id else b""
 
 
 def etag_header(version: Revision, *, is_weak: bool = False) -> bytes:

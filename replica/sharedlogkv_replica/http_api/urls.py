@@ -8,7 +8,10 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import unquote_to_bytes
 
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RESERVED_PREFIX
 from sharedlogkv_replica.http_api.problems import RequestRefused
+
+NO_PARAMETERS: Final[frozenset[str]] = frozenset()
 
 _BROKEN_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 
@@ -18,6 +21,21 @@ def percent_decode(text: bytes) -> bytes | None:
     if b"%" not in text:
         return text
     return None if _BROKEN_ESCAPE.search(text) else unquote_to_bytes(text)
+
+
+def check_key(key: bytes) -> bytes:
+    """Return `key` if users may have such a key.
+
+    Raises:
+        RequestRefused: the key is empty, too long or reserved.
+    """
+    if not key:
+        raise RequestRefused("key-invalid", "the key is empty")
+    if len(key) > KEY_LIMIT_BYTES:
+        raise RequestRefused("key-invalid", f"the key has {len(key)} bytes; at most {KEY_LIMIT_BYTES} are possible")
+    if key.startswith(RESERVED_PREFIX):
+        raise RequestRefused("key-reserved", "keys that begin with byte 0x00 are the store's own")
+    return key
 
 
 def split_target(target: bytes) -> tuple[bytes, bytes]:

@@ -28,7 +28,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
+from sharedlogkv_replica.core.records import RECORD_OVERHEAD_BYTES, Batch, Entry, Offset, Position
 from sharedlogkv_replica.errors import LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
@@ -38,11 +38,6 @@ if TYPE_CHECKING:
 
 BATCH_OVERHEAD_BYTES: Final = 61
 """Size of a batch without its records. Source: Kafka's record batch format, version 2 (KIP-98)."""
-
-RECORD_OVERHEAD_BYTES: Final = 21
-"""Largest size of a record without headers, not counting its key and value. These bytes hold the record's length, its
-attributes, the deltas of timestamp and offset, the lengths of key and value, and the header count. All numbers have a
-variable length. Source: as above."""
 
 REV_HEADER: Final = "slkv-rev"
 """Name of the record header with the revision (`core/revisions.py`)."""

@@ -20,6 +20,7 @@ from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
     FRAME_TARGET_BYTES,
     MESSAGE_OVERHEAD_BYTES,
+    RESPONSES_LIMIT_BYTES,
     FrameSplitter,
     GoAway,
     Outbox,
@@ -30,7 +31,6 @@ from sharedlogkv_replica.peers.messages import (
 )
 from sharedlogkv_replica.replication.leader import PeerReport
 
-_RESPONSES_LIMIT_BYTES = 2 * FRAME_TARGET_BYTES
 _WRITE_BUFFER_BYTES = 4 * FRAME_TARGET_BYTES  # asyncio's default of 64 KiB is less than one frame
 
 
@@ -202,7 +202,7 @@ class PeerClientConnection(asyncio.Protocol):
         self._transport.write(proof)
         self.peer = challenge.name
         self.request_limit_bytes = challenge.frame_limit_bytes
-        self._splitter.limit_bytes = _RESPONSES_LIMIT_BYTES
+        self._splitter.limit_bytes = RESPONSES_LIMIT_BYTES
         self._is_authenticated = True
         self._counters.connections += 1
         self._counters.open_connections += 1

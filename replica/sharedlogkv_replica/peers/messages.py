@@ -19,23 +19,17 @@ decoded ends its connection.
 
 import struct
 from collections.abc import Iterator
-from typing import Final, TypeAlias, assert_never
+from typing import Final, TypeAlias
 
 import msgspec
 
-from sharedlogkv_replica.core.commands import (
-    UNCONDITIONAL,
-    Condition,
-    ConditionFailed,
-    RequestId,
-    RequestMismatch,
-    Write,
-    WriteResult,
-    Written,
-)
+from sharedlogkv_replica.core.batch_planner import READ_LIMIT_BYTES
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Offset, Position, Revision
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Offset, Position
+from sharedlogkv_replica.core.transactions import LeaseState, Transaction, TransactionResult, WriteResult
 from sharedlogkv_replica.errors import (
+    InvalidTransaction,
+    LeaseNotFound,
     LogRefused,
     LogUnavailable,
     NoLeader,
@@ -45,31 +39,30 @@ from sharedlogkv_replica.errors import (
     RecordTooLarge,
     ReplicaError,
     StoreFull,
+    TransactionTooLarge,
 )
 
-PROTOCOL_VERSION: Final = 1
+PROTOCOL_VERSION: Final = 2
 FRAME_TARGET_BYTES: Final = 256 * 1024
 """Size up to which messages share one frame. A larger message gets its own frame."""
 
 MESSAGE_OVERHEAD_BYTES: Final = 64
 """Upper bound of the size of a message, without its bytes, texts and versions."""
 
+RESPONSES_LIMIT_BYTES: Final = READ_LIMIT_BYTES + 2 * FRAME_TARGET_BYTES
+"""Size of the largest frame with responses."""
+
 _LENGTH: Final = struct.Struct("!I")
-_VERSION_BYTES: Final = 9  # largest integer in msgpack
-_CONDITIONS_LIMIT_BYTES: Final = 64 * 1024  # upper bound of all versions in the header fields of one HTTP request
+_ITEM_BYTES: Final = 96  # upper bound of the encoded size of an item, without its key and value
+_TRANSACTION_OVERHEAD_BYTES: Final = 64 * 1024  # upper bound of a transaction beyond the body of its HTTP request
 _TEXT_LIMIT: Final = 1_000  # characters; longer error texts are cut
 
 
 class WriteRequest(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False):
-    """A write that the leader shall carry out: the fields of `Write`, and the time that the client will wait."""
+    """A transaction that the leader shall carry out, and the time that the client will wait."""
 
-    key: bytes
-    value: bytes | None
+    transaction: Transaction
     timeout_seconds: float
-    match: frozenset[Revision] | None
-    none_match: frozenset[Revision] | None
-    request_id: str | None
-    fingerprint: str | None
 
 
 class ReadIndexRequest(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
@@ -95,29 +88,14 @@ class ReportRequest(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=Fals
 PeerRequest: TypeAlias = WriteRequest | ReadIndexRequest | LeadershipRequest | ReportRequest
 
 
-class WrittenResponse(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False):
-    """Carries a `Written`."""
+class WriteResponse(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False):
+    """The result of a `WriteRequest`."""
 
     number: int
-    revision: Revision
-    repeated: bool
+    result: WriteResult
 
 
-class ConditionFailedResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
-    """Carries a `ConditionFailed`."""
-
-    number: int
-    version: Revision | None
-    revision: Revision
-
-
-class MismatchResponse(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):
-    """Carries a `RequestMismatch`."""
-
-    number: int
-
-
-class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=False):
+class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
     """A write has failed; `kind` is a key of `_ERRORS`."""
 
     number: int
@@ -125,39 +103,31 @@ class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=Fals
     text: str
 
 
-class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):
+class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):
     """The read index; None if the peer has no valid lease."""
 
     number: int
     index: Offset | None
 
 
-class LeadershipResponse(msgspec.Struct, frozen=True, array_like=True, tag=6, gc=False):
+class LeadershipResponse(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=False):
     """Answer to a `LeadershipRequest`."""
 
     number: int
     is_leader: bool
 
 
-class ReportResponse(msgspec.Struct, frozen=True, array_like=True, tag=7, gc=False):
+class ReportResponse(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):
     """Acknowledges a report."""
 
     number: int
 
 
-class GoAway(msgspec.Struct, frozen=True, array_like=True, tag=8, gc=False):
+class GoAway(msgspec.Struct, frozen=True, array_like=True, tag=6, gc=False):
     """Asks the client to send no more requests, and to close the connection after the last response."""
 
 
-PeerResponse: TypeAlias = (
-    WrittenResponse
-    | ConditionFailedResponse
-    | MismatchResponse
-    | ErrorResponse
-    | ReadIndexResponse
-    | LeadershipResponse
-    | ReportResponse
-)
+PeerResponse: TypeAlias = WriteResponse | ErrorResponse | ReadIndexResponse | LeadershipResponse | ReportResponse
 PeerMessage: TypeAlias = PeerRequest | PeerResponse | GoAway
 
 _ENCODER: Final = msgspec.msgpack.Encoder()
@@ -169,6 +139,9 @@ _ERRORS: Final[dict[str, type[ReplicaError]]] = {
     "log-unavailable": LogUnavailable,
     "log-refused": LogRefused,
     "record-too-large": RecordTooLarge,
+    "invalid-transaction": InvalidTransaction,
+    "transaction-too-large": TransactionTooLarge,
+    "lease-not-found": LeaseNotFound,
     "store-full": StoreFull,
     "outcome-unknown": OutcomeUnknown,
 }
@@ -177,7 +150,7 @@ _KINDS: Final = {error: kind for kind, error in _ERRORS.items()}
 
 def frame_limit_bytes(value_limit_bytes: int) -> int:
     """Return the largest frame that a replica accepts if clients may write values of `value_limit_bytes`."""
-    largest = value_limit_bytes + KEY_LIMIT_BYTES + _CONDITIONS_LIMIT_BYTES
+    largest = value_limit_bytes + KEY_LIMIT_BYTES + _TRANSACTION_OVERHEAD_BYTES
     return max(FRAME_TARGET_BYTES, largest) + MESSAGE_OVERHEAD_BYTES
 
 
@@ -292,61 +265,27 @@ class Outbox:
         self._size_bytes = 0
 
 
-def write_bound_bytes(write: Write) -> int:
-    """Return an upper bound of the encoded size of the request for `write`."""
-    size = MESSAGE_OVERHEAD_BYTES + len(write.key) + len(write.value or b"")
-    if write.request is not None:
-        size += len(write.request.id) + len(write.request.fingerprint)
-    if write.condition is not UNCONDITIONAL:
-        size += _VERSION_BYTES * (len(write.condition.match or ()) + len(write.condition.none_match or ()))
-    return size
-
-
 def response_bound_bytes(response: PeerResponse) -> int:
     """Return an upper bound of the encoded size of `response`."""
     if isinstance(response, ErrorResponse):
         return MESSAGE_OVERHEAD_BYTES + 4 * len(response.text)  # UTF-8 has at most four bytes a character
-    return MESSAGE_OVERHEAD_BYTES
-
-
-def request_of(write: Write, *, timeout_seconds: float) -> WriteRequest:
-    """Return the request that carries `write`."""
-    condition, request = write.condition, write.request
-    return WriteRequest(
-        write.key,
-        write.value,
-        timeout_seconds,
-        condition.match,
-        condition.none_match,
-        None if request is None else request.id,
-        None if request is None else request.fingerprint,
-    )
-
-
-def write_of(request: WriteRequest) -> Write:
-    """Return the write that `request` carries."""
-    condition, request_id = UNCONDITIONAL, None
-    if request.match is not None or request.none_match is not None:
-        condition = Condition(request.match, request.none_match)
-    if request.request_id is not None:
-        request_id = RequestId(request.request_id, request.fingerprint or "")
-    return Write(request.key, request.value, condition, request_id)
+    size_bytes = MESSAGE_OVERHEAD_BYTES
+    if isinstance(response, WriteResponse) and isinstance(response.result, TransactionResult):
+        for result in response.result.results:
+            size_bytes += MESSAGE_OVERHEAD_BYTES
+            if isinstance(result, list):
+                size_bytes += sum(_ITEM_BYTES + len(key) + len(value) for key, _, value in result)
+            elif isinstance(result, LeaseState):
+                size_bytes += sum(_ITEM_BYTES + len(key) for key in result.keys)
+    return size_bytes
 
 
 def response_of(number: int, result: WriteResult | BaseException) -> PeerResponse:
     """Return the response that carries `result`. An error without an entry in `_ERRORS` becomes an unknown outcome."""
-    match result:
-        case Written(revision=revision, repeated=repeated):
-            return WrittenResponse(number, revision, repeated)
-        case ConditionFailed(version=version, revision=revision):
-            return ConditionFailedResponse(number, version, revision)
-        case RequestMismatch():
-            return MismatchResponse(number)
-        case BaseException():
-            kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
-            return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
-        case _:
-            assert_never(result)
+    if not isinstance(result, BaseException):
+        return WriteResponse(number, result)
+    kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
+    return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
 
 
 def result_of(response: PeerResponse) -> WriteResult | ReplicaError:
@@ -354,14 +293,8 @@ def result_of(response: PeerResponse) -> WriteResult | ReplicaError:
 
     A response to another kind of request says nothing about the write, so the outcome is unknown.
     """
-    match response:
-        case WrittenResponse(revision=revision, repeated=repeated):
-            return Written(revision, repeated)
-        case ConditionFailedResponse(version=version, revision=revision):
-            return ConditionFailed(version, revision)
-        case MismatchResponse():
-            return RequestMismatch()
-        case ErrorResponse(kind=kind, text=text):
-            return _ERRORS.get(kind, OutcomeUnknown)(text)
-        case _:
-            return OutcomeUnknown("the leader's response was to another request")
+    if isinstance(response, WriteResponse):
+        return response.result
+    if isinstance(response, ErrorResponse):
+        return _ERRORS.get(response.kind, OutcomeUnknown)(response.text)
+    return OutcomeUnknown("the leader's response was to another request")

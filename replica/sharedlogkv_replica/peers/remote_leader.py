@@ -15,9 +15,9 @@ from typing import Final, TypeAlias
 
 from sharedlogkv_replica.aio.deadlines import Deadlines
 from sharedlogkv_replica.aio.tls_client import TlsClient
-from sharedlogkv_replica.core.commands import WriteResult
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.transactions import WriteResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.peers.address import parse_address
 from sharedlogkv_replica.peers.client_connection import PeerClientConnection
@@ -32,9 +32,8 @@ from sharedlogkv_replica.peers.messages import (
     PeerResponse,
     ReadIndexRequest,
     ReadIndexResponse,
-    request_of,
+    WriteRequest,
     result_of,
-    write_bound_bytes,
 )
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.pending_write import PendingWrite
@@ -129,12 +128,12 @@ class RemoteLeader:
         """See `Leader`."""
         connection = self._connection
         assert connection is not None, "a write was sent before the leader was ready"
-        size, limit = write_bound_bytes(pending.write), connection.request_limit_bytes
+        size, limit = pending.size_bytes, connection.request_limit_bytes
         if size > limit:
             pending.fail_attempt(RecordTooLarge(f"a write of about {size} bytes exceeds the {limit} of the leader"))
             return
         left_seconds = pending.deadline - asyncio.get_running_loop().time()
-        request = request_of(pending.write, timeout_seconds=max(0.001, left_seconds * LEADER_TIMEOUT_SHARE))
+        request = WriteRequest(pending.transaction, timeout_seconds=max(0.001, left_seconds * LEADER_TIMEOUT_SHARE))
         self._unanswered.add(pending)
         self._connector.counters.writes += 1
         connection.send(request, functools.partial(self._end_write, pending), size_bytes=size)
@@ -194,7 +193,7 @@ class RemoteLeader:
             self.task.cancel()
         else:
             self._connection.close_when_idle()
-        repeatable = [pending for pending in self._unanswered if pending.write.request is not None]
+        repeatable = [pending for pending in self._unanswered if pending.is_repeatable]
         for pending in repeatable:
             self._unanswered.discard(pending)
         return repeatable

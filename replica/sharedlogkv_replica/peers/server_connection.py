@@ -19,7 +19,7 @@ import secrets
 from typing import TYPE_CHECKING, assert_never, cast
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
-from sharedlogkv_replica.core.commands import WriteResult
+from sharedlogkv_replica.core.transactions import WriteResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused, ReplicaError
 from sharedlogkv_replica.peers.handshake import (
     HANDSHAKE_FRAME_LIMIT_BYTES,
@@ -42,7 +42,6 @@ from sharedlogkv_replica.peers.messages import (
     decode_requests,
     response_bound_bytes,
     response_of,
-    write_of,
 )
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.pending_write import PendingWrite
@@ -191,7 +190,7 @@ class PeerServerConnection(asyncio.Protocol):
             self._send(response_of(number, NoLeader("the leader stops")))
             return
         deadline = asyncio.get_running_loop().time() + request.timeout_seconds
-        pending = PendingWrite(write_of(request), deadline, self._completions)
+        pending = PendingWrite(request.transaction, deadline, self._completions)
         self._open_requests += 1
         self._open_request_bytes += pending.size_bytes
         pending.add_done_callback(functools.partial(self._finish, number, pending.size_bytes))

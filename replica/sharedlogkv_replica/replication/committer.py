@@ -31,7 +31,7 @@ The result of the append decides about the writes, and about the claim:
 | `OutcomeUnknown` without a term | fail with this error | there is none |
 
 After a failure, the next batch tests the log, and new writes are refused until it ends (a half-open circuit breaker).
-If a batch of several records is too large for the log, its writes are sent again in smaller batches.
+If a batch of several writes is too large for the log, its writes are sent again in smaller batches.
 
 Caller's duties: run `run()` in one supervised task, and await `drain()` before cancelling it. In the write mode
 `Leader`, call `record_applied` for each control record that the map applies, and `map_lost` when the map is dropped.
@@ -61,7 +61,7 @@ from sharedlogkv_replica.core.election import Election
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.ownership import first_revision_after_take_over
 from sharedlogkv_replica.core.records import BARRIER, RESERVED_PREFIX, Entry, Offset, Revision
-from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
+from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.errors import (
     Fenced,
     LogRefused,
@@ -71,7 +71,7 @@ from sharedlogkv_replica.errors import (
     RecordTooLarge,
     ReplicaError,
 )
-from sharedlogkv_replica.log.base import SharedLog, entry_bound_bytes
+from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.follower import Follower
@@ -274,6 +274,7 @@ class Committer:
     def start_term(self, term: Term) -> None:
         """Accept writes from now on, in the term of the last claim."""
         self.term = term
+        self._follower.store.leases.restart_timers()
         self.queue.refusal = None
         self._wake.set()
 
@@ -440,7 +441,9 @@ class Committer:
             revision = self._committed_revision if is_map_behind else follower.revisions.revision
             if ownership is not None and follower.ownership.current is not None:
                 revision = first_revision_after_take_over(revision, now_us=time.time_ns() // 1000)
-        planner = BatchPlanner(follower.store, revision=revision, window=self._window)
+        planner = BatchPlanner(
+            follower.store, revision=revision, room_bytes=self.queue.batch_room_bytes, now=self._clock()
+        )
         if is_map_behind:
             return planner, []
         if ownership is not None:
@@ -462,7 +465,7 @@ class Committer:
         self._next_rewrite_at = self._clock() + REWRITE_INTERVAL_SECONDS
         room_bytes = self.queue.batch_room_bytes
         for key, (_, value) in self._follower.store.foreign.pending.items():
-            size_bytes = entry_bound_bytes(Entry(key, value)) + REV_LIMIT_BYTES
+            size_bytes = record_bound_bytes(key, value)
             if size_bytes > self.queue.batch_room_bytes:
                 continue
             room_bytes -= size_bytes
@@ -556,8 +559,9 @@ class Committer:
 
     def _process_failure(self, batch: SentBatch, error: ReplicaError, *, records: int) -> None:
         """End the writes of a batch that was not acknowledged. `records` does not include control records."""
-        if isinstance(error, RecordTooLarge) and records > 1:  # the log accepts less than it has reported
-            self.queue.batch_records = records // 2
+        parts = len(batch.writes) or records  # a transaction can't be split
+        if isinstance(error, RecordTooLarge) and parts > 1:  # the log accepts less than it has reported
+            self.queue.batch_records = parts // 2
             self.in_doubt.take_back(batch)
             return
         if not isinstance(error, (Fenced, RecordTooLarge)):  # these two are not outages of the log

@@ -37,8 +37,7 @@ class Leader(Protocol):
         The errors of `pending`:
             NoLeader: the replica does not lead, or no longer leads; nothing was written.
             LogUnavailable: nothing was written.
-            RecordTooLarge: nothing was written.
-            StoreFull: nothing was written.
+            ReplicaError: an error of `BatchPlanner.add`; nothing was written.
             LogRefused: nothing was written.
             OutcomeUnknown: the write may be in the log, or may still get there before the next leader's claim.
         """
@@ -63,7 +62,7 @@ class Leader(Protocol):
     def retire(self) -> Sequence[PendingWrite]:
         """Send no more writes to this leader, because another replica leads now.
 
-        Return the sent writes that have a request id, for the next leader. The other writes still wait for this
+        Return the sent writes that are repeatable, for the next leader. The other writes still wait for this
         leader's answers.
         """
         ...

@@ -8,6 +8,7 @@ The path of a write, and the path of a change of the leader:
 """
 
 import asyncio
+import functools
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -24,6 +25,7 @@ from sharedlogkv_replica.replication.committer import Committer
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.leader import ConnectLeader
+from sharedlogkv_replica.replication.lease_expiry import expire_leases
 from sharedlogkv_replica.replication.local_leader import LocalLeader
 from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
 
@@ -102,6 +104,7 @@ class LeaderMode:
             on_view=self._on_view,
             clock=clock,
         )
+        self._expire_leases = functools.partial(expire_leases, follower.store.leases, committer, clock=clock)
         self.local_leader = LocalLeader(committer, self.election_driver, follower)
         self.write_router = WriteRouter(
             self.local_leader, WriteRouterLimits(settings.write_timeout_seconds), connect=connect
@@ -127,9 +130,11 @@ class LeaderMode:
         return f"writes fail because the leader {view.name} at {view.address} can't be reached ({failure}): {cause}"
 
     async def run(self) -> None:
-        """Run the election until cancelled. An exception is a bug."""
+        """Run the election and the expiry of leases until cancelled. An exception is a bug."""
         try:
-            await self.election_driver.run()
+            async with asyncio.TaskGroup() as tasks:
+                tasks.create_task(self.election_driver.run(), name="election")
+                tasks.create_task(self._expire_leases(), name="lease-expiry")
         finally:
             self.write_router.close()
 

@@ -1,4 +1,4 @@
-"""A write from its arrival to its answer.
+"""A write from its arrival to its answer. A write is a client's request that the leader must plan: any transaction.
 
 All parts that handle a write share one `PendingWrite`: the server that answers the client, the write router, the
 committer that appends it, and the connection to a leader on another replica. At any time, one part is responsible for
@@ -10,30 +10,47 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
-from sharedlogkv_replica.core.commands import REQUEST_ID_LIMIT_BYTES, Write, WriteResult
-from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
+from sharedlogkv_replica.core.transactions import Delete, Get, Operation, Put, Transaction, WriteResult, is_read_only
 from sharedlogkv_replica.errors import ReplicaError
-from sharedlogkv_replica.log.base import RECORD_OVERHEAD_BYTES
 
-REQUEST_BYTES: Final = 64
-"""Maximum size of one request in a batch header, without its id: revision, fingerprint and quotes."""
+_PART_BYTES: Final = 64
+"""Upper bound of the encoded size of a transaction, a condition or an operation, without texts, bytes and versions."""
+_VERSION_BYTES: Final = 9  # largest integer in msgpack
 
-REQUEST_LIMIT_BYTES: Final = REQUEST_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
-"""Maximum size of one request in a batch header. JSON may double the length of an id."""
+
+def transaction_bound_bytes(transaction: Transaction) -> int:
+    """Return an upper bound of the size of `transaction` in a message to the leader."""
+    size_bytes = _PART_BYTES + 4 * len(transaction.user)  # UTF-8 has at most four bytes a character
+    size_bytes += _branch_bound_bytes(transaction.then) + _branch_bound_bytes(transaction.otherwise)
+    conditions, request = transaction.conditions, transaction.request
+    for condition in conditions:
+        size_bytes += _PART_BYTES + len(condition.key) + len(condition.value or b"")
+        size_bytes += _VERSION_BYTES * (len(condition.match or ()) + len(condition.none_match or ()))
+    return size_bytes if request is None else size_bytes + len(request.id) + len(request.fingerprint)
+
+
+def _branch_bound_bytes(branch: tuple[Operation, ...]) -> int:
+    size_bytes = _PART_BYTES * len(branch)
+    for operation in branch:
+        if isinstance(operation, Put):
+            size_bytes += len(operation.key) + len(operation.value)
+        elif isinstance(operation, (Delete, Get)):
+            size_bytes += len(operation.key)
+    return size_bytes
 
 
 class PendingWrite(Promise[WriteResult]):
     """A write whose result is not known yet.
 
     Args:
-        write: the write.
+        transaction: the transaction to carry out.
         deadline: time by which it must be answered (event loop's clock, seconds).
         completions: runs the callback of the server.
         on_failure: called with this object and the error after each failed attempt. It makes another attempt, or ends
             the write with `set_exception`. Without it, the first error ends the write.
 
     Attributes:
-        size_bytes: maximum number of bytes that the write adds to a batch.
+        size_bytes: size of the transaction, for the limits of queues and connections.
         is_in_batch: True while the write is in a batch that was sent to the log.
         has_unknown_attempt: True if an earlier attempt may have written it.
         last_leader: the leader to which the write router has sent it last; None before.
@@ -48,28 +65,29 @@ class PendingWrite(Promise[WriteResult]):
         "on_failure",
         "on_success",
         "size_bytes",
-        "write",
+        "transaction",
     )
 
     def __init__(
         self,
-        write: Write,
+        transaction: Transaction,
         deadline: float,
         completions: CompletionQueue,
         on_failure: "Callable[[PendingWrite, ReplicaError], object] | None" = None,
     ) -> None:
         super().__init__(completions)
-        self.write = write
+        self.transaction = transaction
         self.deadline = deadline
         self.on_failure = on_failure
         self.on_success: Callable[[], object] | None = None
         self.last_leader: object = None
         self.is_in_batch = self.has_unknown_attempt = False
-        self.size_bytes = RECORD_OVERHEAD_BYTES + REV_LIMIT_BYTES + len(write.key) + len(write.value or b"")
-        if write.request is not None:
-            request_id = write.request.id
-            escapes = request_id.count('"') + request_id.count("\\")  # JSON adds a character for each
-            self.size_bytes += REQUEST_BYTES + len(request_id) + escapes
+        self.size_bytes = transaction_bound_bytes(transaction)
+
+    @property
+    def is_repeatable(self) -> bool:
+        """True if a second attempt does no harm: the write has a request id, or it is read-only."""
+        return self.transaction.request is not None or is_read_only(self.transaction)
 
     def set_result(self, result: WriteResult) -> None:
         """End the write with its result."""

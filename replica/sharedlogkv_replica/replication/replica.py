@@ -11,16 +11,16 @@ from typing import Any, Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.control_records import Ownership
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView
 from sharedlogkv_replica.core.ownership import OwnershipTracker
 from sharedlogkv_replica.core.readiness import Readiness, Reason
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Offset, Position, Revision
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
 from sharedlogkv_replica.core.store import NO_LIMIT, Store
+from sharedlogkv_replica.core.transactions import Transaction
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import (
     LogRefused,
@@ -31,7 +31,7 @@ from sharedlogkv_replica.errors import (
     TakeOverRefused,
     WaitTimeout,
 )
-from sharedlogkv_replica.log.base import RECORD_OVERHEAD_BYTES, LogDescription, SharedLog
+from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.committer import Committer
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.leader import ConnectLeader
@@ -311,23 +311,22 @@ class Replica:
         self._take_over_timer = None
         self.ownership.request_take_over(None)
 
-    def write(self, write: Write) -> PendingWrite:
-        """Carry out a write. The returned promise ends with its result.
+    def write(self, transaction: Transaction) -> PendingWrite:
+        """Carry out a transaction. The returned promise ends with its result.
 
-        Only the write mode `Leader` supports conditions and request ids.
+        Without a leader, the transaction must be a single put or delete of one key, without a lease and a request id.
 
         The promise's errors:
-            RecordTooLarge: the log does not accept a record of this size; nothing was written.
-            StoreFull: the store has no room for the write; nothing was written.
+            ReplicaError: an error of `BatchPlanner.add`; nothing was written.
             NoLeader: there is no leader; nothing was written.
             LogUnavailable: the log is unreachable, or too many writes wait for it; nothing was written.
             OutcomeUnknown: the write was sent, and there was no answer in time.
             LogRefused: this replica has no permission to write to the log, is read-only, or the log has another owner.
         """
         if self.leader_mode is not None and self.ownership.refusal is None:
-            return self.leader_mode.write_router.write(write)
+            return self.leader_mode.write_router.write(transaction)
         deadline = asyncio.get_running_loop().time() + self._write_timeout_seconds
-        pending = PendingWrite(write, deadline, self._completions)
+        pending = PendingWrite(transaction, deadline, self._completions)
         if self.ownership.refusal is not None:
             pending.fail_attempt(LogRefused(self.ownership.refusal))
         elif self.committer is None:
@@ -440,6 +439,7 @@ class Replica:
                 "dataBytes": self.store.data_bytes,
                 "sizeBytes": self.store.size_bytes,
                 "maxBytes": self.store.max_bytes,
+                "leases": len(self.store.leases.granted),
             },
         }
 

@@ -3,6 +3,16 @@
 They wait in a queue for the next batch. The queue is limited in number and size, and every write has a deadline, so
 writes do not pile up during overload and outages. A write that does not fit is refused at once.
 
+The planner knows the result of a write before the batch is appended, but the answer must not leave too early:
+
+| the write | is answered |
+|---|---|
+| repeats a request that is in the log, or exceeds a limit | at once |
+| adds nothing to a batch that is still empty | at once if the leader's lease holds, otherwise with the batch |
+| any other | when the batch is acknowledged |
+
+Without a lease, another leader may have changed the map. The acknowledgement of the batch rules this out.
+
 The functions here run for each write, and `replication/committer.py` works for each batch.
 """
 
@@ -11,22 +21,29 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias
 
+import msgspec
+
 from sharedlogkv_replica.aio.deadlines import Deadlines
-from sharedlogkv_replica.core.batch_planner import BatchPlanner, Certainty, PlannedResult
-from sharedlogkv_replica.core.commands import ConditionFailed, WriteResult, Written
+from sharedlogkv_replica.core.batch_planner import REQUEST_BYTES, BatchPlanner
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.transactions import REQUEST_ID_LIMIT_BYTES, TransactionResult, WriteResult
 from sharedlogkv_replica.errors import (
+    InvalidTransaction,
+    LeaseNotFound,
     LogUnavailable,
     NoLeader,
     OutcomeUnknown,
     RecordTooLarge,
     ReplicaError,
     StoreFull,
+    TransactionTooLarge,
 )
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
 from sharedlogkv_replica.replication.commit_delay import CommitDelay
-from sharedlogkv_replica.replication.pending_write import REQUEST_LIMIT_BYTES, PendingWrite
+from sharedlogkv_replica.replication.pending_write import PendingWrite
+
+REQUEST_LIMIT_BYTES: Final = REQUEST_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
+"""Maximum size of one request in a batch header. JSON may double the length of an id."""
 
 BATCH_HEADER_BYTES: Final = 1024
 """Maximum size of a batch header without its requests: five numbers, and the names of a few standbys."""
@@ -35,23 +52,26 @@ SINGLE_RECORD_OVERHEAD_BYTES: Final = BATCH_OVERHEAD_BYTES + BATCH_HEADER_BYTES 
 """Maximum size of a batch of one record, without this record."""
 
 BATCH_RECORDS: Final = 500
-"""Maximum number of records in one batch, without the batch header. Reads do not wait long while it is processed."""
+"""A batch takes no further write once it has this many records or writes. So reads do not wait long while it is
+processed. A single transaction may have more records."""
 
-PlannedWrite: TypeAlias = tuple[PendingWrite, PlannedResult]
+PlannedWrite: TypeAlias = tuple[PendingWrite, WriteResult | LeaseNotFound]
 
 
 @dataclass(slots=True)
 class WriteCounters:
-    """Number of writes by result, since the start. Only writes of clients count, not barriers, claims and heartbeats.
+    """Number of writes by result, since the start. Barriers, claims and heartbeats do not count.
 
     Attributes:
         batches: acknowledged batches that contain a write.
         written: writes that the log has acknowledged.
         repeated: repetitions of an earlier request, which were answered with its result.
-        condition_failures: writes whose condition did not hold.
+        condition_failures: writes without a record whose condition did not hold.
+        unchanged: other writes without a record, such as keepalives and deletions of missing keys.
         mismatches: writes whose idempotency key belongs to another write.
         unavailable: failed with `LogUnavailable`.
-        too_large: failed with `RecordTooLarge`.
+        too_large: failed with `RecordTooLarge` or `TransactionTooLarge`.
+        invalid: failed with `InvalidTransaction` or `LeaseNotFound`.
         store_full: failed with `StoreFull`.
         refused: failed with `LogRefused`.
         unknown: failed with `OutcomeUnknown`.
@@ -61,9 +81,11 @@ class WriteCounters:
     written: int = 0
     repeated: int = 0
     condition_failures: int = 0
+    unchanged: int = 0
     mismatches: int = 0
     unavailable: int = 0
     too_large: int = 0
+    invalid: int = 0
     store_full: int = 0
     refused: int = 0
     unknown: int = 0
@@ -77,8 +99,10 @@ class WriteCounters:
             self.unknown += 1
         elif isinstance(error, LogUnavailable):
             self.unavailable += 1
-        elif isinstance(error, RecordTooLarge):
+        elif isinstance(error, (RecordTooLarge, TransactionTooLarge)):
             self.too_large += 1
+        elif isinstance(error, (InvalidTransaction, LeaseNotFound)):
+            self.invalid += 1
         elif isinstance(error, StoreFull):
             self.store_full += 1
         elif not isinstance(error, NoLeader):
@@ -100,7 +124,7 @@ class WriteQueue:
         refusal: error with which new writes are refused until further notice; None while they are accepted.
         outage: error of the last batch, while the next one is in flight; new writes are refused meanwhile.
         batch_limit_bytes: size of the largest batch, including all overhead.
-        batch_records: maximum number of records in the next batch.
+        batch_records: number of records or writes at which the next batch is full.
         counters: results of the writes, for the metrics.
     """
 
@@ -141,7 +165,7 @@ class WriteQueue:
 
     @property
     def batch_room_bytes(self) -> int:
-        """Room for the user records of one batch."""
+        """Room for the records and requests of one batch."""
         return self.batch_limit_bytes - BATCH_OVERHEAD_BYTES - BATCH_HEADER_BYTES
 
     def submit(self, pending: PendingWrite) -> None:
@@ -160,13 +184,11 @@ class WriteQueue:
 
     def _find_problem(self, pending: PendingWrite) -> ReplicaError | None:
         """Return why the write can't be accepted; None if it can."""
-        size, request, limits = pending.size_bytes, pending.write.request, self._limits
+        size, request, limits = pending.size_bytes, pending.transaction.request, self._limits
         if self.refusal is not None:
             return type(self.refusal)(*self.refusal.args)
         if self.outage is not None:
             return LogUnavailable(f"the log can't be written at the moment: {self.outage}")
-        if size > self.batch_room_bytes:
-            return RecordTooLarge(f"a record of {size} bytes does not fit the log's {self.batch_limit_bytes} bytes")
         if request is not None and self._window.is_full and self._window.find(request) is None:
             return LogUnavailable(
                 f"{len(self._window)} requests with an Idempotency-Key are remembered, which is the most; send it later"
@@ -178,40 +200,48 @@ class WriteQueue:
         return None
 
     def take_batch(self, planner: BatchPlanner, *, lease_holds: Callable[[], bool]) -> list[PlannedWrite]:
-        """Take the writes of the next batch from the queue, and plan them.
-
-        A write whose result is already certain is answered at once. A failed condition is certain only while the lease
-        holds; without a lease, the answer waits until the batch is acknowledged.
-        """
+        """Take the writes of the next batch from the queue, and plan them. Return those that wait for the batch."""
         planned: list[PlannedWrite] = []
-        largest = room = self.batch_room_bytes
-        while self._waiting and len(planner.entries) < self.batch_records:
-            pending = self._waiting[0]
-            if pending.size_bytes > room and planned:
+        for _ in range(self.batch_records):
+            while self._waiting and self._waiting[0] not in self._unanswered:  # its deadline has come
+                self._waiting.popleft()
+            if not self._waiting or len(planner.entries) >= self.batch_records:
                 break
-            self._waiting.popleft()
-            if pending not in self._unanswered:  # its deadline has come
-                continue
-            self._waiting_writes -= 1
-            self._waiting_bytes -= pending.size_bytes
+            pending = self._waiting[0]
             if pending.done():  # the caller has cancelled it
                 self._unanswered.discard(pending)
-            elif pending.size_bytes > largest:  # the limit was lowered while the write waited
-                self._fail(pending, RecordTooLarge(f"the log now accepts at most {self.batch_limit_bytes} bytes"))
-            else:
-                try:
-                    planned_result = planner.add(pending.write)
-                except StoreFull as error:
-                    self._fail(pending, error)
-                    continue
-                certainty = planned_result.certainty
-                if certainty is Certainty.ALWAYS or (certainty is Certainty.WITH_LEASE and lease_holds()):
-                    self._answer(pending, planned_result.result)
-                else:
-                    pending.is_in_batch = True
-                    room -= pending.size_bytes
-                    planned.append((pending, planned_result))
+            elif not self._plan(pending, planner, planned, lease_holds):
+                break
+            self._waiting.popleft()
+            self._waiting_writes -= 1
+            self._waiting_bytes -= pending.size_bytes
         return planned
+
+    def _plan(
+        self, pending: PendingWrite, planner: BatchPlanner, planned: list[PlannedWrite], lease_holds: Callable[[], bool]
+    ) -> bool:
+        """Plan a write, and answer it or add it to `planned`. Return False if the batch has no room for it."""
+        request = pending.transaction.request
+        earlier = None if request is None else self._window.find(request)
+        if earlier is not None:
+            self._answer(pending, earlier)
+            return True
+        result: WriteResult | LeaseNotFound | None
+        try:
+            result = planner.add(pending.transaction)
+        except LeaseNotFound as error:  # like a read, this answer states a fact about the store
+            result = error
+        except ReplicaError as error:
+            self._fail(pending, error)
+            return True
+        if result is None:
+            return False
+        if planner.is_empty and lease_holds():
+            self._answer(pending, result)
+        else:
+            pending.is_in_batch = True
+            planned.append((pending, result))
+        return True
 
     def put_back(self, planned: Sequence[PlannedWrite]) -> None:
         """Put the writes of a batch back to the head of the queue, because the batch was not written."""
@@ -231,17 +261,13 @@ class WriteQueue:
         `revision_base` is added to the planned revisions. For a leader it is 0. In the write mode `Leaderless` it is
         the offset of the first user record.
         """
-        written = 0
-        for pending, planned_result in planned:
-            result = planned_result.result
-            if isinstance(result, Written) and not result.repeated:
-                if self._unanswered.discard(pending) and not pending.done():
-                    written += 1
-                    pending.set_result(Written(Revision(revision_base + result.revision)) if revision_base else result)
+        written_before = self.counters.written
+        for pending, result in planned:
+            if revision_base and isinstance(result, TransactionResult):
+                self._answer(pending, msgspec.structs.replace(result, revision=revision_base + result.revision))
             else:
                 self._answer(pending, result)
-        self.counters.written += written
-        self.counters.batches += written > 0
+        self.counters.batches += self.counters.written > written_before
 
     def fail_batch(self, planned: Iterable[PlannedWrite], error: ReplicaError) -> None:
         """End the writes of a batch with `error`."""
@@ -255,16 +281,22 @@ class WriteQueue:
         for pending in waiting:
             self._fail(pending, type(error)(*error.args))
 
-    def _answer(self, pending: PendingWrite, result: WriteResult) -> None:
-        """Answer a write that adds no record of its own."""
+    def _answer(self, pending: PendingWrite, result: WriteResult | LeaseNotFound) -> None:
+        if isinstance(result, LeaseNotFound):
+            self._fail(pending, result)
+            return
         if not self._unanswered.discard(pending) or pending.done():
             return
-        if isinstance(result, Written):
-            self.counters.repeated += 1
-        elif isinstance(result, ConditionFailed):
-            self.counters.condition_failures += 1
-        else:
+        if not isinstance(result, TransactionResult):
             self.counters.mismatches += 1
+        elif result.has_records:
+            self.counters.written += 1
+        elif result.repeated:
+            self.counters.repeated += 1
+        elif result.succeeded:
+            self.counters.unchanged += 1
+        else:
+            self.counters.condition_failures += 1
         pending.set_result(result)
 
     def _fail(self, pending: PendingWrite, error: ReplicaError) -> None:

@@ -6,12 +6,14 @@ While there is no leader, or the connection to it is full, writes wait in a boun
 |---|---|
 | the leader answers with a result or a final error | the client gets the answer |
 | `NoLeader`: the replica does not lead, and nothing was written | the write waits, and is sent again |
-| `OutcomeUnknown`, with a request id | the same: the id prevents a second execution |
-| `OutcomeUnknown`, without a request id | the client gets `OutcomeUnknown` |
+| `OutcomeUnknown`, and the write is repeatable | the same |
+| `OutcomeUnknown` otherwise | the client gets `OutcomeUnknown` |
 | the deadline; the write may be in the log | the client gets `OutcomeUnknown` |
 | the deadline; nothing was written | the client gets `NoLeader` |
 
-**Another replica takes over:** writes with a request id are sent to the new leader at once. Writes without an id wait
+A write is *repeatable* if its request id prevents a second execution, or if it only reads or keeps a lease alive.
+
+**Another replica takes over:** repeatable writes are sent to the new leader at once. Other writes wait
 for the answers of the old leader.
 
 **The leader answers `NoLeader`:** it may still be waiting for the end of an earlier lease. After a short pause the
@@ -31,8 +33,8 @@ from dataclasses import dataclass
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.aio.deadlines import Deadlines
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView, Role
+from sharedlogkv_replica.core.transactions import Transaction
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.replication.leader import ConnectLeader, Leader
 from sharedlogkv_replica.replication.pending_write import PendingWrite
@@ -145,7 +147,7 @@ class WriteRouter:
         self._send_waiting()
 
     def _retire(self, leader: Leader) -> None:
-        """Send no more writes to a leader. Its writes with a request id wait for the next leader."""
+        """Send no more writes to a leader. Its repeatable writes wait for the next leader."""
         for pending in leader.retire():
             pending.has_unknown_attempt = True
             self._put_back(pending)
@@ -153,14 +155,13 @@ class WriteRouter:
 
     # --- writes ---
 
-    def write(self, write: Write) -> PendingWrite:
-        """Send `write` to the leader. Never raises. A caller that gives up may cancel the promise.
+    def write(self, transaction: Transaction) -> PendingWrite:
+        """Send `transaction` to the leader. Never raises. A caller that gives up may cancel the promise.
 
         The promise's errors:
             NoLeader: there was no leader before the deadline, or too many writes wait for one; nothing was written.
             LogUnavailable: the leader can't write now, or too many writes wait for it; nothing was written.
-            RecordTooLarge: the leader does not accept a write of this size; nothing was written.
-            StoreFull: the store has no room for the write; nothing was written.
+            ReplicaError: an error of `BatchPlanner.add`; nothing was written.
             LogRefused: the leader has no permission to write to the log; nothing was written.
             OutcomeUnknown: the write may be in the log, or may still be written.
         """
@@ -168,7 +169,7 @@ class WriteRouter:
         if loop is None:
             loop = self._loop = asyncio.get_running_loop()
         deadline = loop.time() + self._limits.timeout_seconds
-        pending = PendingWrite(write, deadline, self._completions, self._attempt_failed)
+        pending = PendingWrite(transaction, deadline, self._completions, self._attempt_failed)
         leader = self.leader
         if leader is not None and not self._waiting and not self._is_probing and leader.is_ready:
             self._send(pending, leader)
@@ -245,7 +246,7 @@ class WriteRouter:
             self._probe = None
         if isinstance(error, OutcomeUnknown):
             pending.has_unknown_attempt = True
-        is_repeatable = isinstance(error, OutcomeUnknown) and pending.write.request is not None
+        is_repeatable = isinstance(error, OutcomeUnknown) and pending.is_repeatable
         has_time = not self._closed and asyncio.get_running_loop().time() < pending.deadline
         is_repeated = (isinstance(error, NoLeader) or is_repeatable) and has_time and not pending.done()
         if is_repeated:

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.core.commands import RequestId, Write, Written
-from sharedlogkv_replica.core.records import Position, Revision
+from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.transactions import RequestId, Transaction
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.handshake import IdentityProvider
@@ -19,8 +19,10 @@ from sharedlogkv_replica.peers.remote_leader import PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
+from tests.support import transactions
 from tests.support.eventually import eventually
 from tests.support.peers import LOG, SECRET, VALUE_LIMIT_BYTES, ScriptedLeader, led_by
+from tests.support.transactions import is_written, key_of, repeated, written
 
 pytestmark = pytest.mark.asyncio
 
@@ -94,8 +96,8 @@ async def follower(secret_file: Path, *, timeout_seconds: float = 10, log_id: st
         await connector.close()
 
 
-def put(n: int, *, size: int = 10) -> Write:
-    return Write(b"key-%d" % n, bytes(size), request=RequestId(f"id-{n}", "print"))
+def put(n: int, *, size: int = 10) -> Transaction:
+    return transactions.put(b"key-%d" % n, bytes(size), request=RequestId(f"id-{n}", "print"))
 
 
 async def ended(reader: asyncio.StreamReader) -> None:
@@ -118,7 +120,7 @@ async def test_a_thousand_clients_at_each_of_two_followers_write_at_once(secret_
             router.set_leader(led_by(leader.address))
         writes = [router.write(put(n)) for n, router in enumerate([one, two] * 1_000)]
         results = await asyncio.gather(*writes)
-        assert sorted(result.revision for result in results if isinstance(result, Written)) == list(range(1, 2_001))
+        assert sorted(result.revision for result in results if is_written(result)) == list(range(1, 2_001))
         assert leader.server.counters.connections == 2
 
 
@@ -126,26 +128,26 @@ async def test_large_values_pass_both_ways_of_pressure(secret_file: Path) -> Non
     async with leading(secret_file) as leader, follower(secret_file, timeout_seconds=30) as router:
         router.set_leader(led_by(leader.address))
         results = await asyncio.gather(*(router.write(put(n, size=1 << 20)) for n in range(60)))
-        assert len({result.revision for result in results if isinstance(result, Written)}) == 60
-        assert {len(write.value or b"") for write in leader.service.taken} == {1 << 20}
+        assert len({result.revision for result in results if is_written(result)}) == 60
+        assert set(leader.service.taken) == {put(n, size=1 << 20) for n in range(60)}
 
 
 async def test_a_leader_that_comes_back_at_its_address_gets_what_waited(secret_file: Path) -> None:
     async with leading(secret_file) as leader, follower(secret_file) as router:
         router.set_leader(led_by(leader.address))
-        assert await router.write(put(0)) == Written(Revision(1))
+        assert await router.write(put(0)) == written(1)
         await leader.server.stop(timeout_seconds=0)
         write = router.write(put(1))
         await asyncio.sleep(0)
         await leader.start()
-        assert await write == Written(Revision(2))
+        assert await write == written(2)
 
 
 async def test_a_connection_that_is_lost_under_way_costs_a_write_without_an_id_its_outcome(secret_file: Path) -> None:
     async with leading(secret_file) as leader, follower(secret_file) as router:
         leader.service.keeps = True
         router.set_leader(led_by(leader.address))
-        with_id, without = router.write(put(0)), router.write(Write(b"k", b"v"))
+        with_id, without = router.write(put(0)), router.write(transactions.put(b"k", b"v"))
         await eventually(lambda: len(leader.service.kept) == 2)
         await leader.server.stop(timeout_seconds=0)
         leader.service.release()
@@ -153,7 +155,7 @@ async def test_a_connection_that_is_lost_under_way_costs_a_write_without_an_id_i
         await leader.start()
         with pytest.raises(OutcomeUnknown):
             await without
-        assert await with_id == Written(Revision(1), repeated=True)
+        assert await with_id == repeated(1)
 
 
 async def test_a_new_secret_is_taken_up_without_a_restart(secret_file: Path) -> None:
@@ -164,7 +166,7 @@ async def test_a_new_secret_is_taken_up_without_a_restart(secret_file: Path) -> 
         await router.write(put(1))
         async with follower(secret_file) as late:
             late.set_leader(led_by(leader.address))
-            assert await late.write(put(2)) == Written(Revision(3))
+            assert await late.write(put(2)) == written(3)
         assert leader.failures == {}
 
 
@@ -181,7 +183,7 @@ async def test_a_follower_with_another_secret_writes_nothing_and_stands_in_nobod
         for router in (impostor, honest):
             router.set_leader(led_by(leader.address))
         refused = impostor.write(put(0))
-        assert await honest.write(put(1)) == Written(Revision(1))
+        assert await honest.write(put(1)) == written(1)
         with pytest.raises(NoLeader):
             await refused
         assert leader.service.taken == [put(1)]
@@ -215,7 +217,7 @@ async def test_an_unauthenticated_connection_is_refused(secret_file: Path, said:
         await ended(reader)
         producer.close()
         assert leader.failures == {fault: 1}
-        assert await router.write(put(1)) == Written(Revision(2))
+        assert await router.write(put(1)) == written(2)
 
 
 async def test_what_was_recorded_of_a_connection_opens_no_other(secret_file: Path) -> None:
@@ -241,7 +243,7 @@ async def test_what_was_recorded_of_a_connection_opens_no_other(secret_file: Pat
         follower(secret_file) as router,
     ):
         router.set_leader(led_by(f"127.0.0.1:{between.sockets[0].getsockname()[1]}"))
-        assert await router.write(put(0)) == Written(Revision(1))
+        assert await router.write(put(0)) == written(1)
         reader, producer = await asyncio.open_connection("127.0.0.1", leader.port)
         producer.write(recorded)
         await ended(reader)
@@ -259,7 +261,7 @@ async def test_a_peer_that_hangs_is_cut_and_the_others_go_on(secret_file: Path) 
             await eventually(lambda: leader.failures.get(PeerFault.TIMEOUT) == 1)
         finally:
             silent.close()
-        assert await router.write(put(1)) == Written(Revision(2))
+        assert await router.write(put(1)) == written(2)
 
 
 async def test_a_leader_that_answers_nothing_is_left_for_the_next_one(secret_file: Path) -> None:
@@ -279,27 +281,27 @@ async def test_a_leader_that_answers_nothing_is_left_for_the_next_one(secret_fil
         write = router.write(put(0))
         await eventually(lambda: len(accepted) >= 2)
         router.set_leader(led_by(leader.address, term=2))
-        assert await write == Written(Revision(1))
+        assert await write == written(1)
 
 
 async def test_a_leader_that_stops_asks_its_followers_to_go_and_loses_none_of_their_writes(secret_file: Path) -> None:
     async with leading(secret_file) as old, leading(secret_file) as new, follower(secret_file) as router:
         router.set_leader(led_by(old.address))
         old.service.keeps = True
-        writes = [router.write(Write(b"key-%d" % n, b"v")) for n in range(100)]
+        writes = [router.write(transactions.put(b"key-%d" % n, b"v")) for n in range(100)]
         await eventually(lambda: len(old.service.kept) == 100)
         stopping = asyncio.create_task(old.server.stop(timeout_seconds=10))
-        late = router.write(Write(b"late", b"v"))
+        late = router.write(transactions.put(b"late", b"v"))
         await asyncio.sleep(0)
         old.service.release()
         await asyncio.gather(*writes)
         await stopping
-        last = router.write(Write(b"last", b"v"))
+        last = router.write(transactions.put(b"last", b"v"))
         await asyncio.sleep(0)
         assert not last.done()
         router.set_leader(led_by(new.address, term=2))
-        assert isinstance(await late, Written)
-        assert isinstance(await last, Written)
-        taken = [write.key for service in (old.service, new.service) for write in service.taken]
+        assert is_written(await late)
+        assert is_written(await last)
+        taken = [key_of(write) for service in (old.service, new.service) for write in service.taken]
         assert taken.count(b"late") == 1, "by the old one if it left before the goodbye was read, else by the new"
-        assert [write.key for write in new.service.taken][-1] == b"last"
+        assert [key_of(write) for write in new.service.taken][-1] == b"last"

@@ -4,10 +4,13 @@ import itertools
 import math
 import sys
 
-from sharedlogkv_replica.core.commands import RequestId, RequestMismatch, Written
+import pytest
+
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
 from sharedlogkv_replica.core.idempotency import BUCKETS, MAX_REQUESTS, IdempotencyWindow
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.transactions import RequestId, RequestMismatch
+from tests.support.transactions import repeated
 
 MINUTE_MS = 60_000
 
@@ -64,7 +67,26 @@ def test_a_request_that_was_written_again_after_its_time_is_not_forgotten_with_t
     add(window, "a", 1, log_minutes=0, now=0)
     add(window, "a", 50, log_minutes=9, now=540)
     window.forget_expired(11 * MINUTE_MS, now=660)
-    assert window.find(RequestId("a", "print")) == Written(Revision(50), repeated=True)
+    assert window.find(RequestId("a", "print")) == repeated(50)
+
+
+def test_a_request_is_remembered_with_the_outcome_of_its_conditions() -> None:
+    window = window_of(10)
+    requests = (RecordedRequest(Revision(7), "won", "print"), RecordedRequest(Revision(7), "lost", "print", False))
+    window.add(BatchHeader(Term(1), 1, 1, Revision(7), requests), timestamp_ms=0, now=0)
+    assert window.find(RequestId("won", "print")) == repeated(7)
+    assert window.find(RequestId("lost", "print")) == repeated(7, succeeded=False)
+
+
+@pytest.mark.parametrize("revision", [0, 7])
+def test_requests_that_take_no_revision_are_forgotten_by_their_own_age(revision: int) -> None:
+    window = window_of(10)
+    add(window, "old", revision, log_minutes=0, now=0)
+    add(window, "young", revision, log_minutes=5, now=300)
+    window.forget_expired(11 * MINUTE_MS, now=660)
+    add(window, "new", revision, log_minutes=11, now=660)
+    assert not knows(window, "old")
+    assert window.find(RequestId("young", "print")) == window.find(RequestId("new", "print")) == repeated(revision)
 
 
 def test_the_same_id_with_another_fingerprint_is_a_mismatch() -> None:
@@ -78,8 +100,8 @@ def test_a_request_is_found_beside_a_later_fingerprint_that_looks_like_its_id() 
     neighbour = next(name for name in map(str, itertools.count()) if (hash(name) - hash("a")) % BUCKETS == 0)
     add(window, "a", 1, log_minutes=0, now=0)
     add(window, neighbour, 3, log_minutes=0, now=0, fingerprint="a")
-    assert window.find(RequestId("a", "print")) == Written(Revision(1), repeated=True)
-    assert window.find(RequestId(neighbour, "a")) == Written(Revision(3), repeated=True)
+    assert window.find(RequestId("a", "print")) == repeated(1)
+    assert window.find(RequestId(neighbour, "a")) == repeated(3)
 
 
 def test_a_request_takes_few_bytes_also_after_many_others_have_expired() -> None:

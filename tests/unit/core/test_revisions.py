@@ -4,7 +4,6 @@ from collections.abc import Sequence
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
     Claim,
@@ -21,6 +20,7 @@ from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES, RevisionTracker,
 from sharedlogkv_replica.core.store import Store
 from tests.support.committer_bench import bench
 from tests.support.memory import MemoryBroker
+from tests.support.transactions import put, written
 
 CLAIM = Claim(ProducerIdentity(7, 1), "leader", "", 3000)
 PUT = Entry(b"key", b"value")  # without a leader, or by another program
@@ -119,7 +119,7 @@ async def test_the_first_write_of_a_leader_has_revision_2_if_the_log_has_only_cl
     broker.append(map(encode_control_record, records))
     async with bench(broker) as leader:
         await leader.take_over()
-        assert await leader.write(Write(b"key", b"value")) == Written(Revision(2))
+        assert await leader.write(put(b"key", b"value")) == written(2)
 
 
 def test_the_counter_of_an_adopted_topic_begins_where_the_offsets_ended() -> None:

@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.counters import HttpCounters
@@ -18,6 +17,7 @@ from sharedlogkv_replica.replication.replica import Replica
 from tests.support.access import open_guard
 from tests.support.eventually import eventually
 from tests.support.memory import MemoryBroker
+from tests.support.transactions import put
 
 pytestmark = pytest.mark.asyncio
 
@@ -87,7 +87,7 @@ async def test_the_full_path_refuses_the_same_share(served: Served, target: byte
 
 
 async def test_the_fast_path_does_not_answer_a_target_that_may_be_malformed(served: Served) -> None:
-    await served.replica.write(Write(b"key HTTP/1.1\r\n", b"value"))
+    await served.replica.write(put(b"key HTTP/1.1\r\n", b"value"))
     served.shed(1.0)
     assert served.handler.fast_get(b"/v1/kv/key HTTP/1.1\r\n", Request()) is None
     assert served.counters.shed_reads == 0

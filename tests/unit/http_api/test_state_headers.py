@@ -8,7 +8,6 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.records import Entry, Position, Revision
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.clock import CoarseClock
@@ -21,6 +20,7 @@ from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.eventually import eventually
 from tests.support.memory import MemoryBroker
+from tests.support.transactions import put, written
 
 pytestmark = pytest.mark.asyncio
 
@@ -86,16 +86,16 @@ async def test_a_replica_without_a_map_has_no_state(replica: Replica, broker: Me
 async def test_the_lag_in_the_response_to_a_write_is_at_most_one_tick_old(
     replica: Replica, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    written = PendingWrite(Write(b"k", b""), 0.0, CompletionQueue())
-    written.set_result(Written(Revision(99)))
-    monkeypatch.setattr(replica, "write", lambda _: written)
+    done = PendingWrite(put(b"k", b""), 0.0, CompletionQueue())
+    done.set_result(written(99))
+    monkeypatch.setattr(replica, "write", lambda _: done)
     replica.follower.lag.observe_end(Position(100), asked_at_ms=0)
     clock = CoarseClock()
     writes = Writes(replica, counters=HttpCounters(), clock=clock)
 
     def write() -> int:
         request = Request(b"PUT", b"/v1/kv/k")
-        pending = writes.route(request, b"k")()
+        pending = writes.route(request, b"", b"k")()
         response = pending.finish(request, pending)
         assert isinstance(response, Response)
         found = re.search(rb"SLKV-Lag-Ms: (\d+)", response.headers)

@@ -16,7 +16,7 @@ from sharedlogkv_replica.peers.handshake import (
     ServerHandshake,
     refusal_frame,
 )
-from sharedlogkv_replica.peers.messages import FrameSplitter, encode_frame
+from sharedlogkv_replica.peers.messages import PROTOCOL_VERSION, FrameSplitter, encode_frame
 from tests.support.peers import LOG, SECRET, identity
 
 NONCE_1, NONCE_2, NONCE_3 = (bytes([n]) * NONCE_BYTES for n in (1, 2, 3))
@@ -69,8 +69,10 @@ def test_the_refusal_of_another_log_names_both_logs() -> None:
 
 
 def test_the_refusal_of_another_version_names_both_versions() -> None:
-    hello = encode_frame(["sharedlogkv-peer", 2, {"any": "other fields"}])
-    with pytest.raises(PeerRefused, match=r"uses version 2 .* version 1") as caught:
+    hello = encode_frame(["sharedlogkv-peer", PROTOCOL_VERSION + 1, {"any": "other fields"}])
+    with pytest.raises(
+        PeerRefused, match=f"uses version {PROTOCOL_VERSION + 1} .* version {PROTOCOL_VERSION}"
+    ) as caught:
         server_handshake(identity()).challenge(payload(hello), nonce=NONCE_2, frame_limit_bytes=1)
     assert fault_of(caught) is PeerFault.VERSION
 
@@ -117,7 +119,12 @@ def test_a_modified_challenge_is_refused(field: str) -> None:
 
 @pytest.mark.parametrize(
     "message",
-    [b"GET / HTTP/1.1", ["sharedlogkv-peer", 1, LOG, "short nonce", b"1"], ["other", 1, LOG, "r", NONCE_1], {}],
+    [
+        b"GET / HTTP/1.1",
+        ["sharedlogkv-peer", PROTOCOL_VERSION, LOG, "short nonce", b"1"],
+        ["other", PROTOCOL_VERSION, LOG, "r", NONCE_1],
+        {},
+    ],
     ids=repr,
 )
 def test_an_invalid_hello_is_malformed(message: object) -> None:

@@ -1,13 +1,39 @@
 """Frames and messages: encoding, decoding, size limits and malformed input."""
 
+from collections.abc import Callable
+
 import pytest
 from msgspec import msgpack
 
-from sharedlogkv_replica.core.commands import Condition, ConditionFailed, RequestId, RequestMismatch, Write, Written
+from sharedlogkv_replica.core.batch_planner import LEASE_LIMIT_BYTES, READ_LIMIT_BYTES, READ_LIMIT_KEYS
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.records import Offset, Position, Revision
+from sharedlogkv_replica.core.leases import MAX_TTL_SECONDS
+from sharedlogkv_replica.core.records import LeaseId, Offset, Position, Revision
+from sharedlogkv_replica.core.revisions import record_bound_bytes
+from sharedlogkv_replica.core.transactions import (
+    MAX_OPERATIONS,
+    REQUEST_ID_LIMIT_BYTES,
+    Condition,
+    Delete,
+    DescribeLease,
+    ExpireLease,
+    Get,
+    GrantLease,
+    KeepLeaseAlive,
+    LeaseState,
+    OperationResult,
+    Put,
+    RequestId,
+    RequestMismatch,
+    RevokeLease,
+    Transaction,
+    TransactionResult,
+    WriteResult,
+)
 from sharedlogkv_replica.errors import (
     Fenced,
+    InvalidTransaction,
+    LeaseNotFound,
     LogRefused,
     LogUnavailable,
     NoLeader,
@@ -17,9 +43,11 @@ from sharedlogkv_replica.errors import (
     RecordTooLarge,
     ReplicaError,
     StoreFull,
+    TransactionTooLarge,
 )
 from sharedlogkv_replica.peers.messages import (
     FRAME_TARGET_BYTES,
+    RESPONSES_LIMIT_BYTES,
     FrameSplitter,
     GoAway,
     LeadershipRequest,
@@ -27,25 +55,36 @@ from sharedlogkv_replica.peers.messages import (
     ReadIndexRequest,
     ReadIndexResponse,
     ReportRequest,
+    WriteRequest,
     decode_requests,
     decode_responses,
     encode_frame,
     frame_limit_bytes,
-    request_of,
+    response_bound_bytes,
     response_of,
     result_of,
-    write_bound_bytes,
-    write_of,
 )
+from sharedlogkv_replica.replication.pending_write import transaction_bound_bytes
+from tests.support.transactions import condition_failed, delete, if_absent, if_version, put, repeated, written
 
+LEASE = LeaseId("694d77aa9e38260f")
+LAST_REVISION = Revision(10**18 - 1)
 WRITES = [
-    Write(b"k", b"value"),
-    Write(b"k", b""),
-    Write(b"k", None),
-    Write(b"k", b"v", Condition(match=frozenset({Revision(1), Revision(1 << 60)}))),
-    Write(b"k", b"v", Condition(match=frozenset())),
-    Write(b"k", b"v", Condition(none_match=frozenset())),
-    Write(b"k", b"v", Condition(none_match=frozenset({Revision(7)})), RequestId("id", "print")),
+    put(b"k", b"value"),
+    put(b"k", b""),
+    delete(b"k"),
+    put(b"k", b"v", if_version(b"k", 1, 1 << 60)),
+    put(b"k", b"v", if_version(b"k")),
+    put(b"k", b"v", if_absent(b"k")),
+    put(b"k", b"v", Condition(b"k", none_match=frozenset({Revision(7)})), request=RequestId("id", "print")),
+    Transaction(
+        then=(Put(b"k", b"v", LEASE, MAX_TTL_SECONDS), Delete(b"a/", is_prefix=True), Get(b"b/", True, True)),
+        conditions=(Condition(b"k", value=b"", lease=LEASE),),
+        otherwise=(GrantLease(LEASE, 2), KeepLeaseAlive(LEASE), DescribeLease(LEASE), RevokeLease(LEASE)),
+        user="\N{KEY}" * 100,
+        is_admin=True,
+    ),
+    Transaction((ExpireLease(LEASE),)),
 ]
 
 
@@ -54,30 +93,30 @@ def payloads(data: bytes | bytearray, *, limit_bytes: int = 1 << 22) -> list[mem
 
 
 @pytest.mark.parametrize("write", WRITES, ids=repr)
-def test_a_write_survives_encoding_and_decoding(write: Write) -> None:
-    (payload,) = payloads(encode_frame([request_of(write, timeout_seconds=2.5)]))
+def test_a_write_survives_encoding_and_decoding(write: Transaction) -> None:
+    (payload,) = payloads(encode_frame([WriteRequest(write, timeout_seconds=2.5)]))
     (request,) = decode_requests(payload)
-    assert request == request_of(write, timeout_seconds=2.5)
-    assert write_of(request_of(write, timeout_seconds=2.5)) == write
+    assert request == WriteRequest(write, timeout_seconds=2.5)
 
 
 @pytest.mark.parametrize("write", WRITES, ids=repr)
-def test_no_encoded_write_exceeds_its_bound(write: Write) -> None:
-    assert len(msgpack.encode(request_of(write, timeout_seconds=2.5))) <= write_bound_bytes(write)
+def test_no_encoded_write_exceeds_its_bound(write: Transaction) -> None:
+    assert len(msgpack.encode(WriteRequest(write, timeout_seconds=2.5))) <= transaction_bound_bytes(write)
 
 
 @pytest.mark.parametrize(
     "result",
     [
-        Written(Revision(3)),
-        Written(Revision(3), repeated=True),
-        ConditionFailed(Revision(4), Revision(8)),
-        ConditionFailed(None, Revision(8)),
+        written(3),
+        repeated(3),
+        repeated(3, succeeded=False),
+        condition_failed(8),
+        TransactionResult(Revision(8), results=(None, 0, [], [(b"k", b"4", b"v")], LeaseState(60, 41.5, (b"k",)))),
         RequestMismatch(),
     ],
     ids=repr,
 )
-def test_a_result_survives_encoding_and_decoding(result: Written | ConditionFailed | RequestMismatch) -> None:
+def test_a_result_survives_encoding_and_decoding(result: WriteResult) -> None:
     (payload,) = payloads(encode_frame([response_of(7, result)]))
     (answer,) = decode_responses(payload)
     assert not isinstance(answer, GoAway)
@@ -85,7 +124,55 @@ def test_a_result_survives_encoding_and_decoding(result: Written | ConditionFail
     assert result_of(answer) == result
 
 
-@pytest.mark.parametrize("kind", [NoLeader, LogUnavailable, LogRefused, RecordTooLarge, StoreFull, OutcomeUnknown])
+def test_the_largest_transaction_fits_its_bound_and_a_frame() -> None:
+    """The body of the HTTP request limits the total size of keys and values."""
+    body_limit_bytes = 1 << 20
+    part = bytes(body_limit_bytes // (6 * MAX_OPERATIONS))
+    versions = frozenset({LAST_REVISION})
+    puts = (Put(part, part, LEASE, MAX_TTL_SECONDS),) * MAX_OPERATIONS
+    conditions = (Condition(part, versions, frozenset(), part, LEASE),) * MAX_OPERATIONS
+    transaction = Transaction(puts, conditions, puts, RequestId("i" * REQUEST_ID_LIMIT_BYTES, "f" * 32), "u" * 256)
+    request = WriteRequest(transaction, timeout_seconds=2.5)
+    (payload,) = payloads(encode_frame([request]))
+    assert len(payload) <= transaction_bound_bytes(transaction) <= frame_limit_bytes(body_limit_bytes)
+    assert decode_requests(payload) == [request]
+
+
+def largest_reads() -> tuple[OperationResult, ...]:
+    rev = b"%d %d %d %s" % (LAST_REVISION, LAST_REVISION, LAST_REVISION, LEASE.encode())
+    half = bytes(READ_LIMIT_BYTES // READ_LIMIT_KEYS // 2)
+    return ([(half, rev, half)] * READ_LIMIT_KEYS, *[LAST_REVISION] * (MAX_OPERATIONS - 1))
+
+
+def largest_lease() -> tuple[OperationResult, ...]:
+    keys = (b"kk",) * (LEASE_LIMIT_BYTES // record_bound_bytes(b"kk", None))
+    return (LeaseState(MAX_TTL_SECONDS, 0.1, keys),)
+
+
+@pytest.mark.parametrize("build_results", [largest_reads, largest_lease])
+def test_the_largest_result_fits_its_bound_and_a_frame(
+    build_results: Callable[[], tuple[OperationResult, ...]],
+) -> None:
+    response = response_of(1 << 60, TransactionResult(LAST_REVISION, results=build_results()))
+    (payload,) = payloads(encode_frame([response]))
+    assert len(payload) <= response_bound_bytes(response) <= RESPONSES_LIMIT_BYTES
+    assert decode_responses(payload) == [response]
+
+
+@pytest.mark.parametrize(
+    "kind",
+    [
+        NoLeader,
+        LogUnavailable,
+        LogRefused,
+        RecordTooLarge,
+        InvalidTransaction,
+        TransactionTooLarge,
+        LeaseNotFound,
+        StoreFull,
+        OutcomeUnknown,
+    ],
+)
 def test_an_error_keeps_its_type_and_text(kind: type[ReplicaError]) -> None:
     error = result_of(response_of(7, kind("words")))
     assert type(error) is kind
@@ -104,7 +191,7 @@ def test_a_response_of_the_wrong_kind_leaves_the_outcome_of_a_write_unknown() ->
 def test_requests_of_all_kinds_share_a_frame_and_keep_their_order() -> None:
     requests = [
         ReadIndexRequest(),
-        request_of(WRITES[0], timeout_seconds=1),
+        WriteRequest(WRITES[0], timeout_seconds=1),
         LeadershipRequest(Term(3)),
         ReportRequest(Position(9), eligible=True),
     ]
@@ -160,8 +247,8 @@ def test_an_outbox_makes_no_frame_above_the_limit_of_the_peer() -> None:
     outbox = Outbox()
     sizes = [1_000] * 600 + [1 << 20] + [10] * 5
     for size in sizes:
-        write = Write(bytes(4096), bytes(size))
-        outbox.add(request_of(write, timeout_seconds=1), write_bound_bytes(write))
+        write = put(bytes(4096), bytes(size))
+        outbox.add(WriteRequest(write, timeout_seconds=1), transaction_bound_bytes(write))
     frames = payloads(outbox.pop_frames(), limit_bytes=frame_limit_bytes(1 << 20))
     assert sum(len(decode_requests(frame)) for frame in frames) == len(sizes)
     assert sum(len(frame) > FRAME_TARGET_BYTES for frame in frames) == 1

@@ -8,12 +8,13 @@ from contextlib import asynccontextmanager
 import pytest
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.commands import RequestId, Write, Written
 from sharedlogkv_replica.core.records import Offset, Position
+from sharedlogkv_replica.core.transactions import RequestId
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused
 from sharedlogkv_replica.peers.handshake import PeerIdentity, ServerHandshake
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
+    RESPONSES_LIMIT_BYTES,
     FrameSplitter,
     GoAway,
     ReadIndexResponse,
@@ -27,6 +28,7 @@ from sharedlogkv_replica.replication.pending_write import PendingWrite
 from tests.support.eventually import eventually
 from tests.support.network import Network
 from tests.support.peers import ScriptedLeader, identity, peer_server
+from tests.support.transactions import is_written, put, written
 
 pytestmark = pytest.mark.asyncio
 
@@ -89,7 +91,7 @@ async def connected(leader: RemoteLeader) -> None:
 def put_to(leader: RemoteLeader, request: RequestId | None = None) -> PendingWrite:
     """Send a write to the leader."""
     deadline = asyncio.get_running_loop().time() + 60
-    pending = PendingWrite(Write(b"k", b"v", request=request), deadline, CompletionQueue())
+    pending = PendingWrite(put(b"k", b"v", request=request), deadline, CompletionQueue())
     leader.write(pending)
     return pending
 
@@ -213,7 +215,7 @@ async def test_a_connection_at_its_limit_of_open_requests_stays_open() -> None:
         assert not client.is_ready
         await asyncio.sleep(30)
         server.release()
-        assert [type(await write) for write in writes] == [Written, Written]
+        assert [await write for write in writes] == [written(1), written(2)]
         assert connector.counters.connections == 1
 
 
@@ -239,7 +241,7 @@ async def test_retire_returns_the_repeatable_writes_and_the_others_get_their_ans
         assert client.retire() == [repeatable]
         assert client.open_writes == 1
         server.release()
-        assert isinstance(await other, Written)
+        assert is_written(await other)
         assert not repeatable.done()
 
 
@@ -261,7 +263,7 @@ async def test_an_invalid_response_closes_the_connection(respond: Callable[[int]
 
 async def test_an_oversize_response_closes_the_connection() -> None:
     network = Network()
-    network.servers[ADDRESS] = lambda: ScriptedServer(lambda number: bytes(encode_frame(bytes(1 << 20))))
+    network.servers[ADDRESS] = lambda: ScriptedServer(lambda number: bytes(encode_frame(bytes(RESPONSES_LIMIT_BYTES))))
     async with remote_leader(network) as (_, connector):
         await eventually(lambda: connector.counters.failures[PeerFault.OVERSIZE])
 

@@ -7,12 +7,12 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write
-from sharedlogkv_replica.core.records import Offset, Position, Revision
+from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, ClientHandshake, Hello, PeerIdentity
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
+    PROTOCOL_VERSION,
     ErrorResponse,
     FrameSplitter,
     GoAway,
@@ -22,17 +22,19 @@ from sharedlogkv_replica.peers.messages import (
     ReadIndexResponse,
     ReportRequest,
     ReportResponse,
-    WrittenResponse,
+    WriteRequest,
+    WriteResponse,
     decode_responses,
     encode_frame,
-    request_of,
 )
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from sharedlogkv_replica.replication.leader import PeerReport
+from tests.support import transactions
 from tests.support.eventually import eventually
 from tests.support.network import Network, Pipe
 from tests.support.peers import LOG, ScriptedLeader, identity, peer_server
+from tests.support.transactions import written
 
 pytestmark = pytest.mark.asyncio
 
@@ -137,7 +139,7 @@ async def serving(limits: PeerLimits | None = None) -> AsyncIterator[Service]:
 
 
 def put(n: int) -> PeerRequest:
-    return request_of(Write(b"key-%d" % n, b"v"), timeout_seconds=5)
+    return WriteRequest(transactions.put(b"key-%d" % n, b"v"), timeout_seconds=5)
 
 
 async def test_requests_may_follow_the_proof_in_the_same_write() -> None:
@@ -150,7 +152,7 @@ async def test_requests_may_follow_the_proof_in_the_same_write() -> None:
         client.send(proof + encode_frame([ReadIndexRequest(), put(0)]))
         assert await client.responses(2) == [
             ReadIndexResponse(0, Offset(3)),
-            WrittenResponse(1, Revision(1), repeated=False),
+            WriteResponse(1, written(1)),
         ]
 
 
@@ -184,7 +186,7 @@ async def test_a_report_is_stored_under_the_authenticated_name() -> None:
         (encode_frame(bytes(2000)), PeerFault.OVERSIZE),
         (encode_frame([ReadIndexRequest()]), PeerFault.MALFORMED),
         (encode_frame(Hello("sharedlogkv-peer", 99, LOG, "newer", bytes(NONCE_BYTES))), PeerFault.VERSION),
-        (encode_frame(Hello("sharedlogkv-peer", 1, "other", "lost", bytes(NONCE_BYTES))), PeerFault.LOG),
+        (encode_frame(Hello("sharedlogkv-peer", PROTOCOL_VERSION, "other", "lost", bytes(NONCE_BYTES))), PeerFault.LOG),
     ],
     ids=["http", "zeros", "garbage", "length only", "large", "request before the handshake", "version", "log"],
 )
@@ -200,7 +202,7 @@ async def test_an_invalid_handshake_is_logged_and_closes_only_its_own_connection
         (record,) = [record for record in caplog.records if record.message == "refused a peer"]
         assert (vars(record)["fault"], bool(vars(record)["detail"])) == (fault.value, True)
         peer.ask(put(0))
-        assert await peer.responses(1) == [WrittenResponse(0, Revision(1), repeated=False)]
+        assert await peer.responses(1) == [WriteResponse(0, written(1))]
 
 
 async def test_a_client_with_a_wrong_proof_is_refused() -> None:
@@ -250,7 +252,7 @@ async def test_an_invalid_request_closes_the_connection_and_earlier_writes_conti
         await client.wait_closed()
         assert service.failures == {fault: 1}
         service.leader.release()
-        assert await other.responses(1) == [WrittenResponse(0, Revision(2), repeated=False)]
+        assert await other.responses(1) == [WriteResponse(0, written(2))]
 
 
 async def test_a_connection_without_a_handshake_times_out() -> None:
@@ -346,7 +348,7 @@ async def test_stop_answers_open_requests_refuses_new_ones_and_sends_go_away() -
         assert isinstance(refused, ErrorResponse)
         assert (refused.number, refused.kind) == (1, "no-leader")
         service.leader.release()
-        assert await client.responses(1) == [WrittenResponse(0, Revision(1), repeated=False)]
+        assert await client.responses(1) == [WriteResponse(0, written(1))]
         assert not stopping.done()
         client.transport.close()
         await stopping

@@ -8,7 +8,6 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from sharedlogkv_replica.aio.file_reloader import FileReloader
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, PeerFault
 from sharedlogkv_replica.http_api.audit import AuditLog
@@ -24,6 +23,7 @@ from tests.support.eventually import eventually
 from tests.support.http import serving
 from tests.support.memory import Fault, MemoryBroker
 from tests.support.peers import ScriptedLeader
+from tests.support.transactions import put
 
 REFERENCE = Path(__file__).parents[3] / "docs" / "replica.md"
 
@@ -113,13 +113,13 @@ async def test_acknowledged_queued_and_failed_writes_are_counted_in_every_write_
             raise AssertionError(f"there is no metric {name}")
 
         for number in range(3):
-            await replica.write(Write(b"key", b"%d" % number))
+            await replica.write(put(b"key", b"%d" % number))
         assert (value("committed_records_total"), value("committed_batches_total")) == (3, 3)
 
         service.broker.fault = Fault.UNREACHABLE
-        in_flight = replica.write(Write(b"a", b"1"))
+        in_flight = replica.write(put(b"a", b"1"))
         await eventually(lambda: value("queued_writes") == 0)
-        queued = replica.write(Write(b"b", b"1"))
+        queued = replica.write(put(b"b", b"1"))
         assert value("queued_writes") == 1
         service.broker.fault = None
         await asyncio.gather(in_flight, queued)
@@ -127,7 +127,7 @@ async def test_acknowledged_queued_and_failed_writes_are_counted_in_every_write_
 
         service.broker.fault = Fault.WRITE_REFUSED
         with pytest.raises(LogRefused):
-            await replica.write(Write(b"key", b"3"))
+            await replica.write(put(b"key", b"3"))
         assert value("failed_writes_total", outcome="refused") == 1
         assert value("committed_records_total") == 5
 

@@ -6,14 +6,6 @@ from typing import cast
 
 import pytest
 
-from sharedlogkv_replica.core.commands import (
-    Condition,
-    ConditionFailed,
-    RequestId,
-    RequestMismatch,
-    Write,
-    Written,
-)
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     CLAIM_KEY,
@@ -26,24 +18,19 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import revision_of
-from sharedlogkv_replica.errors import (
-    LogUnavailable,
-    NoLeader,
-    RecordTooLarge,
-    StoreFull,
-)
+from sharedlogkv_replica.core.transactions import Get, Put, RequestId, RequestMismatch, Transaction, TransactionResult
+from sharedlogkv_replica.errors import LogUnavailable, NoLeader, RecordTooLarge, StoreFull
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from tests.support.committer_bench import bench, keys_in, records_in
 from tests.support.eventually import eventually
-
-ABSENT = Condition(none_match=frozenset())
+from tests.support.transactions import condition_failed, delete, deleted, if_absent, is_written, put, repeated, written
 
 
 @pytest.mark.asyncio
 async def test_a_replica_that_does_not_lead_writes_nothing() -> None:
     async with bench() as made:
         with pytest.raises(NoLeader):
-            await made.write(Write(b"a", b"1"))
+            await made.write(put(b"a", b"1"))
         assert keys_in(made.broker) == []
 
 
@@ -51,8 +38,8 @@ async def test_a_replica_that_does_not_lead_writes_nothing() -> None:
 async def test_concurrent_writes_share_one_batch_with_one_batch_header() -> None:
     async with bench() as made:
         term = await made.take_over()
-        results = await asyncio.gather(*(made.write(Write(b"key-%d" % n, b"v")) for n in range(3)))
-        assert results == [Written(Revision(2)), Written(Revision(3)), Written(Revision(4))]
+        results = await asyncio.gather(*(made.write(put(b"key-%d" % n, b"v")) for n in range(3)))
+        assert results == [written(2), written(3), written(4)]
         assert keys_in(made.broker) == [CLAIM_KEY, BATCH_HEADER_KEY, NUMBERING_KEY, b"key-0", b"key-1", b"key-2"]
         batch_header = decode_control_record(BATCH_HEADER_KEY, records_in(made.broker)[1][2])
         assert batch_header == BatchHeader(term, 1, 4, Revision(4))
@@ -64,8 +51,8 @@ async def test_the_map_of_the_leader_contains_every_answered_write() -> None:
     async with bench() as made:
         await made.take_over()
         for number in range(50):
-            result = await made.write(Write(b"key", b"%d" % number))
-            assert isinstance(result, Written)
+            result = await made.write(put(b"key", b"%d" % number))
+            assert is_written(result)
             found = made.follower.store.get(b"key")
             assert found is not None
             assert (revision_of(found[0]), found[1]) == (result.revision, b"%d" % number)
@@ -76,7 +63,7 @@ async def test_foreign_records_are_applied_in_the_order_of_the_log() -> None:
     async with bench() as made:
         await made.take_over()
         made.broker.append([Entry(b"key", b"foreign"), Entry(b"other", b"foreign")])
-        await made.write(Write(b"key", b"ours"))
+        await made.write(put(b"key", b"ours"))
         await eventually(lambda: made.follower.position == made.broker.end)
         values = {key: value for key, (_, value) in made.follower.store.scan(b"", None)}
         assert values == {b"key": b"ours", b"other": b"foreign"}
@@ -87,8 +74,8 @@ async def test_writes_that_exceed_one_batch_are_split_into_several() -> None:
     async with bench() as made:
         await made.take_over()
         large = made.committer.queue.batch_limit_bytes * 6 // 10
-        written = await asyncio.gather(*(made.write(Write(b"%d" % n, bytes(large))) for n in range(3)))
-        assert all(isinstance(result, Written) for result in written)
+        results = await asyncio.gather(*(made.write(put(b"%d" % n, bytes(large))) for n in range(3)))
+        assert all(is_written(result) for result in results)
         assert made.committer.queue.counters.batches == 3
 
 
@@ -96,21 +83,21 @@ async def test_writes_that_exceed_one_batch_are_split_into_several() -> None:
 async def test_only_one_of_several_concurrent_creations_of_a_key_succeeds() -> None:
     async with bench() as made:
         await made.take_over()
-        results = await asyncio.gather(*(made.write(Write(b"k", b"%d" % n, ABSENT)) for n in range(10)))
-        (written,) = [result for result in results if isinstance(result, Written)]
-        failed = [result for result in results if isinstance(result, ConditionFailed)]
-        assert [result.version for result in failed] == [written.revision] * 9
+        creations = [Transaction((Put(b"k", b"%d" % n),), (if_absent(b"k"),), (Get(b"k"),)) for n in range(10)]
+        results = await asyncio.gather(*map(made.write, creations))
+        failed = TransactionResult(Revision(2), succeeded=False, results=([(b"k", b"2", b"0")],))
+        assert results == [written(2)] + [failed] * 9
 
 
 @pytest.mark.asyncio
 async def test_with_a_lease_a_failed_condition_is_answered_at_once() -> None:
     async with bench() as made:
         await made.take_over()
-        written = await made.write(Write(b"k", b"1"))
-        assert isinstance(written, Written)
+        result = await made.write(put(b"k", b"1"))
+        assert is_written(result)
         end = made.broker.end
-        failed = ConditionFailed(written.revision, written.revision)
-        assert await made.write(Write(b"k", b"2", ABSENT)) == failed
+        failed = condition_failed(result.revision)
+        assert await made.write(put(b"k", b"2", if_absent(b"k"))) == failed
         assert made.broker.end == end
 
 
@@ -118,12 +105,12 @@ async def test_with_a_lease_a_failed_condition_is_answered_at_once() -> None:
 async def test_without_a_lease_a_failed_condition_is_answered_after_the_next_batch() -> None:
     async with bench() as made:
         await made.take_over()
-        written = await made.write(Write(b"k", b"1"))
+        result = await made.write(put(b"k", b"1"))
         made.callbacks.has_lease = False
         end = made.broker.end
-        failed = await made.write(Write(b"k", b"2", ABSENT))
-        assert isinstance(written, Written)
-        assert failed == ConditionFailed(written.revision, written.revision)
+        failed = await made.write(put(b"k", b"2", if_absent(b"k")))
+        assert is_written(result)
+        assert failed == condition_failed(result.revision)
         assert made.broker.end == end + 1
 
 
@@ -132,12 +119,23 @@ async def test_a_repeated_request_is_written_once_and_gets_the_first_result() ->
     async with bench() as made:
         await made.take_over()
         request = RequestId("id", "print")
-        first = await made.write(Write(b"k", b"1", request=request))
-        assert isinstance(first, Written)
-        assert await made.write(Write(b"k", b"1", request=request)) == Written(first.revision, repeated=True)
+        first = await made.write(put(b"k", b"1", request=request))
+        assert is_written(first)
+        assert await made.write(put(b"k", b"1", request=request)) == repeated(first.revision)
         other = RequestId("id", "another")
-        assert await made.write(Write(b"k", b"2", request=other)) == RequestMismatch()
+        assert await made.write(put(b"k", b"2", request=other)) == RequestMismatch()
         assert keys_in(made.broker).count(b"k") == 1
+
+
+@pytest.mark.asyncio
+async def test_a_request_whose_condition_failed_is_not_carried_out_when_the_condition_holds_later() -> None:
+    async with bench() as made:
+        await made.take_over()
+        creation = put(b"k", b"2", if_absent(b"k"), request=RequestId("id", "print"))
+        assert await made.write(put(b"k", b"1")) == written(2)
+        assert await made.write(creation) == condition_failed(2)
+        assert await made.write(delete(b"k")) == deleted(3)
+        assert await made.write(creation) == repeated(2, succeeded=False)
 
 
 @pytest.mark.asyncio
@@ -145,12 +143,12 @@ async def test_a_full_idempotency_window_refuses_only_new_requests() -> None:
     async with bench(window=IdempotencyWindow(max_requests=1)) as made:
         await made.take_over()
         request = RequestId("id", "print")
-        first = await made.write(Write(b"k", b"1", request=request))
-        assert isinstance(first, Written)
+        first = await made.write(put(b"k", b"1", request=request))
+        assert is_written(first)
         await eventually(lambda: made.window.is_full)
-        assert await made.write(Write(b"k", b"1", request=request)) == Written(first.revision, repeated=True)
+        assert await made.write(put(b"k", b"1", request=request)) == repeated(first.revision)
         with pytest.raises(LogUnavailable, match="send it later"):
-            await made.write(Write(b"k", b"1", request=RequestId("other", "print")))
+            await made.write(put(b"k", b"1", request=RequestId("other", "print")))
 
 
 @pytest.mark.asyncio
@@ -180,17 +178,17 @@ async def test_a_record_above_the_batch_limit_is_refused_at_once() -> None:
     async with bench() as made:
         await made.take_over()
         with pytest.raises(RecordTooLarge):
-            await made.write(Write(b"k", bytes(100_000)))
+            await made.write(put(b"k", bytes(100_000)))
 
 
 @pytest.mark.asyncio
 async def test_a_record_that_the_log_refuses_as_too_large_is_not_sent_again() -> None:
     async with bench() as made:
         await made.take_over()
-        await made.write(Write(b"k", b"1"))
+        await made.write(put(b"k", b"1"))
         made.callbacks.has_lease = False  # so the failed condition waits for a batch
         made.broker.batch_limit_bytes = 3_000
-        small, large = made.write(Write(b"k", b"2", ABSENT)), made.write(Write(b"k", bytes(5_000)))
+        small, large = made.write(put(b"k", b"2", if_absent(b"k"))), made.write(put(b"k", bytes(5_000)))
         with pytest.raises(RecordTooLarge):
             await large
         assert small.done()
@@ -203,15 +201,16 @@ async def test_a_full_store_refuses_new_keys_until_a_key_is_deleted(needs_term: 
         if needs_term:
             await made.take_over()
         made.follower.store.max_bytes = 1_000
-        writes = [made.write(Write(b"key-%d" % n, b"v")) for n in range(5)]  # one batch
+        writes = [made.write(put(b"key-%d" % n, b"v")) for n in range(5)]  # one batch
         results = await asyncio.gather(*writes, return_exceptions=True)
-        assert [type(result) for result in results] == [Written, Written, Written, StoreFull, StoreFull]
+        assert all(is_written(result) for result in results[:3])
+        assert [type(result) for result in results[3:]] == [StoreFull, StoreFull]
         await eventually(lambda: len(made.follower.store) == 3)
         with pytest.raises(StoreFull, match="has 918 bytes, and the write would add 306"):
-            await made.write(Write(b"key-3", b"v"))
-        await made.write(Write(b"key-0", None))
+            await made.write(put(b"key-3", b"v"))
+        await made.write(delete(b"key-0"))
         await eventually(lambda: len(made.follower.store) == 2)
-        await made.write(Write(b"key-3", b"v"))
+        await made.write(put(b"key-3", b"v"))
         counters = made.committer.queue.counters
         assert (counters.written, counters.store_full) == (5, 3)
 
@@ -240,7 +239,7 @@ async def test_clients_that_write_again_after_each_answer_share_one_batch() -> N
             for _ in range(5 * (number % 2)):
                 await asyncio.sleep(0)  # these clients begin while a batch is in flight
             for _ in range(20):
-                await made.write(Write(b"%d" % number, b"1"))
+                await made.write(put(b"%d" % number, b"1"))
 
         await asyncio.gather(*map(write_twenty, range(8)))
         assert made.committer.queue.counters.written == 160

@@ -6,22 +6,14 @@ from typing import cast
 
 import pytest
 
-from sharedlogkv_replica.core.commands import (
-    Write,
-    Written,
-)
 from sharedlogkv_replica.core.control_records import CLAIM_KEY, BatchHeader, encode_control_record, term_of
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
-from sharedlogkv_replica.errors import (
-    LogUnavailable,
-    NoLeader,
-    OutcomeUnknown,
-    RecordTooLarge,
-)
+from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from tests.support.committer_bench import bench, keys_in
 from tests.support.eventually import eventually
 from tests.support.memory import Fault
+from tests.support.transactions import is_written, put, written
 
 
 @pytest.mark.asyncio
@@ -29,8 +21,8 @@ async def test_without_an_acknowledgement_a_write_is_answered_once_the_log_shows
     async with bench() as made:
         await made.take_over()
         made.broker.fault = Fault.RESPONSE_LOST
-        write = made.write(Write(b"k", b"1"))
-        assert await write == Written(Revision(2))
+        write = made.write(put(b"k", b"1"))
+        assert await write == written(2)
         assert keys_in(made.broker)[-1] == b"k"
 
 
@@ -39,7 +31,7 @@ async def test_a_later_claim_shows_that_a_lost_batch_was_not_written() -> None:
     async with bench(timeout_seconds=60) as made, bench(made.broker) as successor:
         await made.take_over()
         made.broker.fault = Fault.REQUEST_LOST
-        write = made.write(Write(b"k", b"1"))
+        write = made.write(put(b"k", b"1"))
         await eventually(lambda: len(made.committer.in_doubt) == 1)
         made.broker.fault = None
         await successor.claim()
@@ -53,7 +45,7 @@ async def test_a_written_batch_whose_header_was_compacted_is_not_reported_as_unw
     async with bench(timeout_seconds=60) as made:
         await made.take_over()
         made.broker.fault = Fault.REQUEST_LATE
-        write = made.write(Write(b"k", b"1"))
+        write = made.write(put(b"k", b"1"))
         await eventually(lambda: len(made.committer.in_doubt) == 1)
         made.broker.deliver_late()
         claim_offset = made.broker.append(made.build_claim(made.broker.next_epoch()))
@@ -69,17 +61,17 @@ async def test_after_a_new_claim_the_failure_of_the_last_term_refuses_no_writes(
     async with bench() as made:
         await made.take_over()
         made.broker.fault = Fault.RESPONSE_LOST
-        made.write(Write(b"k", b"1"))
+        made.write(put(b"k", b"1"))
         await eventually(lambda: made.callbacks.lost, timeout_seconds=60)
         made.broker.fault = None
         await made.take_over()
         made.broker.fault = Fault.UNREACHABLE
-        first = made.write(Write(b"k", b"2"))
+        first = made.write(put(b"k", b"2"))
         await eventually(lambda: made.committer.in_flight is not None)
-        second = made.write(Write(b"k", b"3"))
+        second = made.write(put(b"k", b"3"))
         made.broker.fault = None
-        assert isinstance(await first, Written)
-        assert isinstance(await second, Written)
+        assert is_written(await first)
+        assert is_written(await second)
 
 
 @pytest.mark.asyncio
@@ -88,7 +80,7 @@ async def test_the_outcome_of_a_sent_write_is_unknown_at_its_deadline() -> None:
         await made.take_over()
         made.broker.fault = Fault.REQUEST_LOST
         with pytest.raises(OutcomeUnknown):
-            await made.write(Write(b"k", b"1"))
+            await made.write(put(b"k", b"1"))
         assert made.committer.queue.counters.unknown == 1
 
 
@@ -97,10 +89,10 @@ async def test_a_write_that_was_not_sent_before_its_deadline_fails_with_log_unav
     async with bench(timeout_seconds=0.1) as made:
         await made.take_over()
         made.broker.fault = Fault.REQUEST_LOST
-        sent = made.write(Write(b"k", b"1"))
+        sent = made.write(put(b"k", b"1"))
         await eventually(lambda: len(made.committer.in_doubt) == 1)
         with pytest.raises(LogUnavailable, match="nothing was written"):
-            await made.write(Write(b"k", b"2"))
+            await made.write(put(b"k", b"2"))
         with pytest.raises(OutcomeUnknown):
             await sent
 
@@ -111,7 +103,7 @@ async def test_a_fenced_leader_writes_nothing() -> None:
         await old.take_over()
         await new.claim()
         with pytest.raises(NoLeader):
-            await old.write(Write(b"k", b"zombie"))
+            await old.write(put(b"k", b"zombie"))
         assert old.callbacks.lost == [True]
         assert b"k" not in keys_in(old.broker)
 
@@ -122,7 +114,7 @@ async def test_a_suspended_leader_sends_nothing() -> None:
         await made.take_over()
         made.callbacks.can_append = False
         end = made.broker.end
-        write = made.write(Write(b"k", b"1"))
+        write = made.write(put(b"k", b"1"))
         await asyncio.sleep(0)
         made.committer.end_term("the process was suspended")
         with pytest.raises(NoLeader, match="the process was suspended"):
@@ -134,11 +126,11 @@ async def test_a_suspended_leader_sends_nothing() -> None:
 async def test_writes_that_were_not_sent_fail_at_the_end_of_the_term() -> None:
     async with bench() as made:
         await made.take_over()
-        write = made.write(Write(b"k", b"1"))
+        write = made.write(put(b"k", b"1"))
         made.committer.end_term("the leadership was transferred")
         with pytest.raises(NoLeader, match="transferred; nothing was written"):
             await write
-        late = made.write(Write(b"k", b"2"))
+        late = made.write(put(b"k", b"2"))
         assert late.done(), "a write after the end of the term does not wait for its deadline"
         with pytest.raises(NoLeader, match="does not lead; nothing was written"):
             late.result()
@@ -165,7 +157,7 @@ async def test_writes_of_a_too_large_batch_are_not_sent_again_after_the_end_of_t
         await made.take_over()
         writer = SlowRefusal()
         made.committer._fenced_writer = cast(FencedWriter, writer)
-        writes = [made.write(Write(b"%d" % n, b"1")) for n in range(2)]
+        writes = [made.write(put(b"%d" % n, b"1")) for n in range(2)]
         await eventually(lambda: made.committer.in_flight is not None)
         made.committer.end_term("another replica leads")
         writer.refuse.set()
@@ -190,7 +182,7 @@ async def test_the_outcome_of_a_batch_is_unknown_if_the_log_was_replaced() -> No
     async with bench(timeout_seconds=60) as made:
         await made.take_over()
         made.broker.fault = Fault.REQUEST_LOST
-        write = made.write(Write(b"k", b"1"))
+        write = made.write(put(b"k", b"1"))
         await eventually(lambda: len(made.committer.in_doubt) == 1)
         made.committer.map_lost()
         with pytest.raises(OutcomeUnknown, match="replaced"):

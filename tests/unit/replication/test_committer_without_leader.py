@@ -4,25 +4,27 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write, Written
-from sharedlogkv_replica.core.records import BARRIER_KEY, Revision
+from sharedlogkv_replica.core.records import BARRIER_KEY
+from sharedlogkv_replica.core.transactions import Transaction
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.replication.committer import BARRIER_TIMEOUT_SECONDS
 from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteCounters
+from tests.support import transactions
 from tests.support.committer_bench import bench, keys_in
 from tests.support.eventually import eventually
 from tests.support.memory import Fault, MemoryBroker
+from tests.support.transactions import is_written, written
 
 
-def put(number: int, size: int = 5) -> Write:
-    return Write(b"key-%d" % number, bytes(size))
+def put(number: int, size: int = 5) -> Transaction:
+    return transactions.put(b"key-%d" % number, bytes(size))
 
 
 @pytest.mark.asyncio
 async def test_concurrent_writes_share_a_batch_and_keep_their_order() -> None:
     async with bench(needs_term=False) as made:
         results = await asyncio.gather(*(made.write(put(n)) for n in range(100)))
-        assert results == [Written(Revision(n + 1)) for n in range(100)]
+        assert results == [written(n + 1) for n in range(100)]
         assert made.committer.queue.counters == WriteCounters(batches=1, written=100)
         assert keys_in(made.broker) == [b"key-%d" % n for n in range(100)]
 
@@ -32,7 +34,7 @@ async def test_a_batch_never_exceeds_the_limit_of_the_log() -> None:
     async with bench(MemoryBroker(batch_limit_bytes=3_000), needs_term=False) as made:
         made.committer.queue.batch_limit_bytes = 3_000
         results = await asyncio.gather(*(made.write(put(n, 800)) for n in range(6)))
-        assert results == [Written(Revision(n + 1)) for n in range(6)]
+        assert results == [written(n + 1) for n in range(6)]
         assert made.committer.queue.counters.batches >= 3
 
 
@@ -40,7 +42,7 @@ async def test_a_batch_never_exceeds_the_limit_of_the_log() -> None:
 async def test_a_log_that_accepts_less_than_it_has_reported_gets_smaller_batches() -> None:
     async with bench(MemoryBroker(batch_limit_bytes=300), needs_term=False) as made:
         writes = [made.write(put(n)) for n in range(40)]
-        assert await asyncio.gather(*writes) == [Written(Revision(n + 1)) for n in range(40)]
+        assert await asyncio.gather(*writes) == [written(n + 1) for n in range(40)]
 
 
 @pytest.mark.asyncio
@@ -48,7 +50,7 @@ async def test_batches_soon_grow_again_after_a_record_that_was_too_large() -> No
     async with bench(MemoryBroker(batch_limit_bytes=50_000), needs_term=False) as made:
         writes = [made.write(put(n, 60_000 if n == 250 else 5)) for n in range(500)]
         results = await asyncio.gather(*writes, return_exceptions=True)
-        assert [type(result) for result in results if not isinstance(result, Written)] == [RecordTooLarge]
+        assert [type(result) for result in results if not is_written(result)] == [RecordTooLarge]
         before = made.committer.queue.counters.batches
         await asyncio.gather(*(made.write(put(n)) for n in range(5_000)))
         assert made.committer.queue.counters.batches - before < 60
@@ -63,10 +65,10 @@ async def test_a_lowered_batch_limit_fails_only_the_writes_above_it() -> None:
         large, small = made.write(put(1, 5_000)), made.write(put(2))
         made.committer.queue.batch_limit_bytes = 3_000
         made.broker.fault = None
-        assert await first == Written(Revision(1))
+        assert await first == written(1)
         with pytest.raises(RecordTooLarge):
             await large
-        assert await small == Written(Revision(2))
+        assert await small == written(2)
 
 
 @pytest.mark.asyncio
@@ -83,8 +85,8 @@ async def test_in_an_outage_one_batch_tests_the_log_and_other_writes_are_refused
         assert isinstance(refused.exception(), LogUnavailable)
         assert isinstance(made.committer.barrier().exception(), LogUnavailable)
         made.broker.fault = None
-        assert await probe == Written(Revision(1))
-        assert await made.write(put(3)) == Written(Revision(2))
+        assert await probe == written(1)
+        assert await made.write(put(3)) == written(2)
 
 
 @pytest.mark.asyncio
@@ -97,7 +99,7 @@ async def test_a_write_that_is_too_large_for_the_log_does_not_count_as_an_outage
         await eventually(lambda: made.committer.in_flight is not None)
         second = made.write(put(2))
         made.broker.fault = None
-        assert (await first, await second) == (Written(Revision(1)), Written(Revision(2)))
+        assert (await first, await second) == (written(1), written(2))
 
 
 @pytest.mark.asyncio
@@ -124,7 +126,7 @@ async def test_a_full_queue_refuses_writes_with_the_number_of_waiting_writes() -
         with pytest.raises(LogUnavailable, match="10 writes"):
             await made.write(put(10))
         made.broker.fault = None
-        assert await asyncio.gather(*waiting) == [Written(Revision(n + 1)) for n in range(10)]
+        assert await asyncio.gather(*waiting) == [written(n + 1) for n in range(10)]
 
 
 @pytest.mark.asyncio
@@ -139,7 +141,7 @@ async def test_writes_that_have_expired_make_room_in_the_queue() -> None:
         waiting = made.write(put(3))
         assert not waiting.done()
         made.broker.fault = None
-        assert isinstance(await waiting, Written)
+        assert is_written(await waiting)
         assert b"key-1" not in keys_in(made.broker)
 
 
@@ -169,7 +171,7 @@ async def test_a_barrier_ends_with_the_next_batch_and_adds_no_record_to_writes()
         await eventually(lambda: made.committer.in_flight is not None)
         barrier, second = made.committer.barrier(), made.write(put(1))
         made.broker.fault = None
-        assert (await first, await barrier, await second) == (Written(Revision(1)), 1, Written(Revision(2)))
+        assert (await first, await barrier, await second) == (written(1), 1, written(2))
         assert keys_in(made.broker) == [b"key-0", b"key-1"]
 
 
@@ -219,7 +221,7 @@ async def test_a_write_that_is_cancelled_before_it_is_sent_is_not_written() -> N
         cancelled, kept = made.write(put(1)), made.write(put(2))
         cancelled.cancel()
         made.broker.fault = None
-        assert (await sent, await kept) == (Written(Revision(1)), Written(Revision(2)))
+        assert (await sent, await kept) == (written(1), written(2))
         assert keys_in(made.broker) == [b"key-0", b"key-2"]
 
 

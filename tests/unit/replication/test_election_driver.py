@@ -4,21 +4,22 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.commands import RequestId, Write, Written
 from sharedlogkv_replica.core.leader_view import Role
 from sharedlogkv_replica.core.records import BARRIER, Entry
+from sharedlogkv_replica.core.transactions import RequestId
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from tests.support import virtual_time
 from tests.support.memory import Fault
 from tests.support.replica_group import replica_group
+from tests.support.transactions import is_written, put, repeated
 
 
 def test_a_single_replica_becomes_the_leader_and_accepts_writes() -> None:
     async def main() -> None:
         async with replica_group(1) as group:
             leader = await group.leader()
-            result = await leader.write(Write(b"k", b"1"))
-            assert isinstance(result, Written)
+            result = await leader.write(put(b"k", b"1"))
+            assert is_written(result)
             assert leader.election_driver.lease_holds()
 
     virtual_time.run(main())
@@ -60,7 +61,7 @@ def test_a_leader_keeps_its_term_through_a_short_outage_of_the_log(outage_second
             group.broker.fault = Fault.UNREACHABLE
             await asyncio.sleep(outage_seconds)
             group.broker.fault = None
-            assert isinstance(await leader.write(Write(b"k", b"1")), Written)
+            assert is_written(await leader.write(put(b"k", b"1")))
             await asyncio.sleep(10)
             assert (await group.leader()).committer.term == term
             assert {member.election_driver.leader_changes for member in group.members} == {1}
@@ -75,15 +76,15 @@ def test_a_leader_keeps_its_term_while_another_program_has_an_open_transaction(*
             leader = await group.leader()
             term = leader.committer.term
             group.broker.begin_transaction([Entry(b"foreign", b"1")])
-            first = await leader.write(Write(b"a", b"1"))
-            assert isinstance(first, Written)
+            first = await leader.write(put(b"a", b"1"))
+            assert is_written(first)
             with pytest.raises(LogUnavailable):
-                await leader.write(Write(b"b", b"1"))
+                await leader.write(put(b"b", b"1"))
             await asyncio.sleep(60)
             assert leader.election_driver.lease_holds()
             group.broker.end_transaction(commit=commit)
-            second = await leader.write(Write(b"b", b"2"))
-            assert isinstance(second, Written)
+            second = await leader.write(put(b"b", b"2"))
+            assert is_written(second)
             assert second.revision > first.revision
             assert (await group.leader()).committer.term == term
             assert {member.election_driver.leader_changes for member in group.members} == {1}
@@ -97,13 +98,13 @@ def test_the_successor_of_a_dead_leader_leads_within_seconds_and_has_all_acknowl
     async def main() -> None:
         async with replica_group(3) as group:
             leader = await group.leader()
-            written = await leader.write(Write(b"k", b"1"))
+            result = await leader.write(put(b"k", b"1"))
             await leader.kill()
             died = asyncio.get_running_loop().time()
             successor = await group.leader()
             assert asyncio.get_running_loop().time() - died < 5
-            assert isinstance(written, Written)
-            assert successor.follower.store.get(b"k") == (b"%d" % written.revision, b"1")
+            assert is_written(result)
+            assert successor.follower.store.get(b"k") == (b"%d" % result.revision, b"1")
 
     virtual_time.run(main())
 
@@ -112,12 +113,12 @@ def test_the_next_leader_does_not_repeat_a_request_of_a_dead_leader() -> None:
     async def main() -> None:
         async with replica_group(2) as group:
             leader = await group.leader()
-            write = Write(b"k", b"1", request=RequestId("id", "print"))
-            written = await leader.write(write)
-            assert isinstance(written, Written)
+            write = put(b"k", b"1", request=RequestId("id", "print"))
+            result = await leader.write(write)
+            assert is_written(result)
             await leader.kill()
             successor = await group.leader()
-            assert await successor.write(write) == Written(written.revision, repeated=True)
+            assert await successor.write(write) == repeated(result.revision)
 
     virtual_time.run(main())
 
@@ -127,14 +128,14 @@ def test_a_leader_remembers_its_own_requests_for_the_whole_window() -> None:
         async with replica_group(1) as group:
             leader = await group.leader()
             window_seconds = group.broker.compaction_lag_seconds
-            await leader.write(Write(b"old", b"1", request=RequestId("old", "print")))
+            await leader.write(put(b"old", b"1", request=RequestId("old", "print")))
             await asyncio.sleep(2 * window_seconds)
-            write = Write(b"k", b"1", request=RequestId("id", "print"))
-            written = await leader.write(write)
-            assert isinstance(written, Written)
+            write = put(b"k", b"1", request=RequestId("id", "print"))
+            result = await leader.write(write)
+            assert is_written(result)
             group.broker.append([BARRIER])
             await asyncio.sleep(window_seconds / 2)
-            assert await leader.write(write) == Written(written.revision, repeated=True)
+            assert await leader.write(write) == repeated(result.revision)
             assert len(leader.window) == 1, "the old request was forgotten"
 
     virtual_time.run(main())
@@ -146,9 +147,9 @@ def test_a_new_replica_remembers_the_requests_of_its_replay_if_the_log_s_time_ju
     async def main() -> None:
         async with replica_group(2) as group:
             leader = await group.leader()
-            write = Write(b"k", b"1", request=RequestId("id", "print"))
-            written = await leader.write(write)
-            assert isinstance(written, Written)
+            write = put(b"k", b"1", request=RequestId("id", "print"))
+            result = await leader.write(write)
+            assert is_written(result)
             (other,) = [member for member in group.members if member is not leader]
             await group.restart(other)
             await asyncio.sleep(3)
@@ -156,7 +157,7 @@ def test_a_new_replica_remembers_the_requests_of_its_replay_if_the_log_s_time_ju
             await asyncio.sleep(3)
             await leader.kill()
             successor = await group.leader()
-            assert await successor.write(write) == Written(written.revision, repeated=True)
+            assert await successor.write(write) == repeated(result.revision)
 
     virtual_time.run(main())
 
@@ -259,9 +260,9 @@ def test_every_replica_applies_and_counts_a_foreign_record() -> None:
     async def main() -> None:
         async with replica_group(2) as group:
             leader = await group.leader()
-            await leader.write(Write(b"k", b"1"))
+            await leader.write(put(b"k", b"1"))
             group.broker.append([Entry(b"k", b"foreign")])
-            await leader.write(Write(b"other", b"1"))
+            await leader.write(put(b"other", b"1"))
             await asyncio.sleep(1)
             for member in group.members:
                 assert member.follower.foreign_records == 1

@@ -6,10 +6,10 @@ from random import Random
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Condition, ConditionFailed, Write, Written
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.foreign_records import NO_VERSION
-from sharedlogkv_replica.core.records import Entry, Offset, Revision
+from sharedlogkv_replica.core.records import Entry, Offset
+from sharedlogkv_replica.core.transactions import Get, Transaction, TransactionResult
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.replication.committer import REWRITE_INTERVAL_SECONDS
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
@@ -19,6 +19,7 @@ from tests.support.eventually import eventually
 from tests.support.memory import MemoryBroker
 from tests.support.owned_store import await_owner, new_store, owned_replica
 from tests.support.slow_log import SlowLog
+from tests.support.transactions import if_version, is_written, put
 
 pytestmark = pytest.mark.asyncio
 
@@ -107,10 +108,10 @@ async def test_a_new_replica_knows_the_foreign_records_after_compaction_has_remo
 async def test_slow_rewrites_do_not_starve_clients() -> None:
     broker = await new_store("prod")
     async with owned_replica(broker, "prod", log=SlowRewritesLog(broker)) as replica:
-        await replica.write(Write(b"key", b"1"))
+        await replica.write(put(b"key", b"1"))
         broker.append([Entry(b"%d" % number, b"") for number in range(20 * BATCH_RECORDS)])
         await asyncio.sleep(2 * REWRITE_INTERVAL_SECONDS)
-        assert isinstance(await replica.write(Write(b"key", b"2")), Written)
+        assert is_written(await replica.write(put(b"key", b"2")))
 
 
 async def test_a_record_that_is_too_large_for_a_rewrite_matches_no_version_and_holds_up_no_other() -> None:
@@ -119,16 +120,19 @@ async def test_a_record_that_is_too_large_for_a_rewrite_matches_no_version_and_h
         offset = broker.append([Entry(b"large", bytes(broker.batch_limit_bytes - 200))])
         broker.append([Entry(b"small", b"1")])
         await eventually(lambda: keys_in(broker).count(b"small") == 2)
-        placeholder = Condition(match=frozenset({Revision(offset + 1)}))
-        assert await replica.write(Write(b"large", b"2", placeholder)) == ConditionFailed(NO_VERSION, replica.revision)
-        assert isinstance(await replica.write(Write(b"large", b"2", Condition(match=frozenset()))), Written)
+        transaction = Transaction((), (if_version(b"large", offset + 1),), (Get(b"large", keys_only=True),))
+        found = [(b"large", b"%d" % NO_VERSION, b"")]
+        assert await replica.write(transaction) == TransactionResult(
+            replica.revision, succeeded=False, results=(found,)
+        )
+        assert is_written(await replica.write(put(b"large", b"2", if_version(b"large"))))
 
 
 async def test_a_key_that_another_program_writes_all_the_time_is_rewritten_once_in_each_interval() -> None:
     broker = await new_store("prod")
     async with owned_replica(broker, "prod") as replica:
         for _ in range(50):
-            assert isinstance(await replica.write(Write(b"key", b"")), Written)
+            assert is_written(await replica.write(put(b"key", b"")))
             broker.append([Entry(b"foreign", b"")])
             await asyncio.sleep(REWRITE_INTERVAL_SECONDS / 10)
     assert keys_in(broker).count(b"foreign") - 50 in (5, 6)
@@ -143,7 +147,7 @@ async def test_rewrites_lose_no_write_and_a_new_replica_gets_the_same_versions(s
             entry = Entry(random.choice((b"a", b"b", b"c")), random.choice((None, b"%d" % number, b"%d" % number)))
             match random.choice(("client", "foreign", "race")):
                 case "client":
-                    await replica.write(Write(entry.key, b"client"))
+                    await replica.write(put(entry.key, b"client"))
                 case "foreign":
                     broker.append([entry])
                 case _:

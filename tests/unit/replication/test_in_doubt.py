@@ -4,8 +4,6 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.batch_planner import Certainty, PlannedResult
-from sharedlogkv_replica.core.commands import ConditionFailed, RequestMismatch, WriteResult, Written
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
     Claim,
@@ -15,16 +13,14 @@ from sharedlogkv_replica.core.control_records import (
     Term,
 )
 from sharedlogkv_replica.core.records import Offset, Revision
+from sharedlogkv_replica.core.transactions import RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.replication.write_queue import WriteCounters
 from tests.support.sent_batches import OURS, SentBatches
+from tests.support.transactions import condition_failed, deleted, repeated, written
 
 OTHERS = OURS + 1
-WRITTEN = Written(Revision(21))
-
-
-def planned(result: WriteResult) -> PlannedResult:
-    return PlannedResult(result, Certainty.WITH_BATCH)
+WRITTEN = written(21)
 
 
 class BatchInDoubt:
@@ -32,7 +28,7 @@ class BatchInDoubt:
 
     def __init__(self) -> None:
         self._sent = SentBatches()
-        [self.answer] = self._sent.send(1, [planned(WRITTEN)]).writes
+        [self.answer] = self._sent.send(1, [WRITTEN]).writes
 
     def observe(self, offset: int, record: ControlRecord) -> None:
         self._sent.in_doubt.record_applied(Offset(offset), record)
@@ -73,7 +69,7 @@ async def test_a_claim_with_another_producer_id_proves_nothing() -> None:
 @pytest.mark.asyncio
 async def test_a_late_result_does_not_end_a_write_that_already_has_failed() -> None:
     sent, errors = SentBatches(), list[str]()
-    batch = sent.send(1, [planned(WRITTEN)], on_failure=lambda _, error: errors.append(str(error)))
+    batch = sent.send(1, [WRITTEN], on_failure=lambda _, error: errors.append(str(error)))
     sent.in_doubt.record_applied(Offset(20), claim_of(OURS))
     await asyncio.sleep(0)
     assert len(errors) == 1
@@ -86,24 +82,27 @@ async def test_a_late_result_does_not_end_a_write_that_already_has_failed() -> N
 async def test_each_write_of_a_batch_gets_its_own_result_and_is_counted() -> None:
     results: list[WriteResult] = [
         WRITTEN,
-        Written(Revision(22)),
-        Written(Revision(22), repeated=True),
-        ConditionFailed(Revision(21), Revision(22)),
+        written(22),
+        repeated(22),
+        condition_failed(22),
+        deleted(22, keys=0),
         RequestMismatch(),
-        Written(Revision(23)),
+        written(23),
     ]
     sent = SentBatches()
-    batch = sent.send(1, [planned(result) for result in results])
+    batch = sent.send(1, results)
     batch.writes[-1].cancel()
     sent.in_doubt.batch_written(batch.batch)
     assert [write.result() for write in batch.writes[:-1]] == results[:-1]
-    assert sent.queue.counters == WriteCounters(batches=1, written=2, repeated=1, condition_failures=1, mismatches=1)
+    assert sent.queue.counters == WriteCounters(
+        batches=1, written=2, repeated=1, condition_failures=1, unchanged=1, mismatches=1
+    )
 
 
 @pytest.mark.asyncio
 async def test_a_late_outcome_does_not_answer_a_write_that_waits_for_another_batch() -> None:
     sent = SentBatches()
-    first = sent.send(1, [planned(WRITTEN)], on_failure=lambda write, _: sent.queue.submit(write))
+    first = sent.send(1, [WRITTEN], on_failure=lambda write, _: sent.queue.submit(write))
     sent.in_doubt.record_applied(Offset(20), claim_of(OURS))
     await asyncio.sleep(0)
     assert len(sent.queue) == 1

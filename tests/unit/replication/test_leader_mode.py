@@ -6,10 +6,10 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from sharedlogkv_replica.core.commands import RequestId, Write, Written
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.leader_view import Role
 from sharedlogkv_replica.core.records import Entry, Offset
+from sharedlogkv_replica.core.transactions import RequestId
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import NoLeader, WaitTimeout
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
@@ -19,6 +19,7 @@ from sharedlogkv_replica.replication.replica import HANG_TIMEOUT_SECONDS, Replic
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.memory import Fault, MemoryBroker
+from tests.support.transactions import is_written, put, repeated
 
 SETTINGS = LeaderSettings("me", "", lease_seconds=3.0, jitter=0.0, write_timeout_seconds=5.0)
 
@@ -114,10 +115,9 @@ def test_a_hanging_claim_does_not_delay_linearizable_reads() -> None:
 def test_a_hanging_barrier_does_not_delay_the_election() -> None:
     async def main() -> None:
         async with running(LogWithHangingAppends(MemoryBroker())) as replica:
-            await eventually(lambda: replica.readiness.ready)
-            with pytest.raises(WaitTimeout):
+            with pytest.raises(WaitTimeout):  # no replica leads yet, so the read needs a barrier
                 await replica.read_index(timeout_seconds=0.1)
-            assert isinstance(await replica.write(Write(b"k", b"1")), Written)
+            assert is_written(await replica.write(put(b"k", b"1")))
 
     virtual_time.run(main())
 
@@ -152,7 +152,7 @@ def test_a_bug_in_the_writer_ends_the_replica_and_its_writes() -> None:
             await replica.run()
         assert ended.group_contains(ZeroDivisionError)
         with pytest.raises(NoLeader):
-            await replica.write(Write(b"k", b"1"))
+            await replica.write(put(b"k", b"1"))
 
     virtual_time.run(main())
 
@@ -180,10 +180,10 @@ def test_requests_are_remembered_if_the_log_keeps_records_for_long_only_after_it
         async with running(MemoryLog(broker)) as replica:
             await eventually(replica.is_latest)
             broker.compaction_lag_seconds = 600
-            write = Write(b"k", b"1", request=RequestId("id", "print"))
-            written = await replica.write(write)
-            assert isinstance(written, Written)
+            write = put(b"k", b"1", request=RequestId("id", "print"))
+            result = await replica.write(write)
+            assert is_written(result)
             await asyncio.sleep(300)
-            assert await replica.write(write) == Written(written.revision, repeated=True)
+            assert await replica.write(write) == repeated(result.revision)
 
     virtual_time.run(main())

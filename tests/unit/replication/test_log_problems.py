@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
@@ -16,6 +15,7 @@ from tests.support.eventually import eventually
 from tests.support.memory import MemoryBroker
 from tests.support.owned_store import await_owner, copy_log, new_store, owned_replica
 from tests.support.slow_log import SlowLog
+from tests.support.transactions import put
 
 pytestmark = pytest.mark.asyncio
 
@@ -25,7 +25,7 @@ async def copy_with_last_batches() -> tuple[MemoryBroker, list[Entry], list[Entr
     broker = await new_store("prod")
     async with owned_replica(broker, "prod") as replica:
         for value in (b"old", b"new"):
-            await replica.write(Write(b"key", value))
+            await replica.write(put(b"key", value))
     entries = [Entry(key or b"", value, rev) for _, key, value, rev in records_in(broker)]
     return copy_log(broker), entries[-4:-2], entries[-2:]
 

@@ -5,7 +5,6 @@ from contextlib import AsyncExitStack
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     CLAIM_KEY,
@@ -23,6 +22,7 @@ from tests.support.eventually import eventually
 from tests.support.memory import Fault, MemoryBroker
 from tests.support.owned_store import await_owner, copy_log, new_store, owned_replica, owners_in
 from tests.support.slow_log import SlowLog
+from tests.support.transactions import is_written, put
 
 pytestmark = pytest.mark.asyncio
 
@@ -77,7 +77,7 @@ async def test_a_replica_of_another_store_writes_nothing_and_does_not_become_rea
         with pytest.raises(NotReady, match="belongs to prod, not to staging"):
             replica.require_ready()
         with pytest.raises(LogRefused, match="belongs to prod"):
-            await replica.write(Write(b"key", b"2"))
+            await replica.write(put(b"key", b"2"))
         with pytest.raises(LogRefused, match="belongs to prod"):
             await replica.read_index(timeout_seconds=5)
     assert keys_in(broker) == records
@@ -106,9 +106,9 @@ async def test_one_of_two_clusters_that_start_at_the_same_time_becomes_the_owner
     ):
         await asyncio.sleep(60)
         owner, other = (a, b) if owners_in(broker)[-1] == "a" else (b, a)
-        assert isinstance(await owner.write(Write(b"key", b"1")), Written)
+        assert is_written(await owner.write(put(b"key", b"1")))
         with pytest.raises(LogRefused):
-            await other.write(Write(b"key", b"2"))
+            await other.write(put(b"key", b"2"))
         changes = owners_in(broker)
         await asyncio.sleep(60)
         assert owners_in(broker) == changes, "the owner no longer changes"
@@ -121,7 +121,7 @@ async def test_a_take_over_gives_a_suspended_store_to_another_cluster(write_mode
         await take_over(replica)
         await await_owner(replica, "staging")
         await eventually(lambda: replica.readiness.ready)
-        assert isinstance(await replica.write(Write(b"key", b"2")), Written)
+        assert is_written(await replica.write(put(b"key", b"2")))
     async with owned_replica(broker, "prod", write_mode=write_mode) as former:
         await asyncio.sleep(60)
         assert not former.readiness.ready
@@ -132,13 +132,13 @@ async def test_a_copy_continues_above_the_revisions_that_it_may_lack() -> None:
     broker = await new_store("prod")
     copy = copy_log(broker)
     async with owned_replica(broker, "prod") as original:
-        lost = [await original.write(Write(b"key", b"lost")) for _ in range(3)]
+        lost = [await original.write(put(b"key", b"lost")) for _ in range(3)]
     async with owned_replica(copy, "prod") as replica:
         await take_over(replica)
         await eventually(lambda: replica.readiness.ready)
-        result = await replica.write(Write(b"key", b"2"))
-        assert isinstance(result, Written)
-        assert all(isinstance(earlier, Written) and earlier.revision < result.revision - 1 for earlier in lost)
+        result = await replica.write(put(b"key", b"2"))
+        assert is_written(result)
+        assert all(is_written(earlier) and earlier.revision < result.revision - 1 for earlier in lost)
 
 
 async def test_a_copy_has_a_leader_within_seconds_although_its_last_term_is_above_its_offsets() -> None:
@@ -146,7 +146,7 @@ async def test_a_copy_has_a_leader_within_seconds_although_its_last_term_is_abov
     broker = MemoryBroker()
     broker.skip(5_000_000)
     async with owned_replica(broker, "prod") as original:
-        await original.write(Write(b"key", b"1"))
+        await original.write(put(b"key", b"1"))
         await await_owner(original, "prod")
         original.begin_stop()
         await eventually(lambda: keys_in(broker).count(CLAIM_KEY) == 2, what="the claim and the resignation")
@@ -157,7 +157,7 @@ async def test_a_copy_has_a_leader_within_seconds_although_its_last_term_is_abov
         async with asyncio.timeout(10):
             await eventually(replica.is_latest)
         await eventually(lambda: replica.readiness.ready)
-        assert isinstance(await replica.write(Write(b"key", b"2")), Written)
+        assert is_written(await replica.write(put(b"key", b"2")))
 
 
 async def test_the_former_owner_continues_to_serve_reads_after_a_take_over() -> None:
@@ -170,7 +170,7 @@ async def test_the_former_owner_continues_to_serve_reads_after_a_take_over() -> 
         await await_owner(former, "staging")
         assert former.readiness.ready
         with pytest.raises(LogRefused, match="belongs to staging"):
-            await former.write(Write(b"key", b"2"))
+            await former.write(put(b"key", b"2"))
 
 
 @pytest.mark.parametrize("write_mode", WRITING)
@@ -189,7 +189,7 @@ async def test_one_of_two_simultaneous_take_overs_succeeds(write_mode: WriteMode
         await asyncio.sleep(60)
         winners = [rival for rival in rivals if rival.readiness.ready and rival.ownership.refusal is None]
         assert len(winners) == 1
-        assert isinstance(await winners[0].write(Write(b"key", b"2")), Written)
+        assert is_written(await winners[0].write(put(b"key", b"2")))
 
 
 async def test_a_take_over_is_refused_while_the_store_runs() -> None:

@@ -6,17 +6,15 @@ from typing import cast
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write
 from sharedlogkv_replica.core.records import Entry, Offset
-from sharedlogkv_replica.errors import (
-    LogRefused,
-)
+from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.local_leader import LocalLeader
 from tests.support.committer_bench import bench
 from tests.support.eventually import eventually
 from tests.support.memory import Fault
+from tests.support.transactions import put
 
 
 class LateAcknowledgements:
@@ -42,7 +40,7 @@ async def test_the_read_index_waits_for_the_batch_in_flight() -> None:
         assert await local_leader.read_index() == made.callbacks.claimed[-1].offset
         writer = LateAcknowledgements(cast(FencedWriter, made.committer._fenced_writer))
         made.committer._fenced_writer = cast(FencedWriter, writer)
-        write = made.write(Write(b"k", b"1"))
+        write = made.write(put(b"k", b"1"))
         await eventually(lambda: made.broker.end > made.callbacks.claimed[-1].offset + 1)
         assert made.committer.in_flight is not None
         assert not local_leader.is_latest()
@@ -62,7 +60,7 @@ async def test_the_read_index_is_returned_after_a_failed_batch(has_lease: bool) 
         await made.take_over()
         local_leader = LocalLeader(made.committer, cast(ElectionDriver, made.callbacks), made.follower)
         made.broker.fault = Fault.UNREACHABLE
-        write = made.write(Write(b"k", b"1"))
+        write = made.write(put(b"k", b"1"))
         await eventually(lambda: made.committer.in_flight is not None)
         index = asyncio.create_task(local_leader.read_index())
         await asyncio.sleep(0)

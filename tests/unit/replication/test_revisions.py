@@ -4,7 +4,6 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     BatchHeader,
@@ -18,6 +17,7 @@ from sharedlogkv_replica.errors import LogRefused, RecordTooLarge
 from tests.support.committer_bench import CommitterBench, bench, keys_in, records_in
 from tests.support.eventually import eventually
 from tests.support.memory import MemoryBroker
+from tests.support.transactions import is_written, put, put_or_delete
 
 pytestmark = pytest.mark.asyncio
 
@@ -26,8 +26,8 @@ OFFSET_NUMBERING = encode_control_record(OffsetNumbering())
 
 async def write(made: CommitterBench, key: bytes, value: bytes = b"v") -> Revision:
     """Write, wait until the map has the write, and check its version there. Return its revision."""
-    result = await made.write(Write(key, value))
-    assert isinstance(result, Written)
+    result = await made.write(put_or_delete(key, value))
+    assert is_written(result)
     await eventually(lambda: made.follower.position == made.broker.end)
     found = made.follower.store.get(key)
     assert found is not None
@@ -72,8 +72,8 @@ async def test_revisions_rise_when_the_write_mode_changes_and_changes_back() -> 
             if needs_term:
                 await made.take_over()
             revisions += [await write(made, b"key") for _ in range(3)]
-            results = await asyncio.gather(*(made.write(Write(b"%d" % n, b"")) for n in range(3)))
-            revisions += [result.revision for result in results if isinstance(result, Written)]
+            results = await asyncio.gather(*(made.write(put(b"%d" % n, b"")) for n in range(3)))
+            revisions += [result.revision for result in results if is_written(result)]
             assert made.follower.foreign_records == 0
     assert len(revisions) == 24
     assert revisions == sorted(set(revisions))
@@ -119,7 +119,7 @@ async def test_a_copied_log_takes_writes_only_from_a_leader() -> None:
     broker.append([header, Entry(b"key", b"copied", b"9000")])
     async with bench(broker, needs_term=False) as made:
         with pytest.raises(LogRefused, match="use writeMode Leader"):
-            await made.write(Write(b"key", b"1"))
+            await made.write(put(b"key", b"1"))
     async with bench(broker) as leader:
         await leader.take_over()
         assert await write(leader, b"key") == 9001
@@ -131,4 +131,4 @@ async def test_a_record_that_is_too_large_after_the_time_of_a_leader_is_not_sent
         made.committer.queue.batch_limit_bytes = 100_000
         broker.batch_limit_bytes = 3_000
         with pytest.raises(RecordTooLarge):
-            await made.write(Write(b"k", bytes(5_000)))
+            await made.write(put(b"k", bytes(5_000)))

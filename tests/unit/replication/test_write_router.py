@@ -4,8 +4,7 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Condition, ConditionFailed, RequestId, RequestMismatch, Write, Written
-from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.transactions import RequestId, RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogUnavailable,
@@ -14,7 +13,9 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
     StoreFull,
 )
+from tests.support import transactions
 from tests.support.peers import leading, led_by
+from tests.support.transactions import condition_failed, delete, if_absent, if_version, repeated, written
 from tests.support.write_routing import A, cluster, put, sent
 
 pytestmark = pytest.mark.asyncio
@@ -25,20 +26,20 @@ async def test_a_write_is_forwarded_unchanged_and_gets_its_result() -> None:
         leader = here.add(A)
         here.router.set_leader(led_by(A))
         writes = [
-            Write(b"k", b"v", Condition(match=frozenset({Revision(3), Revision(5)})), RequestId("id", "print")),
-            Write(b"k", None, Condition(none_match=frozenset())),
-            Write(b"k", b""),
+            transactions.put(b"k", b"v", if_version(b"k", 3, 5), request=RequestId("id", "print")),
+            delete(b"k", if_absent(b"k")),
+            transactions.put(b"k", b""),
         ]
-        assert [await here.router.write(write) for write in writes] == [Written(Revision(n + 1)) for n in range(3)]
+        assert [await here.router.write(write) for write in writes] == [written(n + 1) for n in range(3)]
         assert leader.taken == writes
 
 
 @pytest.mark.parametrize(
     "result",
-    [Written(Revision(9), repeated=True), ConditionFailed(Revision(4), Revision(8)), RequestMismatch()],
+    [repeated(9), condition_failed(8), RequestMismatch()],
     ids=repr,
 )
-async def test_every_result_is_returned_unchanged(result: Written | ConditionFailed | RequestMismatch) -> None:
+async def test_every_result_is_returned_unchanged(result: WriteResult) -> None:
     async with cluster() as here:
         leader = here.add(A)
         leader.keeps = True
@@ -73,7 +74,7 @@ async def test_an_unexpected_error_of_the_leader_means_an_unknown_outcome() -> N
 async def test_the_leader_does_not_forward_its_own_writes() -> None:
     async with cluster() as here:
         here.router.set_leader(leading())
-        assert await here.router.write(put()) == Written(Revision(1))
+        assert await here.router.write(put()) == written(1)
         assert here.me.taken == [put()]
 
 
@@ -85,7 +86,7 @@ async def test_writes_of_one_turn_share_one_network_write_and_so_do_their_answer
         (pipe,) = here.network.pipes
         sent_before, received_before = len(pipe.written), len(pipe.other.written)
         results = await asyncio.gather(*(here.router.write(put(n)) for n in range(500)))
-        assert results == [Written(Revision(n + 2)) for n in range(500)]
+        assert results == [written(n + 2) for n in range(500)]
         assert (len(pipe.written) - sent_before, len(pipe.other.written) - received_before) == (1, 1)
 
 
@@ -96,14 +97,14 @@ async def test_forwarding_works_however_the_network_splits_the_bytes(chunk_bytes
         here.network.chunk_bytes = chunk_bytes
         here.router.set_leader(led_by(A))
         results = await asyncio.gather(*(here.router.write(put(n)) for n in range(50)))
-        assert results == [Written(Revision(n + 1)) for n in range(50)]
+        assert results == [written(n + 1) for n in range(50)]
 
 
 async def test_large_and_small_writes_are_forwarded_together() -> None:
     async with cluster() as here:
         leader = here.add(A)
         here.router.set_leader(led_by(A))
-        writes = [Write(b"k", bytes(size)) for size in (1, 1 << 20, 2, 300_000, 300_000, 3)]
+        writes = [transactions.put(b"k", bytes(size)) for size in (1, 1 << 20, 2, 300_000, 300_000, 3)]
         await asyncio.gather(*(here.router.write(write) for write in writes))
         assert leader.taken == writes
 
@@ -113,5 +114,5 @@ async def test_a_write_above_the_size_limit_of_the_leader_is_refused_before_it_i
         here.add(A)
         here.router.set_leader(led_by(A))
         with pytest.raises(RecordTooLarge):
-            await here.router.write(Write(b"k", bytes(2 << 20)))
-        assert await here.router.write(put()) == Written(Revision(1))
+            await here.router.write(transactions.put(b"k", bytes(2 << 20)))
+        assert await here.router.write(put()) == written(1)

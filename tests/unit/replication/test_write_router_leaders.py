@@ -4,16 +4,13 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.leader_view import NO_LEADER
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.errors import (
-    NoLeader,
-    OutcomeUnknown,
-    RecordTooLarge,
-)
+from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, RecordTooLarge
+from tests.support import transactions
 from tests.support.eventually import eventually
 from tests.support.peers import leading, led_by
+from tests.support.transactions import is_written, key_of, repeated, written
 from tests.support.write_routing import A, B, cluster, put, sent
 
 pytestmark = pytest.mark.asyncio
@@ -30,7 +27,7 @@ async def test_unwritten_writes_of_a_former_leader_are_sent_to_the_next_leader()
         await asyncio.sleep(1)
         here.router.set_leader(led_by(B, term=2))
         results = await asyncio.gather(*writes)
-        assert sorted(result.revision for result in results if isinstance(result, Written)) == [1, 2, 3]
+        assert sorted(result.revision for result in results if is_written(result)) == [1, 2, 3]
         assert len(new.taken) == 3
 
 
@@ -43,7 +40,7 @@ async def test_a_leader_that_does_not_accept_writes_yet_is_retried_at_intervals(
         await asyncio.sleep(2)
         assert 20 < len(leader.taken) < 50
         leader.refusal = None
-        assert await write == Written(Revision(1))
+        assert await write == written(1)
 
 
 async def test_only_one_write_probes_a_leader_that_does_not_accept_writes_yet() -> None:
@@ -71,12 +68,12 @@ async def test_a_probe_without_an_answer_blocks_other_writes_only_until_its_dead
         await sent(leader)
         second = here.router.write(put(1))
         await asyncio.sleep(1)
-        assert [pending.write.key for pending in leader.kept] == [b"key-0"]
+        assert [key_of(pending.transaction) for pending in leader.kept] == [b"key-0"]
         with pytest.raises(OutcomeUnknown):
             await first
         await sent(leader, 2)
         leader.release()
-        assert await second == Written(Revision(2))
+        assert await second == written(2)
 
 
 async def test_a_new_write_probes_a_leader_that_refused_all_earlier_writes() -> None:
@@ -88,7 +85,7 @@ async def test_a_new_write_probes_a_leader_that_refused_all_earlier_writes() -> 
             await here.router.write(put(0))
         await asyncio.sleep(1)
         leader.refusal = None
-        assert await here.router.write(put(1)) == Written(Revision(1))
+        assert await here.router.write(put(1)) == written(1)
 
 
 async def test_after_a_probe_that_is_too_large_the_next_write_is_sent() -> None:
@@ -98,12 +95,12 @@ async def test_after_a_probe_that_is_too_large_the_next_write_is_sent() -> None:
         here.router.set_leader(led_by(A))
         first = here.router.write(put(0))
         await asyncio.sleep(1)
-        large = here.router.write(Write(b"k", bytes(2 << 20)))
+        large = here.router.write(transactions.put(b"k", bytes(2 << 20)))
         first.cancel()
         with pytest.raises(RecordTooLarge):
             await large
         leader.refusal = None
-        assert await here.router.write(put(1)) == Written(Revision(1))
+        assert await here.router.write(put(1)) == written(1)
 
 
 async def test_after_a_change_only_writes_with_a_request_id_are_sent_to_the_next_leader_at_once() -> None:
@@ -114,11 +111,11 @@ async def test_after_a_change_only_writes_with_a_request_id_are_sent_to_the_next
         with_id, without = here.router.write(put(0, request="id")), here.router.write(put(1))
         await sent(old, 2)
         here.router.set_leader(led_by(B, term=2))
-        assert await with_id == Written(Revision(1))
-        assert [write.key for write in new.taken] == [b"key-0"]
+        assert await with_id == written(1)
+        assert [key_of(write) for write in new.taken] == [b"key-0"]
         old.release()
-        assert await without == Written(Revision(2))
-        assert [write.key for write in new.taken] == [b"key-0"]
+        assert await without == written(2)
+        assert [key_of(write) for write in new.taken] == [b"key-0"]
 
 
 async def test_the_connection_to_an_earlier_leader_closes_after_its_last_answer() -> None:
@@ -145,7 +142,7 @@ async def test_a_new_leader_writes_what_the_earlier_leader_did_not_write() -> No
         await sent(old)
         here.router.set_leader(leading(term=2))
         old.depose()
-        assert await write == Written(Revision(1))
+        assert await write == written(1)
         assert here.me.taken == [put()]
 
 
@@ -157,7 +154,7 @@ async def test_a_former_leader_forwards_what_it_did_not_write() -> None:
         write = here.router.write(put())
         here.me.depose()
         here.router.set_leader(led_by(A, term=2))
-        assert await write == Written(Revision(1))
+        assert await write == written(1)
         assert new.taken == [put()]
 
 
@@ -190,7 +187,7 @@ async def test_errors_of_this_replica_are_handled_like_errors_of_other_leaders()
         waits = here.router.write(put(1))
         await asyncio.sleep(1)
         here.me.refusal = None
-        assert await waits == Written(Revision(1))
+        assert await waits == written(1)
 
 
 async def test_the_next_leader_finds_the_result_of_a_write_with_a_request_id() -> None:
@@ -202,7 +199,7 @@ async def test_the_next_leader_finds_the_result_of_a_write_with_a_request_id() -
         write = here.router.write(put(request="id"))
         await asyncio.sleep(1)
         here.router.set_leader(led_by(B, term=2))
-        assert await write == Written(Revision(41), repeated=True)
+        assert await write == repeated(41)
 
 
 async def test_a_new_term_of_the_same_leader_keeps_the_connection() -> None:
@@ -225,7 +222,7 @@ async def test_a_leader_is_used_again_after_a_time_without_a_leader() -> None:
         await asyncio.sleep(0.1)
         assert not write.done()
         here.router.set_leader(led_by(A, term=2))
-        assert await write == Written(Revision(2))
+        assert await write == written(2)
 
 
 async def test_writes_that_a_leader_refused_keep_their_order() -> None:
@@ -236,5 +233,5 @@ async def test_writes_that_a_leader_refused_keep_their_order() -> None:
         here.me.depose()
         here.me.taken.clear()
         here.me.refusal = None
-        assert [await write for write in writes] == [Written(Revision(number + 1)) for number in range(5)]
+        assert [await write for write in writes] == [written(number + 1) for number in range(5)]
         assert here.me.taken == [put(number) for number in range(5)]

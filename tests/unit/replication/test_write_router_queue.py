@@ -4,18 +4,15 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.commands import Write, Written
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView, Role
-from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.errors import (
-    NoLeader,
-    OutcomeUnknown,
-)
+from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.replication.write_router import WriteRouterLimits
+from tests.support import transactions
 from tests.support.eventually import eventually
 from tests.support.peers import leading, led_by
+from tests.support.transactions import written
 from tests.support.write_routing import A, cluster, put, sent
 
 pytestmark = pytest.mark.asyncio
@@ -27,7 +24,7 @@ async def test_a_write_waits_for_a_leader() -> None:
         write = here.router.write(put())
         await asyncio.sleep(4)
         here.router.set_leader(led_by(A))
-        assert await write == Written(Revision(1))
+        assert await write == written(1)
 
 
 async def test_without_a_leader_a_write_ends_at_its_deadline_with_no_leader() -> None:
@@ -57,7 +54,7 @@ async def test_a_write_waits_while_no_leader_can_be_reached(view: LeaderView) ->
         await asyncio.sleep(1)
         assert here.router.waiting_writes == 1
         here.router.set_leader(leading(term=2))
-        assert await write == Written(Revision(1))
+        assert await write == written(1)
         assert here.me.taken == [put()]
 
 
@@ -69,18 +66,18 @@ async def test_a_full_queue_refuses_writes_at_once() -> None:
         with pytest.raises(NoLeader, match="3 writes already wait"):
             await refused
         here.router.set_leader(leading())
-        assert await asyncio.gather(*waiting) == [Written(Revision(n + 1)) for n in range(3)]
+        assert await asyncio.gather(*waiting) == [written(n + 1) for n in range(3)]
 
 
 async def test_the_queue_also_has_a_limit_in_bytes() -> None:
     async with cluster(WriteRouterLimits(timeout_seconds=5, waiting_bytes=1000)) as here:
-        waiting = here.router.write(Write(b"k", bytes(700)))
+        waiting = here.router.write(transactions.put(b"k", bytes(700)))
         with pytest.raises(NoLeader):
-            await here.router.write(Write(b"k", bytes(700)))
+            await here.router.write(transactions.put(b"k", bytes(700)))
         here.router.set_leader(leading())
-        assert await waiting == Written(Revision(1))
+        assert await waiting == written(1)
         here.router.set_leader(NO_LEADER)
-        again = here.router.write(Write(b"k", bytes(700)))
+        again = here.router.write(transactions.put(b"k", bytes(700)))
         assert not again.done()
         again.cancel()
 
@@ -90,7 +87,7 @@ async def test_a_cancelled_write_is_removed_from_the_queue() -> None:
         cancelled, kept = here.router.write(put(0)), here.router.write(put(1))
         cancelled.cancel()
         here.router.set_leader(leading())
-        assert await kept == Written(Revision(1))
+        assert await kept == written(1)
         assert here.me.taken == [put(1)]
         assert here.router.waiting_writes == here.router.in_flight_writes == 0
 
@@ -116,7 +113,7 @@ async def test_writes_wait_while_the_leader_reads_no_bytes() -> None:
         here.router.set_leader(led_by(A))
         await here.router.write(put())
         here.network.freeze()
-        first = [here.router.write(Write(b"k", bytes(1 << 20))) for _ in range(2)]
+        first = [here.router.write(transactions.put(b"k", bytes(1 << 20))) for _ in range(2)]
         await asyncio.sleep(0.1)
         waiting = here.router.write(put(1))
         assert here.router.waiting_writes == 1

@@ -1,0 +1,134 @@
+"""A draft is the map as it will be after the batch that is being planned, and the records of this batch.
+
+The draft only stores the differences. The map itself changes when the batch is in the log.
+"""
+
+from typing import Final, final
+
+from sharedlogkv_replica.core.leases import Lease, encode_lease
+from sharedlogkv_replica.core.records import Entry, LeaseId
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of, record_bound_bytes
+from sharedlogkv_replica.core.store import LEASE_OVERHEAD_BYTES, Store, Versioned, entry_size, prefix_end
+
+
+@final
+class Draft:
+    """The changes of one batch on top of `store`. The changes since `begin` can be undone.
+
+    Attributes:
+        entries: the records to append.
+        entries_bytes: upper bound of the size of these records.
+        size_bytes: `Store.size_bytes` after the batch.
+        has_new_key: True if a change since `begin` has created a key or a lease.
+        left_leases: the leases that a key has left since `begin`.
+    """
+
+    def __init__(self, store: Store) -> None:
+        self.entries: Final[list[Entry]] = []
+        self.entries_bytes = 0
+        self.size_bytes = store.size_bytes
+        self.has_new_key = False
+        self.left_leases: Final[list[LeaseId]] = []
+        self._store = store
+        self._keys: dict[bytes, Versioned | None] = {}
+        self._leases: dict[LeaseId, Lease | None] = {}
+        self._deletion_bytes: dict[LeaseId, int] = {}  # differences to `Leases.deletion_bytes`
+        # The state at `begin`:
+        self._earlier_entries = self._earlier_entries_bytes = 0
+        self._earlier_keys: list[tuple[bytes, Versioned | None]] = []
+        self._earlier_leases: list[tuple[LeaseId, Lease | None]] = []
+
+    # --- reading ---
+
+    def get(self, key: bytes) -> Versioned | None:
+        """Return header and value of a key; None if it does not exist. A foreign record has `FOREIGN_REV`."""
+        return self._keys[key] if key in self._keys else self._store.get_visible(key)
+
+    def find_keys(self, prefix: bytes, *, limit: int) -> list[bytes]:
+        """Return the keys with this prefix in byte order. If there are more than `limit`, some may be missing."""
+        keys = [key for key, found in self._keys.items() if found is not None and key.startswith(prefix)]
+        for key, _ in self._store.scan(prefix, prefix_end(prefix)):
+            if len(keys) > limit:
+                break
+            if key not in self._keys:
+                keys.append(key)
+        return sorted(keys)
+
+    def get_lease(self, lease_id: LeaseId) -> Lease | None:
+        """Return a lease; None if it does not exist."""
+        return self._leases[lease_id] if lease_id in self._leases else self._store.leases.granted.get(lease_id)
+
+    def keys_of_lease(self, lease_id: LeaseId) -> list[bytes]:
+        """Return the keys of a lease in byte order."""
+        keys = [key for key in self._store.leases.keys.get(lease_id, ()) if key not in self._keys]
+        if lease_id in self._deletion_bytes:  # otherwise no change of this batch concerns the lease
+            keys += [key for key, found in self._keys.items() if found is not None and lease_of(found[0]) == lease_id]
+        return sorted(keys)
+
+    def deletion_bytes(self, lease_id: LeaseId) -> int:
+        """Return the room that the deletions of a lease's keys need in a batch; 0 if it has no keys."""
+        return self._store.leases.deletion_bytes.get(lease_id, 0) + self._deletion_bytes.get(lease_id, 0)
+
+    # --- changing ---
+
+    def begin(self) -> None:
+        """Begin a transaction. Earlier changes can no longer be undone."""
+        self._earlier_entries, self._earlier_entries_bytes = len(self.entries), self.entries_bytes
+        self._earlier_keys = []
+        self.has_new_key = False
+        if self._earlier_leases or self.left_leases:
+            self._earlier_leases.clear()
+            self.left_leases.clear()
+
+    @property
+    def has_changed_keys(self) -> bool:
+        """True if a key was written or deleted since `begin`."""
+        return bool(self._earlier_keys)
+
+    def write(self, key: bytes, value: bytes | None, rev: bytes | None, *, previous: Versioned | None) -> None:
+        """Add the record that writes a key, or deletes it if `value` is None. `previous` is the result of `get`."""
+        self._earlier_keys.append((key, previous))
+        self.has_new_key = self.has_new_key or previous is None
+        self._replace(key, previous, None if value is None else (rev or FOREIGN_REV, value))
+        self.append(Entry(key, value, rev))
+
+    def write_lease(self, lease_id: LeaseId, lease: Lease | None) -> None:
+        """Add the record that grants a lease, or ends it if `lease` is None."""
+        self._earlier_leases.append((lease_id, self.get_lease(lease_id)))
+        self.has_new_key = self.has_new_key or lease is not None
+        self._replace_lease(lease_id, lease)
+        self.append(encode_lease(lease_id, lease))
+
+    def append(self, entry: Entry) -> None:
+        """Add a record without changing the draft's keys and leases."""
+        self.entries.append(entry)
+        self.entries_bytes += record_bound_bytes(entry.key, entry.value)
+
+    def undo(self) -> None:
+        """Undo all changes since `begin`."""
+        del self.entries[self._earlier_entries :]
+        self.entries_bytes = self._earlier_entries_bytes
+        for key, previous in reversed(self._earlier_keys):
+            self._replace(key, self._keys[key], previous)
+        for lease_id, lease in reversed(self._earlier_leases):
+            self._replace_lease(lease_id, lease)
+        self.begin()
+
+    def _replace(self, key: bytes, old: Versioned | None, new: Versioned | None) -> None:
+        self._keys[key] = new
+        if old is not None:
+            self.size_bytes -= entry_size(key, old[1])
+            if lease_id := lease_of(old[0]):
+                self._add_deletion_bytes(lease_id, -record_bound_bytes(key, None))
+                self.left_leases.append(lease_id)
+        if new is not None:
+            self.size_bytes += entry_size(key, new[1])
+            if lease_id := lease_of(new[0]):
+                self._add_deletion_bytes(lease_id, record_bound_bytes(key, None))
+
+    def _add_deletion_bytes(self, lease_id: LeaseId, size_bytes: int) -> None:
+        self._deletion_bytes[lease_id] = self._deletion_bytes.get(lease_id, 0) + size_bytes
+
+    def _replace_lease(self, lease_id: LeaseId, lease: Lease | None) -> None:
+        self.size_bytes += LEASE_OVERHEAD_BYTES * ((lease is not None) - (self.get_lease(lease_id) is not None))
+        self._leases[lease_id] = lease

@@ -1,0 +1,213 @@
+"""Transactions and their results. HTTP API, peers and leader exchange these values.
+
+Every write is a transaction: a plain `PUT` has one operation and no condition. Requests about leases are transactions,
+too. `core/batch_planner.py` carries them out.
+
+The classes are msgspec structs, so that a replica sends them to the leader without a conversion (`peers/messages.py`).
+"""
+
+from collections.abc import Sequence
+from typing import Final, TypeAlias
+
+import msgspec
+
+from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
+from sharedlogkv_replica.errors import InvalidTransaction, TransactionTooLarge
+
+REQUEST_ID_LIMIT_BYTES: Final = 128
+
+MAX_OPERATIONS: Final = 128
+"""Limit of the conditions of a transaction, and of the operations of each branch. etcd has the same default."""
+
+
+class Condition(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A condition on one key. All parts must hold, and a part that is None always holds.
+
+    The version of a key is the revision that last wrote it.
+
+    Attributes:
+        key: the key.
+        match: the key has one of these versions. An empty set means that the key exists, as in `If-Match: *`.
+        none_match: the key has none of these versions. An empty set means that the key does not exist, as in
+            `If-None-Match: *`.
+        value: the key exists, and has this value.
+        lease: the key exists, and has this lease.
+    """
+
+    key: bytes
+    match: frozenset[Revision] | None = None
+    none_match: frozenset[Revision] | None = None
+    value: bytes | None = None
+    lease: LeaseId | None = None
+
+
+class Put(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=1):
+    """Write a key. The result is None.
+
+    Attributes:
+        key: the key.
+        value: the value.
+        lease: the lease whose end deletes the key. With `NO_LEASE`, the key leaves the lease that it has.
+        ttl_seconds: if above 0, `lease` is granted first with this time to live, and ends with its last key.
+    """
+
+    key: bytes
+    value: bytes
+    lease: LeaseId = NO_LEASE
+    ttl_seconds: int = 0
+
+
+class Delete(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=2):
+    """Delete a key, or all keys with a prefix. The result is the number of deleted keys."""
+
+    key: bytes
+    is_prefix: bool = False
+
+
+class Get(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=3):
+    """Read a key, or all keys with a prefix. The result is a list of `Item`. With `keys_only`, values are empty."""
+
+    key: bytes
+    is_prefix: bool = False
+    keys_only: bool = False
+
+
+class GrantLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=4):
+    """Create a lease. The result is None."""
+
+    lease: LeaseId
+    ttl_seconds: int
+
+
+class KeepLeaseAlive(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=5):
+    """Give a lease its whole time to live again. The result is a `LeaseState` without keys."""
+
+    lease: LeaseId
+
+
+class DescribeLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=6):
+    """Read a lease. The result is a `LeaseState`."""
+
+    lease: LeaseId
+
+
+class RevokeLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=7):
+    """End a lease, and delete its keys. The result is None."""
+
+    lease: LeaseId
+
+
+class ExpireLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=8):
+    """Revoke a lease if it still exists and its deadline has passed. The result is None."""
+
+    lease: LeaseId
+
+
+Operation: TypeAlias = Put | Delete | Get | GrantLease | KeepLeaseAlive | DescribeLease | RevokeLease | ExpireLease
+
+
+class RequestId(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Identity of a client's request, by which the leader recognizes a repetition.
+
+    Attributes:
+        id: digest of the user and its `Idempotency-Key`; 1 to `REQUEST_ID_LIMIT_BYTES` bytes of visible ASCII.
+        fingerprint: digest of the conditions and operations. A repetition has the same fingerprint.
+    """
+
+    id: str
+    fingerprint: str
+
+
+class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """Everything that one request changes. All changes get the same revision.
+
+    Attributes:
+        then: the operations to run if all conditions hold.
+        conditions: the conditions.
+        otherwise: the operations to run if a condition fails.
+        request: identity of the request; None if the client sent no id.
+        user: the caller's name. A lease belongs to the user that has created it.
+        is_admin: True if the caller may use the leases of all users.
+    """
+
+    then: tuple[Operation, ...]
+    conditions: tuple[Condition, ...] = ()
+    otherwise: tuple[Operation, ...] = ()
+    request: RequestId | None = None
+    user: str = ""
+    is_admin: bool = False
+
+
+Item: TypeAlias = tuple[bytes, bytes, bytes]
+"""Key, header `slkv-rev` and value."""
+
+
+class LeaseState(msgspec.Struct, frozen=True, gc=False):
+    """A lease as the leader sees it."""
+
+    ttl_seconds: int
+    remaining_seconds: float
+    keys: tuple[bytes, ...] = ()
+
+
+OperationResult: TypeAlias = int | list[Item] | LeaseState | None
+
+
+class TransactionResult(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=1):
+    """A transaction was carried out.
+
+    Attributes:
+        revision: revision of the store after the transaction. It is the new version of all written keys.
+        succeeded: True if all conditions held.
+        results: one result for each operation that ran. Empty for a repetition.
+        has_records: True if the transaction has added records to the log.
+        repeated: True if an earlier request with the same id carried the transaction out.
+    """
+
+    revision: Revision
+    succeeded: bool = True
+    results: tuple[OperationResult, ...] = ()
+    has_records: bool = False
+    repeated: bool = False
+
+
+class RequestMismatch(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=2):
+    """An earlier request had the same id but another fingerprint, so nothing was written."""
+
+
+WriteResult: TypeAlias = TransactionResult | RequestMismatch
+
+
+def is_read_only(transaction: Transaction) -> bool:
+    """Return whether `transaction` can't add a record to the log. A keepalive only changes the leader's memory."""
+    operations = transaction.then + transaction.otherwise
+    return all(isinstance(operation, (Get, KeepLeaseAlive, DescribeLease)) for operation in operations)
+
+
+def check_transaction(transaction: Transaction) -> None:
+    """Check the rules that do not depend on the content of the store.
+
+    Raises:
+        TransactionTooLarge: there are too many conditions or operations.
+        InvalidTransaction: a branch changes a key twice, so the key would have two values at one revision.
+    """
+    longest = max(len(transaction.conditions), len(transaction.then), len(transaction.otherwise))
+    if longest > MAX_OPERATIONS:
+        raise TransactionTooLarge(
+            f"the transaction has a list of {longest} conditions or operations; the limit is {MAX_OPERATIONS}"
+        )
+    for branch in (transaction.then, transaction.otherwise):
+        key = _find_key_changed_twice(branch)
+        if key is not None:
+            raise InvalidTransaction(f"one branch changes the key {key[:80]!r} twice; change each key once")
+
+
+def _find_key_changed_twice(branch: Sequence[Operation]) -> bytes | None:
+    deleted_prefixes = tuple(each.key for each in branch if isinstance(each, Delete) and each.is_prefix)
+    changed: set[bytes] = set()
+    for operation in branch:
+        if isinstance(operation, Put) or (isinstance(operation, Delete) and not operation.is_prefix):
+            if operation.key in changed or (isinstance(operation, Put) and operation.key.startswith(deleted_prefixes)):
+                return operation.key
+            changed.add(operation.key)
+    return None

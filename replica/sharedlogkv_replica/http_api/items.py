@@ -1,0 +1,39 @@
+"""Keys and values as JSON, in lists, transactions and watches."""
+
+import base64
+from typing import Final, TypeAlias
+
+from sharedlogkv_replica.core.revisions import lease_of, revision_of
+
+JsonObject: TypeAlias = dict[str, object]
+
+JSON_TYPE: Final = b"Content-Type: application/json\r\n"
+
+
+def describe_key(key: bytes) -> JsonObject:
+    """Return the object with the member `key`."""
+    document: JsonObject = {}
+    _add_bytes(document, "key", key)
+    return document
+
+
+def describe_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
+    """Return the object with `key`, `value`, `version`, and `lease` if the key has one."""
+    return add_value(describe_key(key), rev, value)
+
+
+def add_value(document: JsonObject, rev: bytes, value: bytes) -> JsonObject:
+    """Add `value`, `version`, and `lease` if there is one, to `document`, and return it."""
+    _add_bytes(document, "value", value)
+    document["version"] = revision_of(rev)
+    if lease_id := lease_of(rev):
+        document["lease"] = lease_id
+    return document
+
+
+def _add_bytes(document: JsonObject, name: str, raw: bytes) -> None:
+    """Add UTF-8 as text under `name`, and other bytes in base64 under `<name>Base64`."""
+    try:
+        document[name] = raw.decode("utf-8")
+    except UnicodeDecodeError:
+        document[name + "Base64"] = base64.b64encode(raw).decode("ascii")

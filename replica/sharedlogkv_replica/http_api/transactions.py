@@ -1,0 +1,202 @@
+"""`POST /v1/txn`: turns a JSON document into a transaction, and its result into JSON. See docs/transactions.md."""
+
+import functools
+from collections.abc import Callable
+from typing import Annotated, Final
+
+import msgspec
+import orjson
+from msgspec import UNSET, UnsetType
+
+from sharedlogkv_replica.core.authorization import Action, Caller, is_allowed, key_end
+from sharedlogkv_replica.core.leases import MAX_TTL_SECONDS, MIN_TTL_SECONDS
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.store import prefix_end
+from sharedlogkv_replica.core.transactions import (
+    Condition,
+    Delete,
+    Get,
+    Operation,
+    OperationResult,
+    Put,
+    Transaction,
+    check_transaction,
+)
+from sharedlogkv_replica.errors import AccessDenied, DenialReason
+from sharedlogkv_replica.http_api.guard import Guard
+from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, describe_item
+from sharedlogkv_replica.http_api.lease_options import create_lease_id, parse_lease_id
+from sharedlogkv_replica.http_api.messages import NO_STORE, Answer, PendingResponse, Request, Response
+from sharedlogkv_replica.http_api.problems import RequestRefused, problem, refuse_fields
+from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, check_key, parse_query, printable
+from sharedlogkv_replica.http_api.writes import Writes
+
+PATH: Final = "/v1/txn"
+
+
+class _ConditionJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):
+    key: str | UnsetType = UNSET
+    key_base64: bytes | UnsetType = UNSET
+    version: Annotated[int, msgspec.Meta(ge=0, lt=10**18)] | UnsetType = UNSET
+    exists: bool | UnsetType = UNSET
+    value: str | UnsetType = UNSET
+    value_base64: bytes | UnsetType = UNSET
+    lease: str | UnsetType = UNSET
+
+
+class _OperationJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):
+    put: str | UnsetType = UNSET
+    put_base64: bytes | UnsetType = UNSET
+    delete: str | UnsetType = UNSET
+    delete_base64: bytes | UnsetType = UNSET
+    get: str | UnsetType = UNSET
+    get_base64: bytes | UnsetType = UNSET
+    value: str | UnsetType = UNSET
+    value_base64: bytes | UnsetType = UNSET
+    lease: str | UnsetType = UNSET
+    ttl: Annotated[int, msgspec.Meta(ge=MIN_TTL_SECONDS, le=MAX_TTL_SECONDS)] | UnsetType = UNSET
+    prefix: bool = False
+
+
+class _TransactionJson(msgspec.Struct, forbid_unknown_fields=True, gc=False):
+    conditions: tuple[_ConditionJson, ...] = msgspec.field(default=(), name="if")
+    then: tuple[_OperationJson, ...] = ()
+    otherwise: tuple[_OperationJson, ...] | UnsetType = msgspec.field(default=UNSET, name="else")
+
+
+_DECODER: Final = msgspec.json.Decoder(_TransactionJson)
+_ANY_VERSION: Final[frozenset[Revision]] = frozenset()
+
+
+class TransactionEndpoint:
+    """Answers `POST /v1/txn`."""
+
+    def __init__(self, writes: Writes, guard: Guard) -> None:
+        self._writes = writes
+        self._guard = guard
+
+    def route(self, request: Request, query: bytes, _: bytes) -> Callable[[], Answer]:
+        """See `Endpoint`."""
+        parse_query(query, NO_PARAMETERS)
+        if request.headers:
+            fields = (b"if-match", b"if-none-match", b"if-unmodified-since")
+            refuse_fields(request, fields, 'the conditions of a transaction belong in its member "if"')
+        self._writes.require_leader("transactions")
+        return functools.partial(self._begin, request)
+
+    def _begin(self, request: Request) -> PendingResponse:
+        transaction, has_else = parse_transaction(request)
+        check_transaction(transaction)
+        for condition in transaction.conditions:
+            self._require(request, Action.READ, Get(condition.key))
+        for operation in transaction.then + transaction.otherwise:
+            assert isinstance(operation, (Put, Delete, Get)), "the document has no other operations"
+            self._require(request, Action.READ if isinstance(operation, Get) else Action.WRITE, operation)
+        return self._writes.send(request, transaction, functools.partial(self._finish, transaction, has_else))
+
+    def _require(self, request: Request, action: Action, operation: Put | Delete | Get) -> None:
+        """Refuse the transaction unless the caller may perform `action` on all keys of `operation`."""
+        caller = request.require_caller()
+        if not _is_allowed_on(caller, action, operation):
+            detail = f"the user {caller.name!r} lacks a rule that allows {action.value} on {printable(operation.key)!r}"
+            denial = AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
+            self._guard.audit.record_refusal(request, denial, endpoint=PATH, key=operation.key)
+            raise denial
+
+    def _finish(self, transaction: Transaction, has_else: bool, request: Request, pending: PendingResponse) -> Response:
+        result = self._writes.take_result(request, pending)
+        state = self._writes.describe_result(request, result)
+        if not result.succeeded and not has_else:
+            detail = f"a condition does not hold at revision {result.revision}; nothing was written"
+            return problem("precondition-failed", detail, state=state)
+        branch, caller = transaction.then if result.succeeded else transaction.otherwise, request.require_caller()
+        results = [
+            _describe_result(operation, each, result.revision, caller)
+            for operation, each in zip(branch, result.results, strict=False)  # a repetition has no results
+        ]
+        document = {"succeeded": result.succeeded, "revision": result.revision, "results": results}
+        return Response(200, NO_STORE + JSON_TYPE + state, orjson.dumps(document))
+
+
+def _is_allowed_on(caller: Caller, action: Action, operation: Put | Delete | Get) -> bool:
+    is_prefix = not isinstance(operation, Put) and operation.is_prefix
+    return is_allowed(caller, action, operation.key, prefix_end(operation.key) if is_prefix else key_end(operation.key))
+
+
+def _describe_result(operation: Operation, result: OperationResult, revision: Revision, caller: Caller) -> JsonObject:
+    if isinstance(operation, Put):
+        return {"version": revision, "lease": operation.lease} if operation.lease else {"version": revision}
+    if isinstance(operation, Delete):
+        return {"deleted": result} if _is_allowed_on(caller, Action.READ, operation) else {}
+    assert isinstance(result, list), "the operation is a `Get`"
+    return {"items": [describe_item(key, rev, value) for key, rev, value in result]}
+
+
+def parse_transaction(request: Request) -> tuple[Transaction, bool]:
+    """Return the transaction in the body of `request`, and whether the document has the member `else`.
+
+    Raises:
+        RequestRefused: the body is not a valid transaction.
+    """
+    try:
+        document = _DECODER.decode(request.body)
+    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+        raise RequestRefused("bad-request", f"the body is not a transaction: {str(error)[:200]}") from None
+    conditions = [_parse_condition(each, f"if[{at}]") for at, each in enumerate(document.conditions)]
+    then = [_parse_operation(each, f"then[{at}]", request) for at, each in enumerate(document.then)]
+    otherwise = [_parse_operation(each, f"else[{at}]", request) for at, each in enumerate(document.otherwise or ())]
+    return Transaction(tuple(then), tuple(conditions), tuple(otherwise)), document.otherwise is not UNSET
+
+
+def _parse_condition(document: _ConditionJson, place: str) -> Condition:
+    key = _parse_bytes(document.key, document.key_base64, place)
+    value = _parse_bytes(document.value, document.value_base64, place)
+    version, exists, lease = document.version, document.exists, document.lease
+    if key is None or (version is UNSET and exists is UNSET and value is None and lease is UNSET):
+        raise _invalid(place, 'a condition needs "key", and one of "version", "exists", "value" and "lease"')
+    if version == 0:
+        raise _invalid(place, 'no key has the version 0; for a key that does not exist, use "exists": false')
+    match = _ANY_VERSION if exists is True else None
+    return Condition(
+        check_key(key),
+        match if version is UNSET else frozenset((Revision(version),)),
+        _ANY_VERSION if exists is False else None,
+        value,
+        None if lease is UNSET else parse_lease_id(lease.encode()),
+    )
+
+
+def _parse_operation(document: _OperationJson, place: str, request: Request) -> Operation:
+    put = _parse_bytes(document.put, document.put_base64, place)
+    delete = _parse_bytes(document.delete, document.delete_base64, place)
+    get = _parse_bytes(document.get, document.get_base64, place)
+    keys = [key for key in (put, delete, get) if key is not None]
+    if len(keys) != 1:
+        raise _invalid(place, 'an operation needs exactly one of "put", "delete" and "get"')
+    key = keys[0] if document.prefix and not keys[0] else check_key(keys[0])
+    value = _parse_bytes(document.value, document.value_base64, place)
+    lease, ttl = document.lease, document.ttl
+    if put is None:
+        if value is not None or lease is not UNSET or ttl is not UNSET:
+            raise _invalid(place, 'only a put has "value", "lease" or "ttl"')
+        return Get(key, document.prefix) if delete is None else Delete(key, document.prefix)
+    if value is None or document.prefix:
+        raise _invalid(place, 'a put needs "value", and has no "prefix"')
+    if ttl is UNSET:
+        return Put(key, value) if lease is UNSET else Put(key, value, parse_lease_id(lease.encode()))
+    if lease is not UNSET:
+        raise _invalid(place, '"ttl" creates a new lease, and "lease" names an existing one; use only one')
+    return Put(key, value, create_lease_id(request, place), ttl)
+
+
+def _parse_bytes(text: str | UnsetType, decoded: bytes | UnsetType, place: str) -> bytes | None:
+    """Return the bytes of a member that may be given as text or in base64; None if it is missing."""
+    if text is UNSET:
+        return None if decoded is UNSET else decoded
+    if decoded is not UNSET:
+        raise _invalid(place, "a member is given both as text and in base64")
+    return text.encode()
+
+
+def _invalid(place: str, detail: str) -> RequestRefused:
+    return RequestRefused("bad-request", f"{place}: {detail}")
