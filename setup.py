@@ -28,7 +28,9 @@ COMPILED = (
     "core/completeness",
     "core/control_records",
     "core/draft",
+    "core/feeds",
     "core/foreign_records",
+    "core/history",
     "core/idempotency",
     "core/key_index",
     "core/lag",
@@ -51,6 +53,8 @@ COMPILED = (
     "http_api/server_state",
     "http_api/session",
     "http_api/state_headers",
+    "http_api/values",
+    "http_api/watch",
     "http_api/writes",
     #
     "log/kafka/decode",
@@ -60,6 +64,7 @@ COMPILED = (
     "replication/load",
     "replication/pending_write",
     "replication/waiters",
+    "replication/watches",
     "replication/write_queue",
     "replication/write_router",
 )

@@ -85,6 +85,7 @@ class App:
             connect=None if self._peer_endpoint is None else self._peer_endpoint.connector.connect_to,
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             max_bytes=config.max_bytes,
+            history_bytes=config.history_bytes,
         )
         self.peers = self._build_peer_server(config)
         internal_files = config.internal_tls_certificate_file, config.internal_tls_key_file

@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final, TypeVar, cast
 
+from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
@@ -95,6 +96,10 @@ def _peer_address(text: str) -> str | None:
 
 def _max_bytes(text: str) -> int:
     return _number(int, minimum=1)(text) if text else read_memory_limit_bytes() // 2
+
+
+def _history_bytes(text: str) -> int:
+    return _number(int, minimum=1)(text) if text else min(DEFAULT_LIMIT_BYTES, read_memory_limit_bytes() // 4)
 
 
 def _write_mode(text: str) -> WriteMode:
@@ -186,6 +191,11 @@ class Config:
     )
     max_bytes: int = _setting(
         "", _max_bytes, "size limit of the store (default: half of the memory that the replica can use)"
+    )
+    history_bytes: int = _setting(
+        "",
+        _history_bytes,
+        "size limit of the history for watches and past reads (default: a quarter of the memory, at most 256 MiB)",
     )
     value_limit_bytes: int = _setting("1048576", _number(int, minimum=1, maximum=64 << 20), "size limit of a value")
     shed_at_lag_seconds: float = _setting(

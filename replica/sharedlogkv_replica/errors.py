@@ -5,7 +5,7 @@ There are three families, because the caller must act differently:
       `RecordTooLarge`, `InvalidTransaction`, `TransactionTooLarge`, `LeaseNotFound`, `StoreFull`, `HistoryGone`,
       `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`.
     - Temporary failures: `NotReady`, `LogUnavailable`, `NoLeader`, `Fenced`, `OutcomeUnknown`, `WaitTimeout`,
-      `PeerRefused`.
+      `TooManyWatches`, `PeerRefused`.
     - The followed log was replaced or lost records: `LogReplaced`, `LogTruncated`.
 """
 
@@ -26,6 +26,9 @@ class InvalidToken(ReplicaError):
 
 class TokenOfAnotherLog(ReplicaError):
     """The `SLKV-Token` of a read belongs to another log, which this replica does not follow."""
+
+    def __init__(self, token_log_id: str, log_id: str) -> None:
+        super().__init__(f"the token is of log {token_log_id}, and this replica serves {log_id}; discard the token")
 
 
 class ConsistencyUnavailable(ReplicaError):
@@ -61,6 +64,10 @@ class HistoryGone(ReplicaError):
             "current state, and continue from its revision"
         )
         self.oldest_revision = oldest_revision
+
+
+class TooManyWatches(ReplicaError):
+    """This replica has no room for another watch. Another replica may have."""
 
 
 class StoreFull(ReplicaError):

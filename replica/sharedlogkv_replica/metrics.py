@@ -40,6 +40,11 @@ gauge data_bytes: Size of the keys and values in the map, without the map's own 
 gauge size_bytes: Size of the store as its limit counts it: keys, values, 300 bytes a key, and 600 bytes a lease.
 gauge max_bytes: Size limit of the store.
 gauge leases: Leases of clients that have not ended.
+gauge history_bytes: Approximate memory of the history, which serves watches and reads of past revisions.
+gauge history_oldest_revision: Oldest revision from which a watch can begin.
+gauge watches: Open watches and long polls.
+counter watch_deliveries: Times that events were sent to a watch. One delivery may have several transactions.
+counter watches_behind: Watches that were ended because the history no longer had their next events.
 counter applied_records: Records applied to the map.
 counter skipped_records: Records read from the log that are not data of users, such as barriers.
 gauge revision: Revision of the map: the number of the last change.
@@ -170,6 +175,10 @@ def _read_replica(replica: Replica, http: HttpCounters) -> dict[str, Value]:
         "keys": len(follower.store),
         **_select(follower.store, "data_bytes", "size_bytes", "max_bytes", "skipped_records"),
         "leases": len(follower.store.leases.granted),
+        "history_bytes": replica.history.size_bytes,
+        "history_oldest_revision": replica.history.oldest_revision,
+        "watches": len(replica.watches),
+        **_select(http, "watch_deliveries", "watches_behind"),
         "applied_records": follower.records,
         "log_end": follower.lag.end,
         "lag_records": follower.lag.lag_records,

@@ -67,6 +67,7 @@ class Completeness:
         position: next offset to read.
         may_lack_deletions: True if a gap may have contained deletions that are gone, so that a replay is required.
         gapless_from: from this position on, there was no gap.
+        intact_from: from this position on, no record is repeated, and all gaps were younger than `YOUNG_SECONDS`.
         repeated_from: offset of the first repeated batch header, until the repetition has ended. Otherwise None.
     """
 
@@ -74,7 +75,7 @@ class Completeness:
         """Begin at the start of the log, whose settings are the arguments (see `LogDescription`)."""
         self.position = START
         self.may_lack_deletions = False
-        self.gapless_from = START
+        self.gapless_from = self.intact_from = START
         self.repeated_from: Offset | None = None
         self._newest_header: BatchHeader | None = None
         self._ignored_gap_seconds = YOUNG_SECONDS if compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS else 0.0
@@ -105,8 +106,8 @@ class Completeness:
         self.position = self._batch_end = position
         self._awaited_end = None
 
-    def add(self, batch: Batch, now: Moment) -> None:
-        """Note that `batch` was read."""
+    def add(self, batch: Batch, now: Moment, *, is_damaged: bool = False) -> None:
+        """Note that `batch` was read. `is_damaged` is True if the reader has ever skipped a damaged record."""
         records = batch.records
         if (
             not records
@@ -114,13 +115,17 @@ class Completeness:
             or records[-1][0] - records[0][0] + 1 != len(records)
             or Position(records[-1][0] + 1) != batch.position
         ):
-            self._add_gap(now, batch.timestamp_ms)
+            is_young = self._add_gap(now, batch.timestamp_ms)
+            if is_damaged or not is_young:
+                self.intact_from = max(self.intact_from, _find_end_of_last_gap(batch, self.position))
             self.gapless_from = batch.position
         for offset, key, value, _ in records:
             if key is not None and key == BATCH_HEADER_KEY:
                 header = decode_control_record(key, value)
                 if isinstance(header, BatchHeader):
                     self._add_header(offset, header)
+        if self.repeated_from is not None:
+            self.intact_from = batch.position
         self.position = batch.position
         self._check_end(now)
 
@@ -128,19 +133,23 @@ class Completeness:
         self._batch_start = Position(offset)
         self._batch_end = Position(offset + 1 + header.records)
         newest = self._newest_header or header
+        if self.repeated_from is not None or (header.records and header == self._newest_header):
+            self.intact_from = max(self.intact_from, Position(offset))
         if header.revision >= newest.revision or (header.term, header.batch) >= (newest.term, newest.batch):
             self._newest_header = header
             self.repeated_from = None
         elif self.repeated_from is None:
             self.repeated_from = offset
 
-    def _add_gap(self, now: Moment, log_ms: int) -> None:
+    def _add_gap(self, now: Moment, log_ms: int) -> bool:
+        """Note a gap, and return whether it is younger than `YOUNG_SECONDS`."""
         self._had_gap = True
         if self._complete_at is None:  # during a replay
-            return
+            return False
         seconds = self._complete_at.seconds_until(now, log_ms=log_ms if self._has_log_clock else 0)
         self._may_lack_records = self._may_lack_records or seconds >= self._ignored_gap_seconds
         self.may_lack_deletions = self.may_lack_deletions or seconds > self._deletions_seconds
+        return seconds < YOUNG_SECONDS
 
     def observe_end(self, end: Position, *, asked_at: Moment, now: Moment) -> None:
         """Note the log's answer `end` to a question from `asked_at`."""
@@ -161,3 +170,13 @@ class Completeness:
             self._may_lack_records = False
         if not self._may_lack_records:
             self._complete_at = asked_at
+
+
+def _find_end_of_last_gap(batch: Batch, position: Position) -> Position:
+    """Return the position after the last gap in `batch`, which follows `position`; `START` if it has no gap."""
+    end = batch.position
+    for record in reversed(batch.records):
+        if record[0] + 1 != end:
+            return end
+        end = Position(record[0])
+    return START if end == position else end

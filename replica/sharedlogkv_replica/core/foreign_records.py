@@ -24,6 +24,15 @@ NO_VERSION: Final = Revision(0)
 """Version of a key that waits for a revision, in listings and failed conditions. `If-Match` never accepts it."""
 
 
+def find_foreign(records: Iterable[LogRecord], *, leader_offset: Offset) -> list[bool]:
+    """Return for each record with a user's key whether it is foreign. See `RevisionTracker` for `leader_offset`."""
+    return [
+        offset > leader_offset and (rev is None or not is_rev(rev))
+        for offset, key, _, rev in records
+        if key and key[0] and len(key) <= KEY_LIMIT_BYTES
+    ]
+
+
 class ForeignRecords:
     """The foreign records that wait for a revision.
 

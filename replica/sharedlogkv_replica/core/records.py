@@ -12,8 +12,10 @@ it:
 | key that begins with byte 0x00 | Reserved for control records, leases and barriers. |
 """
 
+from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
+from operator import itemgetter
 from typing import Final, NewType, TypeAlias, final
 
 Offset = NewType("Offset", int)
@@ -116,6 +118,14 @@ class Batch:
     records: Sequence[LogRecord]
     position: Position
     timestamp_ms: int
+
+    def split(self, position: Position) -> tuple["Batch", "Batch"]:
+        """Return the part below `position`, and the rest."""
+        at = bisect_left(self.records, position, key=itemgetter(0))
+        return (
+            Batch(self.records[:at], position, self.timestamp_ms),
+            Batch(self.records[at:], self.position, self.timestamp_ms),
+        )
 
 
 BARRIER: Final = Entry(BARRIER_KEY, b"")

@@ -107,6 +107,14 @@ def build_rev(revision: Revision, previous: bytes | None, *, deletes: bool = Fal
     return b"%b %b" % (rev, lease.encode()) if lease else rev
 
 
+def is_successor(rev: bytes, previous: bytes | None, *, deletes: bool) -> bool:
+    """Return whether a leader has built the header `rev` from `previous`, so that no write is missing between them."""
+    created, writes = _parse_origin(rev)
+    if previous is None:
+        return writes == 1 and not deletes
+    return _parse_origin(previous) == (created, writes if deletes else writes - 1)
+
+
 def _parse_origin(rev: bytes) -> tuple[bytes, int]:
     """Return the revision that created the key, as text, and the number of its writes."""
     numbers = rev.split(b" ")

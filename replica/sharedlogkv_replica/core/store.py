@@ -5,7 +5,7 @@ collector stops tracking a tuple of integers and bytes after one pass, but it tr
 keys, instances would cause pauses of half a second.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.foreign_records import ForeignRecords
@@ -16,6 +16,9 @@ from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, lease_of
 
 Versioned: TypeAlias = tuple[bytes, bytes]
 """Header `slkv-rev` and value of a key (`core/revisions.py`). The version of a key is the revision in this header."""
+
+Event: TypeAlias = tuple[bytes, bytes, bytes | None, Versioned | None]
+"""One change of the map: key, header `slkv-rev`, new value or None for a deletion, and the previous entry."""
 
 KEY_OVERHEAD_BYTES: Final = 300
 """Approximate memory that the map takes for each key, beside the key and its value."""
@@ -80,11 +83,12 @@ class Store:
         found = self._map.get(key)
         return (FOREIGN_REV, found[1]) if found is not None and key in self.foreign.pending else found
 
-    def apply(self, records: Iterable[LogRecord]) -> list[LogRecord]:
+    def apply(self, records: Iterable[LogRecord], events: list[Event] | None = None) -> list[LogRecord]:
         """Apply records in log order, and return the records with a reserved key, except for leases.
 
         A value puts the key, and a null value deletes it. A record without a valid user key (null, empty, longer than
-        `KEY_LIMIT_BYTES`, or reserved) is only counted. This is the hot loop of a replay.
+        `KEY_LIMIT_BYTES`, or reserved) is only counted. Each other record adds one event to `events`.
+        This is the hot loop of a replay.
         """
         data, index, leases = self._map, self._index, self.leases
         grown = skipped = uncounted = 0
@@ -102,6 +106,8 @@ class Store:
                 rev = b"%d" % (offset + 1)
                 uncounted += 1
             old = data.get(key)
+            if events is not None:
+                events.append((key, rev, value, old))
             if old is not None:
                 grown -= len(key) + len(old[1])
                 if lease_id := lease_of(old[0]):
@@ -156,6 +162,11 @@ class Store:
         self.foreign.clear()
         self.leases.clear()
 
+    def scan_visible(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, Versioned]]:
+        """Return the result of `scan` as clients see it: a foreign record has `FOREIGN_REV`."""
+        foreign = self.foreign.pending
+        return _mark_foreign(self.scan(start, end), foreign) if foreign else self.scan(start, end)
+
     def scan(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, Versioned]]:
         """Yield the keys from `start` (inclusive) to `end` (exclusive) in byte order, with their versions and values.
 
@@ -171,6 +182,13 @@ class Store:
             self._is_indexed = True
         for key in self._index.scan(start, end):
             yield key, data[key]
+
+
+def _mark_foreign(
+    entries: Iterable[tuple[bytes, Versioned]], foreign: Container[bytes]
+) -> Iterator[tuple[bytes, Versioned]]:
+    for key, found in entries:
+        yield key, (FOREIGN_REV, found[1]) if key in foreign else found
 
 
 def entry_size(key: bytes, value: bytes | None) -> int:

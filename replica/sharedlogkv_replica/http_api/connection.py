@@ -6,8 +6,11 @@ A request goes through two queues. Both keep the order of arrival:
 
 Every event ends in `_advance`, which does all that has become possible.
 
+A request with a streamed response stays in progress until its stream ends. Streams and long polls end early when the
+client has closed its side of the connection, and when the server stops.
+
 Invariants:
-    1. No request begins while the client does not read its responses (`_write_paused`).
+    1. No request begins, and no stream is read, while the client does not read its responses (`_write_paused`).
     2. Reading pauses while the client does not read its responses, or while too many requests wait. The connection then
        keeps the rest of the input in `_unparsed`.
     3. All responses made in one turn of the event loop leave in one write. It is split after `_MAX_UNSENT_PARTS`, and
@@ -22,7 +25,15 @@ from typing import Final, cast
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.http_api import cors
 from sharedlogkv_replica.http_api.header_cache import HeaderCache
-from sharedlogkv_replica.http_api.messages import Answer, FutureLike, PendingResponse, Request, Response, render_head
+from sharedlogkv_replica.http_api.messages import (
+    Answer,
+    FutureLike,
+    PendingResponse,
+    Request,
+    Response,
+    Stream,
+    render_head,
+)
 from sharedlogkv_replica.http_api.parser import BODY, CHUNK_BYTES, CLOSED, HEAD, IDLE, RequestParser
 from sharedlogkv_replica.http_api.problems import problem, report_error
 from sharedlogkv_replica.http_api.server_state import ServerState
@@ -82,6 +93,8 @@ class HttpConnection(asyncio.Protocol):
         self._parser = RequestParser(server, self._waiting)
         self._unparsed = b""  # input held back from the parser
         self._out: list[bytes] = []  # unsent responses
+        self._stream: Stream | None = None  # of the only request in progress
+        self._is_ending = False  # no request may wait for long
 
         self._read_paused = self._write_paused = False
         self._client_closed = False  # the client sends no more, but may still read responses
@@ -135,7 +148,9 @@ class HttpConnection(asyncio.Protocol):
     def eof_received(self) -> bool:
         """Keep the connection until every complete request is answered; the client will send no more."""
         self._client_closed = True
-        return self._mark_last_request()
+        has_requests = self._mark_last_request()
+        self._end_long_waits()
+        return has_requests
 
     def connection_lost(self, _: Exception | None) -> None:
         """Free everything. Reads in progress are cancelled. Writes are not, because the client asked for them."""
@@ -147,6 +162,7 @@ class HttpConnection(asyncio.Protocol):
             answer = request.answer
             if isinstance(answer, PendingResponse) and answer.abandonable:
                 answer.future.cancel()
+        self._close_stream()
         self._drop_requests()
         self._out.clear()
 
@@ -163,6 +179,7 @@ class HttpConnection(asyncio.Protocol):
     # --- from the input to the handler ---
 
     def _resume(self) -> None:
+        self._send_stream_part()
         self._respond_in_order()
         self._advance()
 
@@ -185,6 +202,8 @@ class HttpConnection(asyncio.Protocol):
             self._flush()
         if self._unparsed or self._read_paused:
             self._pause_or_resume_reading()
+        if self._is_ending:
+            self._end_long_waits()
 
     def _is_full(self) -> bool:
         """Return whether so many requests wait that no further ones should be parsed."""
@@ -237,22 +256,21 @@ class HttpConnection(asyncio.Protocol):
             self._advance()
 
     def _respond_in_order(self) -> bool:
-        """Respond to the requests in progress, up to the first pending one. Return whether there was a response."""
+        """Respond to the requests in progress, up to the first pending one. Return whether anything has changed."""
         has_responded = False
-        while self._in_progress:
+        while self._in_progress and self._stream is None:
             request = next(iter(self._in_progress.values()))
             answer = request.answer
-            is_streaming = request.next_part is not None
             if isinstance(answer, PendingResponse):
-                if not answer.future.done() or (is_streaming and self._write_paused):
+                if not answer.future.done():
                     break
                 try:
-                    answer = answer.finish(request, answer)
+                    answer = request.answer = answer.finish(request, answer)
                 except Exception as error:  # noqa: BLE001 # as in `_ask_handler`
                     answer = report_error(error)
-                    if is_streaming:  # it is too late for an error response
-                        self.abort()
-                        break
+                if isinstance(answer, PendingResponse):
+                    answer.future.add_done_callback(self._continue)
+                    return True  # `_advance` may have to end this wait
             assert answer is not None, "a request in progress has an answer"
             self._respond(request, answer)
             has_responded = True
@@ -265,6 +283,8 @@ class HttpConnection(asyncio.Protocol):
             out.append(answer)
         else:
             request.keep_alive = request.keep_alive and not answer.close
+            if answer.stream is not None and request.http_1_0:  # without chunks, the body ends with the connection
+                request.keep_alive = False
             state = self._server.handler.describe_state(request) if answer.state is None else answer.state
             if request.headers:
                 state += cors.response_headers(self._guard.policy, request)
@@ -272,16 +292,19 @@ class HttpConnection(asyncio.Protocol):
             out.append(render_head(answer, request, state=state, date_line=self._clock.date_line))
             if answer.body and request.method != b"HEAD":
                 out.append(answer.body)
-            request.next_part = answer.next_part
-        if request.next_part is not None:
-            request.answer = part = PendingResponse(request.next_part(), _render_part, abandonable=True)
-            part.future.add_done_callback(self._continue)
-        else:
-            del self._in_progress[request.target]
-            if not request.keep_alive:
-                self._end()
+            if answer.stream is not None:
+                self._stream = answer.stream
+                answer.stream.start(self._send_stream_part)
                 return
-        if len(out) >= _MAX_UNSENT_PARTS or len(out[-1]) >= _SEPARATE_BODY_BYTES:
+        self._complete(request)
+
+    def _complete(self, request: Request) -> None:
+        """Remove a request whose whole response is among the unsent ones."""
+        del self._in_progress[request.target]
+        out = self._out
+        if not request.keep_alive:
+            self._end()
+        elif len(out) >= _MAX_UNSENT_PARTS or len(out[-1]) >= _SEPARATE_BODY_BYTES:
             self._flush()
 
     def _flush(self) -> None:
@@ -294,7 +317,52 @@ class HttpConnection(asyncio.Protocol):
             self._counters.sent_bytes += sum(map(len, out))
             self._transport.writelines(out)
 
+    # --- streams ---
+
+    def _send_stream_part(self) -> None:
+        """Send the next part of the stream as a chunk (RFC 9112 section 7.1), unless the client is behind."""
+        stream = self._stream
+        if stream is None or self._write_paused:
+            return
+        try:
+            part = stream.read()
+        except Exception as error:  # noqa: BLE001 # as in `_ask_handler`; it is too late for an error response
+            report_error(error)
+            self._close_stream()
+            self._drop_requests()
+            self.abort()
+            return
+        if part:
+            is_chunked = not next(iter(self._in_progress.values())).http_1_0
+            self._out.append(b"%x\r\n%b\r\n" % (len(part), part) if is_chunked else part)
+            self._flush()
+        if stream.is_ended:
+            self._end_stream()
+
+    def _end_stream(self) -> None:
+        """End the streamed body, and continue with the next request."""
+        self._close_stream()
+        request = next(iter(self._in_progress.values()))
+        self._out.append(b"" if request.http_1_0 else b"0\r\n\r\n")
+        self._complete(request)
+        self._advance()
+
+    def _close_stream(self) -> None:
+        if self._stream is not None:
+            self._stream.close()
+            self._stream = None
+
     # --- ending ---
+
+    def _end_long_waits(self) -> None:
+        """End the stream or the long poll in progress, and all later ones."""
+        self._is_ending = True
+        if self._stream is not None:
+            self._end_stream()
+        for request in self._in_progress.values():
+            answer = request.answer
+            if isinstance(answer, PendingResponse) and answer.interrupt is not None:
+                answer.interrupt()
 
     def _mark_last_request(self) -> bool:
         """Make the newest complete request the last one of this connection. Return False if all are answered."""
@@ -340,6 +408,7 @@ class HttpConnection(asyncio.Protocol):
         """
         if self._parser.phase == IDLE and not self._unparsed and not self._mark_last_request():
             self._close()
+        self._end_long_waits()
 
     def sweep(self) -> None:
         """End the connection if its client exceeded a timeout; called every `Limits.sweep_seconds`."""
@@ -376,11 +445,3 @@ class HttpConnection(asyncio.Protocol):
             detail = f"the request's {part} was not complete after {timeout_seconds:g} s"
             parser.refuse(problem("request-timeout", detail))
             self._advance()
-
-
-def _render_part(request: Request, pending: PendingResponse) -> bytes:
-    """Return the next part of a streamed body as a chunk (RFC 9112 section 7.1). The empty part ends the body."""
-    part: bytes = pending.future.result()
-    if not part:
-        request.next_part = None
-    return b"%x\r\n%b\r\n" % (len(part), part)

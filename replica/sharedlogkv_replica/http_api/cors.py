@@ -17,7 +17,7 @@ _RESPONSE_HEADERS: Final = (
 _PREFLIGHT_HEADERS: Final = (
     b"Access-Control-Allow-Methods: %b\r\n"
     b"Access-Control-Allow-Headers: "
-    b"Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, SLKV-Token\r\n"
+    b"Authorization, Content-Type, Idempotency-Key, If-Match, If-None-Match, Last-Event-ID, SLKV-Token\r\n"
     b"Access-Control-Max-Age: 600\r\n"
 )
 

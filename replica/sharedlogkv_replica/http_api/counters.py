@@ -49,6 +49,8 @@ class HttpCounters:
         shed_reads: reads refused so that the map keeps up with the log; `requests()` includes them.
         read_waits: reads that had to wait, for the offset of their token or because of their consistency level.
         read_timeouts: reads whose wait exceeded its timeout.
+        watch_deliveries: times that events were sent to a watch.
+        watches_behind: watches that ended with `HistoryGone`.
         slow_client_aborts: connections closed because the client stopped reading its responses.
         held_body_bytes: size of the request bodies in memory now that no handler has got yet, complete or not.
         write_seconds: time from a complete write to its response, whatever the status.
@@ -58,7 +60,7 @@ class HttpCounters:
     __slots__ = (
         "_requests", "accepted_connections", "fast_gets", "held_body_bytes", "open_connections", "read_timeouts",
         "read_wait_seconds", "read_waits", "received_bytes", "refused_connections", "sent_bytes", "shed_reads",
-        "slow_client_aborts", "write_seconds",
+        "slow_client_aborts", "watch_deliveries", "watches_behind", "write_seconds",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -72,6 +74,8 @@ class HttpCounters:
         self.shed_reads = 0
         self.read_waits = 0
         self.read_timeouts = 0
+        self.watch_deliveries = 0
+        self.watches_behind = 0
         self.slow_client_aborts = 0
         self.held_body_bytes = 0
         self.write_seconds = Histogram()
@@ -82,8 +86,11 @@ class HttpCounters:
         self._requests[_METHOD_INDEX.get(method, _OTHER)][status // 100 - 1] += 1
 
     def count_served(self) -> int:
-        """Return the number of answered requests of any status, without the shed reads."""
-        return sum(map(sum, self._requests)) + self.fast_gets - self.shed_reads
+        """Return the number of answered requests of any status, without the shed reads.
+
+        A delivery to a watch counts as a request, because more replicas share this work, too.
+        """
+        return sum(map(sum, self._requests)) + self.fast_gets + self.watch_deliveries - self.shed_reads
 
     def requests(self) -> Iterator[tuple[str, str, int]]:
         """Yield (method, status class, number of responses) for all combinations that occurred."""

@@ -108,6 +108,10 @@ class Guard:
             request.is_counted = True
         return caller
 
+    def is_still_admitted(self, request: Request) -> bool:
+        """Return whether the caller of an open request certainly still has the same rules and valid credentials."""
+        return request.caller is (self.unlimited_caller or self._find_cached(self._credentials_of(request)))
+
     def admit_fast_get(self, request: Request, key: bytes) -> Usage | None:
         """Return the caller's usage if it may read `key`; None if the router must decide. Nothing is counted."""
         caller, usage = self._find_cached(self._credentials_of(request)), _session_of(request).usage

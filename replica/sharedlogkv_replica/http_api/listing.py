@@ -1,8 +1,7 @@
 """Pages of a key listing: parse the query, and render one page. No IO, no waiting.
 
-A cursor contains only the last key of its page. So it never expires, and every replica accepts it. The pages are no
-snapshot: each one shows the map at the time of its request. A key that exists during the whole listing appears exactly
-once.
+A cursor contains the revision of the first page, and the last key of its own page. So all pages show the same revision,
+and every replica accepts the cursor as long as its history reaches back to this revision.
 """
 
 import base64
@@ -14,15 +13,17 @@ from typing import Final
 
 import orjson
 
-from sharedlogkv_replica.core.authorization import Action, Caller, allowed_ranges, key_end
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
-from sharedlogkv_replica.core.revisions import FOREIGN_REV
+from sharedlogkv_replica.core.authorization import Action, Caller, KeyRange, allowed_ranges, key_end
+from sharedlogkv_replica.core.past_view import PastView
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.store import Store, prefix_end
 from sharedlogkv_replica.http_api.items import JsonObject, describe_item
 from sharedlogkv_replica.http_api.problems import RequestRefused
+from sharedlogkv_replica.http_api.read_options import parse_revision
 from sharedlogkv_replica.http_api.urls import parse_number
 
-PARAMETERS: Final = frozenset({"prefix", "start", "end", "limit", "cursor"})
+RANGE_PARAMETERS: Final[frozenset[str]] = frozenset({"prefix", "start", "end"})
+PARAMETERS: Final = RANGE_PARAMETERS | {"limit", "cursor", "revision"}
 DEFAULT_LIMIT: Final = 100
 MAX_LIMIT: Final = 1000
 PAGE_BYTES: Final = 1 << 20  # limit for keys and values; a page has at least one item, whatever its size
@@ -36,32 +37,38 @@ class Span:
         start: lower bound, inclusive.
         end: upper bound, exclusive; None if there is none.
         limit: maximum number of items.
+        revision: revision to read; None for the present one.
     """
 
     start: bytes
     end: bytes | None
     limit: int
+    revision: Revision | None = None
+
+
+def parse_range(parameters: Mapping[str, bytes]) -> KeyRange:
+    """Return the keys that satisfy all of `prefix`, `start` and `end`."""
+    prefix = parameters.get("prefix", b"")
+    ends = [end for end in (parameters.get("end"), prefix_end(prefix)) if end is not None]
+    return max(prefix, parameters.get("start", b"")), min(ends, default=None)
 
 
 def parse_span(parameters: Mapping[str, bytes]) -> Span:
     """Return the keys that satisfy all of `prefix`, `start`, `end` and `cursor`.
 
     Raises:
-        RequestRefused: the limit or the cursor is not valid.
+        RequestRefused: the limit, the revision or the cursor is not valid.
     """
-    limit = parse_limit(parameters)
-    prefix = parameters.get("prefix", b"")
-    start = max(prefix, parameters.get("start", b""))
-    ends = [end for end in (parameters.get("end"), prefix_end(prefix)) if end is not None]
-    cursor = parameters.get("cursor")
-    if cursor is not None:
-        last = decode_cursor(cursor)
-        if last < start:
-            raise RequestRefused(
-                "bad-request", "the cursor belongs to another listing: repeat all other parameters with it"
-            )
-        start = key_end(last)
-    return Span(start, min(ends, default=None), limit)
+    start, end = parse_range(parameters)
+    limit, revision = parse_limit(parameters), parse_revision(parameters)
+    if "cursor" not in parameters:
+        return Span(start, end, limit, revision)
+    first_revision, last = decode_cursor(parameters["cursor"])
+    if last < start or revision not in (None, first_revision):
+        raise RequestRefused(
+            "bad-request", "the cursor belongs to another listing: repeat all other parameters with it"
+        )
+    return Span(key_end(last), end, limit, first_revision)
 
 
 def parse_limit(parameters: Mapping[str, bytes]) -> int:
@@ -69,41 +76,43 @@ def parse_limit(parameters: Mapping[str, bytes]) -> int:
     return parse_number(parameters, "limit", minimum=1, maximum=MAX_LIMIT) or DEFAULT_LIMIT
 
 
-def encode_cursor(last: bytes) -> str:
-    """Return the cursor of a page that ends with the key `last`."""
-    return base64.urlsafe_b64encode(last).rstrip(b"=").decode("ascii")
+def encode_cursor(revision: Revision, last: bytes) -> str:
+    """Return the cursor of a page that shows `revision` and ends with the key `last`."""
+    return f"{revision}.{base64.urlsafe_b64encode(last).rstrip(b'=').decode('ascii')}"
 
 
-def decode_cursor(cursor: bytes) -> bytes:
-    """Return the last key of the page that had this cursor.
+def decode_cursor(cursor: bytes) -> tuple[Revision, bytes]:
+    """Return the revision and the last key of the page that had this cursor.
 
     Raises:
         RequestRefused: the cursor does not come from a listing.
     """
+    number, _, text = cursor.partition(b".")
+    revision = Revision(int(number) if number.isdigit() and len(number) <= 18 else 0)
     try:
-        last = base64.b64decode(cursor + b"=" * (-len(cursor) % 4), altchars=b"-_", validate=True)
+        last = base64.b64decode(text + b"=" * (-len(text) % 4), altchars=b"-_", validate=True)
     except binascii.Error:
         last = b""
-    if not 0 < len(last) <= KEY_LIMIT_BYTES or encode_cursor(last).encode() != cursor:
+    if not 0 < len(last) <= KEY_LIMIT_BYTES or encode_cursor(revision, last).encode() != cursor:
         raise RequestRefused("bad-request", "the cursor is not one that a listing gave; pass it on unchanged")
-    return last
+    return revision, last
 
 
-def render_page(store: Store, span: Span, caller: Caller) -> bytes:
-    """Return one page as JSON: `items`, and `cursor` if there may be more.
+def render_page(store: Store | PastView, span: Span, caller: Caller, *, revision: Revision) -> bytes:
+    """Return one page of the store at `revision` as JSON: `revision`, `items`, and `cursor` if there may be more.
 
     Keys that `caller` may not read are not scanned, so they affect neither the items nor the cursor.
     """
-    scans = (store.scan(start, end) for start, end in allowed_ranges(caller, Action.READ, span.start, span.end))
+    scans = (store.scan_visible(start, end) for start, end in allowed_ranges(caller, Action.READ, span.start, span.end))
     items: list[JsonObject] = []
     size = 0
     last = b""
-    document: dict[str, object] = {"items": items}
-    for key, versioned in itertools.chain.from_iterable(scans):
-        size += len(key) + len(versioned[1])
+    document: dict[str, object] = {"revision": revision, "items": items}
+    for key, (rev, value) in itertools.chain.from_iterable(scans):
+        size += len(key) + len(value)
         if len(items) == span.limit or (items and size > PAGE_BYTES):
-            document["cursor"] = encode_cursor(last)
+            document["cursor"] = encode_cursor(revision, last)
             break
-        items.append(describe_item(key, FOREIGN_REV if key in store.foreign.pending else versioned[0], versioned[1]))
+        items.append(describe_item(key, rev, value))
         last = key
     return orjson.dumps(document)

@@ -35,6 +35,27 @@ class FutureLike(Protocol):
         ...
 
 
+class Stream(Protocol):
+    """Source of a body that is sent in parts. The connection reads it only while the client keeps up."""
+
+    @property
+    def is_ended(self) -> bool:
+        """True once `read` has returned the last part."""
+        ...
+
+    def start(self, on_ready: Callable[[], None]) -> None:
+        """Begin the stream. From the next turn of the loop on, call `on_ready` whenever `read` may return a part."""
+        ...
+
+    def read(self) -> bytes:
+        """Return the next part; nothing if there is none at the moment."""
+        ...
+
+    def close(self) -> None:
+        """Free everything, and call `on_ready` no more."""
+        ...
+
+
 @final
 class Response:
     """One final response.
@@ -46,13 +67,10 @@ class Response:
         state: further header lines that describe the state of the store. None: `Handler.describe_state` supplies them
             when the response is sent.
         close: whether to close the connection after this response, even if the client wants to keep it.
-        next_part: source of a streamed body, for HTTP/1.1 GETs only; None if `body` is the whole body. It returns a
-            future of the next part as bytes; an empty part ends the body. The connection asks for a part when the
-            client has read most of the earlier ones. It cancels the future if the client is gone, and breaks if the
-            future fails.
+        stream: source of a streamed body, for GETs only; None if `body` is the whole body.
     """
 
-    __slots__ = ("body", "close", "headers", "next_part", "state", "status")
+    __slots__ = ("body", "close", "headers", "state", "status", "stream")
 
     def __init__(
         self,
@@ -62,14 +80,14 @@ class Response:
         *,
         state: bytes | None = b"",
         close: bool = False,
-        next_part: Callable[[], FutureLike] | None = None,
+        stream: Stream | None = None,
     ) -> None:
         self.status = status
         self.headers = headers
         self.body = body
         self.state = state
         self.close = close
-        self.next_part = next_part
+        self.stream = stream
 
 
 @final
@@ -79,23 +97,26 @@ class PendingResponse:
     Attributes:
         future: is done when the response can be made.
         finish: makes the response from the request and this object, once the future is done. It may raise the error of
-            the future.
+            the future, or return another pending response.
         abandonable: whether the future is cancelled when the client is gone.
+        interrupt: ends a long wait early, because the connection is about to end; None if the wait is short.
         began_at: time at which the handler began the request, in monotonic seconds.
     """
 
-    __slots__ = ("abandonable", "began_at", "finish", "future")
+    __slots__ = ("abandonable", "began_at", "finish", "future", "interrupt")
 
     def __init__(
         self,
         future: FutureLike,
-        finish: Callable[["Request", "PendingResponse"], Response | bytes],
+        finish: Callable[["Request", "PendingResponse"], "Answer"],
         *,
         abandonable: bool,
+        interrupt: Callable[[], None] | None = None,
     ) -> None:
         self.future = future
         self.finish = finish
         self.abandonable = abandonable
+        self.interrupt = interrupt
         self.began_at = time.monotonic()
 
 
@@ -123,12 +144,11 @@ class Request:
             missing here.
         answer: the answer; None until the request begins. If the request violates the protocol or a limit, the parser
             sets the answer, and the handler does not get the request.
-        next_part: source of the rest of a streamed body whose head was sent; see `Response`.
     """
 
     __slots__ = (
         "answer", "authorization", "body", "caller", "headers", "http_1_0", "is_counted", "is_head_complete",
-        "keep_alive", "method", "next_part", "session", "target", "token",
+        "keep_alive", "method", "session", "target", "token",
     )  # fmt: skip
 
     def __init__(
@@ -152,7 +172,6 @@ class Request:
         self.http_1_0 = False
         self.is_head_complete = True
         self.answer: Answer | None = None
-        self.next_part: Callable[[], FutureLike] | None = None
 
     def require_caller(self) -> Caller:
         """Return the caller of a request to an endpoint that is not public."""
@@ -199,8 +218,8 @@ def render_head(response: Response, request: Request, *, state: bytes, date_line
     if response.status in _BODILESS:
         assert not response.body, "204 and 304 have no content"
         length = b""
-    elif response.next_part is not None:
-        length = b"Transfer-Encoding: chunked\r\n"
+    elif response.stream is not None:
+        length = b"" if request.http_1_0 else b"Transfer-Encoding: chunked\r\n"
     else:
         length = b"Content-Length: %d\r\n" % len(response.body)
     if not request.keep_alive:

@@ -145,7 +145,7 @@ class RequestParser:
         field = name.lower()
         if field in _PARSER_FIELDS:
             fields = self._fields
-        elif field in self._handler_fields:
+        elif field in self._handler_fields and (field != b"accept" or self._selects_format(value)):
             fields = self._request.headers
         else:
             return
@@ -225,6 +225,11 @@ class RequestParser:
         self._pass_on()
 
     # --- helpers ---
+
+    def _selects_format(self, accept: bytes) -> bool:
+        """Return whether `Accept` can change the response. Nearly all requests have it, and must stay simple ones."""
+        types = accept.lower()
+        return (b"json" in types or b"event-stream" in types) and self._parser.get_method() in (b"GET", b"HEAD")
 
     def _pass_on(self) -> None:
         """Append the current request to the complete ones, and prepare for the next one."""

@@ -42,6 +42,7 @@ PROBLEMS: Final = {
     "consistency-unavailable": ProblemKind(400, "This consistency level is not available here"),
     "forbidden": ProblemKind(403, "The caller may not do this"),
     "headers-too-large": ProblemKind(431, "The header fields are too large"),
+    "history-gone": ProblemKind(410, "The revision is older than the history"),
     "idempotency-key-reused": ProblemKind(422, "The Idempotency-Key belongs to another write"),
     "internal-error": ProblemKind(500, "The replica failed on this request"),
     "key-invalid": ProblemKind(400, "The key is not valid"),
@@ -53,6 +54,7 @@ PROBLEMS: Final = {
     "no-leader": ProblemKind(503, "No replica leads at the moment", retry=True),
     "no-such-path": ProblemKind(404, "There is nothing at this path"),
     "no-such-standby": ProblemKind(409, "No such replica is eligible to lead"),
+    "not-json": ProblemKind(406, "The value is not JSON"),
     "not-leading": ProblemKind(409, "This replica does not lead"),
     "not-ready": ProblemKind(503, "The replica is not ready", retry=True),
     "outcome-unknown": ProblemKind(504, "It is unknown whether the write happened"),
@@ -90,6 +92,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.StoreFull: "store-full",
     errors.TakeOverRefused: "take-over-refused",
     errors.TokenOfAnotherLog: "token-of-another-log",
+    errors.TooManyWatches: "overloaded",
     errors.TransactionTooLarge: "transaction-too-large",
     errors.WaitTimeout: "read-timeout",
 }
@@ -104,7 +107,7 @@ class RequestRefused(errors.ReplicaError):
 
 
 def problem(
-    slug: str, detail: str, *, headers: bytes = b"", state: bytes | None = None, close: bool = False
+    slug: str, detail: str, *, headers: bytes = b"", state: bytes | None = None, close: bool = False, **members: int
 ) -> Response:
     """Return the response that reports the problem `slug`.
 
@@ -114,9 +117,10 @@ def problem(
         headers: more header lines, each with its line end.
         state: see `Response.state`.
         close: whether to close the connection after this response.
+        members: further members of the document.
     """
     kind = PROBLEMS[slug]
-    document = {"type": TYPE_PREFIX + slug, "title": kind.title, "status": kind.status, "detail": detail}
+    document = {"type": TYPE_PREFIX + slug, "title": kind.title, "status": kind.status, "detail": detail, **members}
     headers = CONTENT_TYPE + (RETRY_AFTER if kind.retry else b"") + headers
     return Response(kind.status, headers, orjson.dumps(document), state=state, close=close)
 
@@ -127,6 +131,8 @@ def report_error(error: BaseException) -> Response:
         return error.response
     if isinstance(error, errors.AccessDenied):
         return _report_denial(error)
+    if isinstance(error, errors.HistoryGone):
+        return problem("history-gone", str(error), oldestRevision=error.oldest_revision)
     slug = _SLUGS.get(type(error))
     if slug is not None:
         return problem(slug, str(error))

@@ -4,12 +4,19 @@ from collections.abc import Mapping
 from typing import Final
 
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.http_api.problems import RequestRefused
 from sharedlogkv_replica.http_api.urls import parse_number, printable
 from sharedlogkv_replica.replication.reads import ReadOptions
 
 PARAMETERS: Final = frozenset({"consistency", "max_lag_ms", "timeout_ms"})
 _LIMIT_MS: Final = 3_600_000
+
+
+def parse_revision(parameters: Mapping[str, bytes]) -> Revision | None:
+    """Return the revision to read; None for the present one. Raises `RequestRefused` if it is not valid."""
+    number = parse_number(parameters, "revision", minimum=0, maximum=10**18 - 1)
+    return None if number is None else Revision(number)
 
 
 def parse_read_options(parameters: Mapping[str, bytes], defaults: ReadOptions) -> ReadOptions:

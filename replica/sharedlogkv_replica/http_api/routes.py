@@ -1,4 +1,4 @@
-"""Data API: `/v1/kv/{key}`, `/v1/kv`, `/v1/openapi.yaml`. docs/http-api.md explains it, openapi.yaml defines it.
+"""Data API: the table of its endpoints, and the reads. docs/http-api.md explains it, openapi.yaml defines it.
 
 Path, method, key and conditions are checked before the readiness. So a client learns of these mistakes even from a
 replica that is not ready.
@@ -13,10 +13,21 @@ from typing import Final
 from sharedlogkv_replica.core.authorization import Action
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
-from sharedlogkv_replica.core.revisions import lease_of, revision_of
-from sharedlogkv_replica.core.token import parse_token
+from sharedlogkv_replica.core.revisions import lease_of
+from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import WaitTimeout
-from sharedlogkv_replica.http_api import cors, leases, listing, preconditions, read_options, transactions
+from sharedlogkv_replica.http_api import (
+    cors,
+    leases,
+    listing,
+    long_poll,
+    preconditions,
+    read_options,
+    transactions,
+    values,
+    watch,
+    watch_options,
+)
 from sharedlogkv_replica.http_api.counters import HttpCounters
 from sharedlogkv_replica.http_api.guard import Guard
 from sharedlogkv_replica.http_api.items import JSON_TYPE
@@ -31,8 +42,9 @@ from sharedlogkv_replica.http_api.messages import (
 )
 from sharedlogkv_replica.http_api.problems import problem, refuse_fields
 from sharedlogkv_replica.http_api.router import READ_METHODS, Endpoint, Permission, Router, Scope
-from sharedlogkv_replica.http_api.state_headers import etag_header, lag_header, lease_header, state_headers
+from sharedlogkv_replica.http_api.state_headers import lag_header, state_headers
 from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, parse_query
+from sharedlogkv_replica.http_api.values import FRESHNESS, VALUE_TYPE
 from sharedlogkv_replica.http_api.writes import Writes
 from sharedlogkv_replica.replication.reads import ReadOptions, Reads
 from sharedlogkv_replica.replication.replica import Replica
@@ -42,12 +54,10 @@ KEY_PATH: Final = b"/v1/kv/"
 _FAST_TARGET_BYTES: Final = len(KEY_PATH) + KEY_LIMIT_BYTES
 _FAST_VALUE_BYTES: Final = 32 * 1024
 _LISTING_PARAMETERS: Final = read_options.PARAMETERS | listing.PARAMETERS
-_FIELDS: Final = frozenset({b"content-range", b"if-unmodified-since", *preconditions.FIELDS, *cors.FIELDS})
-
-# Clients may store a response, but must revalidate it by its ETag before they use it again. Shared caches
-# must not store it, because it depends on the caller.
-_FRESHNESS: Final = b"Cache-Control: private, no-cache\r\nVary: Authorization, Origin\r\n"
-_VALUE_TYPE: Final = b"Content-Type: application/octet-stream\r\n"
+_VALUE_PARAMETERS: Final = read_options.PARAMETERS | {"format", "revision", "wait"}
+_FIELDS: Final = frozenset(
+    {b"accept", b"content-range", b"if-unmodified-since", b"last-event-id", *preconditions.FIELDS, *cors.FIELDS}
+)
 
 _OVERLOADED: Final = problem(
     "overloaded",
@@ -82,6 +92,7 @@ class DataHandler:
         self._reads = Reads(replica, timeout_seconds=read_defaults.timeout_seconds)
         self._read_defaults = read_defaults
         self._writes = Writes(replica, counters=counters, clock=guard.clock)
+        self._watch = watch.WatchEndpoint(replica, self, counters)
         self._openapi = importlib.resources.files("sharedlogkv_replica").joinpath("openapi.yaml").read_bytes()
         self._allows_fast_get = read_defaults.level is ConsistencyLevel.EVENTUAL
         self._fast_head = b""
@@ -95,7 +106,10 @@ class DataHandler:
             Endpoint(READ_METHODS, "/v1/kv/{key}", Permission(Action.READ, Scope.KEY), self._route_read),
             Endpoint((b"PUT", b"DELETE"), "/v1/kv/{key}", Permission(Action.WRITE, Scope.KEY), self._writes.route),
             Endpoint(READ_METHODS, "/v1/kv", Permission(Action.READ, Scope.ANY_KEY), self._route_listing),
-            Endpoint((b"POST",), "/v1/txn", Permission(Action.READ, Scope.ANY_KEY, Action.WRITE), transaction.route),
+            Endpoint((b"GET",), watch.PATH, Permission(Action.READ, Scope.ANY_KEY), self._route_watch),
+            Endpoint(
+                (b"POST",), transactions.PATH, Permission(Action.READ, Scope.ANY_KEY, Action.WRITE), transaction.route
+            ),
             Endpoint((b"POST",), "/v1/leases", writer, lease.route_grant),
             Endpoint(READ_METHODS, "/v1/leases", writer, self._route_lease_listing),
             Endpoint(READ_METHODS, "/v1/leases/{id}", writer, lease.route_describe),
@@ -130,20 +144,32 @@ class DataHandler:
 
     def _route_openapi(self, _request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         parse_query(query, NO_PARAMETERS)
-        return lambda: Response(200, _FRESHNESS + b"Content-Type: application/yaml\r\n", self._openapi)
+        return lambda: Response(200, FRESHNESS + b"Content-Type: application/yaml\r\n", self._openapi)
 
     # --- reads ---
 
     def _route_read(self, request: Request, query: bytes, key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match",), "it makes a write conditional, and this is a read")
-        parameters = parse_query(query, read_options.PARAMETERS)
-        return self._admit_read(request, parameters, functools.partial(self._render_value, request, key))
+        parameters = parse_query(query, _VALUE_PARAMETERS)
+        formats, revision = values.parse_formats(request, parameters), read_options.parse_revision(parameters)
+        wait_seconds = long_poll.parse_wait(request, parameters)
+        if wait_seconds is not None:
+            poll = functools.partial(self._poll_value, request, key, formats, wait_seconds)
+            return self._admit_read(request, parameters, poll, long_poll.newest_known_version(request))
+        render = functools.partial(self._render_value, request, key, formats, revision)
+        return self._admit_read(request, parameters, render, revision)
+
+    def _route_watch(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
+        refuse_fields(request, (b"if-match", b"if-none-match"), "a watch has no version")
+        parameters = parse_query(query, watch_options.PARAMETERS)
+        options = watch_options.parse_watch_options(request, parameters)
+        return self._admit_read(request, parameters, functools.partial(self._watch.respond, request, options))
 
     def _route_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
         parameters = parse_query(query, _LISTING_PARAMETERS)
         span = listing.parse_span(parameters)
-        return self._admit_read(request, parameters, functools.partial(self._render_page, request, span))
+        return self._admit_read(request, parameters, functools.partial(self._render_page, request, span), span.revision)
 
     def _route_lease_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
@@ -158,12 +184,18 @@ class DataHandler:
 
     def _render_lease_page(self, request: Request, page: leases.LeasePage) -> Response:
         body = leases.render_lease_page(self._replica.store.leases, page, request.require_caller())
-        return Response(200, _FRESHNESS + JSON_TYPE + state_headers(self._replica), body)
+        return Response(200, FRESHNESS + JSON_TYPE + state_headers(self._replica), body)
 
     def _admit_read(
-        self, request: Request, parameters: Mapping[str, bytes], render: Callable[[], Response]
+        self,
+        request: Request,
+        parameters: Mapping[str, bytes],
+        render: Callable[[], Answer],
+        revision: Revision | None = None,
     ) -> Callable[[], Answer]:
         """Return the function that answers a read. Under overload, the answer may be a refusal.
+
+        If there is a `revision`, the read waits for it as for a token.
 
         Raises:
             NotReady: this replica does not serve reads now.
@@ -171,7 +203,7 @@ class DataHandler:
         self._replica.require_ready()
         if self._sheds():
             return lambda: _OVERLOADED
-        return functools.partial(self._read, request, parameters, render)
+        return functools.partial(self._read, request, parameters, render, revision)
 
     def _sheds(self) -> bool:
         """Return whether to refuse this read, so that the map keeps up with the log."""
@@ -180,16 +212,21 @@ class DataHandler:
         self._counters.shed_reads += 1
         return True
 
-    def _read(self, request: Request, parameters: Mapping[str, bytes], render: Callable[[], Response]) -> Answer:
+    def _read(
+        self, request: Request, parameters: Mapping[str, bytes], render: Callable[[], Answer], revision: Revision | None
+    ) -> Answer:
         """Return the response of `render`, now or once the map is current enough for this read."""
         token = None if request.token is None else parse_token(request.token.decode("latin-1"))
+        log_id = self._replica.log_id
+        if revision is not None and (token is None or (token.log_id == log_id and token.revision < revision)):
+            token = Token(log_id, revision)
         wait = self._reads.begin(token, read_options.parse_read_options(parameters, self._read_defaults))
         if wait is None:
             return render()
         self._counters.read_waits += 1
         return PendingResponse(wait, functools.partial(self._finish_read, render), abandonable=True)
 
-    def _finish_read(self, render: Callable[[], Response], request: Request, pending: PendingResponse) -> Response:
+    def _finish_read(self, render: Callable[[], Answer], request: Request, pending: PendingResponse) -> Answer:
         self._counters.read_wait_seconds.observe(time.monotonic() - pending.began_at)
         try:
             pending.future.result()
@@ -201,20 +238,42 @@ class DataHandler:
         self._replica.require_ready()  # the map may have been dropped during the wait
         return render()
 
-    def _render_value(self, request: Request, key: bytes) -> Response:
-        found = self._get(key)
+    def _render_value(
+        self, request: Request, key: bytes, formats: values.Formats, revision: Revision | None
+    ) -> Response:
+        replica, state = self._replica, state_headers(self._replica)
+        is_present = revision is None or revision == replica.revision
+        found = self._get(key) if revision is None or is_present else replica.past_views.at(revision).get_visible(key)
         if found is None:
-            return problem("key-not-found", "no such key at the revision of this answer's token")
-        version, value = revision_of(found[0]), found[1]
-        headers = state_headers(self._replica) + etag_header(version, is_weak=key in self._foreign)
-        headers += lease_header(lease_of(found[0]))
-        if _matches(request.headers.get(b"if-none-match"), b'"%d"' % version):
-            return Response(304, _FRESHNESS + headers)
-        return Response(200, _FRESHNESS + _VALUE_TYPE + headers, value)
+            return values.render_missing(is_unchanged=False, state=state)
+        return values.render_value(request, found, formats, is_foreign=is_present and key in self._foreign, state=state)
+
+    def _poll_value(self, request: Request, key: bytes, formats: values.Formats, wait_seconds: float) -> Answer:
+        """Return the value of a key as soon as it differs from the version that the client knows."""
+
+        def is_unchanged() -> bool:
+            return values.is_known_version(request, self._get(key))
+
+        def finish(*_: object) -> Response:
+            self.authorize(request)  # as in `_finish_read`
+            replica.require_ready()
+            if self._get(key) is None:
+                return values.render_missing(is_unchanged=is_unchanged(), state=state_headers(replica))
+            return self._render_value(request, key, formats, None)
+
+        replica = self._replica
+        if not is_unchanged():
+            return self._render_value(request, key, formats, None)
+        poll = long_poll.LongPoll(
+            replica.watches, key, revision=replica.revision, wait_seconds=wait_seconds, is_unchanged=is_unchanged
+        )
+        return PendingResponse(poll.ended, finish, abandonable=True, interrupt=poll.end)
 
     def _render_page(self, request: Request, span: listing.Span) -> Response:
-        headers = _FRESHNESS + b"Content-Type: application/json\r\n" + state_headers(self._replica)
-        return Response(200, headers, listing.render_page(self._replica.store, span, request.require_caller()))
+        replica = self._replica
+        revision = replica.revision if span.revision is None else span.revision
+        body = listing.render_page(replica.past_views.at(revision), span, request.require_caller(), revision=revision)
+        return Response(200, FRESHNESS + JSON_TYPE + state_headers(replica), body)
 
     # --- fast path ---
 
@@ -263,7 +322,7 @@ class DataHandler:
         self._fast_head_revision = replica.revision
         self._fast_head_log = f"{replica.log_id}:".encode("ascii")
         self._fast_head = b"".join(
-            (begin_head(200, self._clock.date_line), _FRESHNESS, _VALUE_TYPE, state_headers(replica), b'ETag: "')
+            (begin_head(200, self._clock.date_line), FRESHNESS, VALUE_TYPE, state_headers(replica), b'ETag: "')
         )
 
     def _render_overloaded(self) -> bytes:
@@ -272,11 +331,3 @@ class DataHandler:
         state = state_headers(self._replica)  # `fast_get` has checked that the map contains the request's token
         head = render_head(_OVERLOADED, Request(), state=state, date_line=self._clock.date_line)
         return head + _OVERLOADED.body
-
-
-def _matches(if_none_match: bytes | None, tag: bytes) -> bool:
-    """Return whether `If-None-Match` contains `tag`, by the weak comparison (RFC 9110 section 13.1.2)."""
-    if if_none_match is None:
-        return False
-    names = [name.strip().removeprefix(b"W/") for name in if_none_match.split(b",")]
-    return b"*" in names or tag in names

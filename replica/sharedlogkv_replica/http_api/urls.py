@@ -13,6 +13,8 @@ from sharedlogkv_replica.http_api.problems import RequestRefused
 
 NO_PARAMETERS: Final[frozenset[str]] = frozenset()
 
+_DURATION: Final = re.compile(rb"([0-9]{1,9})(ms|s|m)")
+_UNIT_MS: Final = {b"ms": 1, b"s": 1000, b"m": 60_000}
 _BROKEN_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 
 
@@ -96,6 +98,27 @@ def parse_number(parameters: Mapping[str, bytes], name: str, *, minimum: int, ma
             "bad-request", f"{name} is {printable(raw)!r}; it must be a number from {minimum} to {maximum}"
         )
     return int(raw)
+
+
+def parse_duration(
+    parameters: Mapping[str, bytes], name: str, *, minimum_seconds: int, maximum_seconds: int
+) -> float | None:
+    """Return the duration in the parameter `name` in seconds; None if it is missing.
+
+    Raises:
+        RequestRefused: it is not a whole number with the unit `ms`, `s` or `m`, or it is out of range.
+    """
+    raw = parameters.get(name)
+    if raw is None:
+        return None
+    found = _DURATION.fullmatch(raw)
+    seconds = -1.0 if found is None else int(found[1]) * _UNIT_MS[found[2]] / 1000
+    if not minimum_seconds <= seconds <= maximum_seconds:
+        limits = f"from {minimum_seconds}s to {maximum_seconds}s"
+        raise RequestRefused(
+            "bad-request", f"{name} is {printable(raw)!r}; it must be a duration {limits}, such as 30s"
+        )
+    return seconds
 
 
 def printable(raw: bytes, limit: int = 80) -> str:

@@ -31,19 +31,18 @@ import contextlib
 import logging
 import math
 import time
-from bisect import bisect_left
 from collections.abc import AsyncGenerator, Callable, Sequence
-from operator import itemgetter
 from typing import Final, Literal
 
-from sharedlogkv_replica.core.completeness import Completeness, Moment
+from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness, Moment
 from sharedlogkv_replica.core.control_records import ControlRecord, Ownership
+from sharedlogkv_replica.core.foreign_records import find_foreign
 from sharedlogkv_replica.core.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.ownership import OwnershipTracker
 from sharedlogkv_replica.core.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, records_from
 from sharedlogkv_replica.core.revisions import RevisionTracker
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.store import Event, Store
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogReplaced,
@@ -53,6 +52,7 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.held_batches import HeldBatches
+from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.load import LoadMeter
 from sharedlogkv_replica.replication.open_transaction import OpenTransaction
 from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, no_garbage_collection
@@ -92,6 +92,7 @@ class Follower:
 
     Attributes:
         store: the map.
+        recorder: keeps the history of the map, and serves watches.
         revisions: revision of the map.
         ownership: owner of the log, and whether this replica may write to it.
         completeness: decides whether the records that were read may be shown.
@@ -144,6 +145,7 @@ class Follower:
         self._on_lost: Callable[[], None] = lambda: None
         self._pinned_id: str | None = None
         self.store = Store()
+        self.recorder = HistoryRecorder(self.store)
         self.revisions = RevisionTracker()
         self.ownership = ownership or OwnershipTracker("")
         self.offset_waiters = Waiters("offset", lambda: self.lag.position - 1)
@@ -282,6 +284,7 @@ class Follower:
         self.has_map = False
         self.readiness = Readiness(False, reason, str(error))
         self.store.clear()
+        self.recorder.map_lost()
         self._held.clear()
         self.revisions = RevisionTracker()
         self.lag = LagMeter()
@@ -318,6 +321,7 @@ class Follower:
             tombstone_seconds=description.tombstone_seconds,
             has_log_clock=description.has_clock,
         )
+        self.recorder.history.is_complete = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
         self._skipped_at_start = self._log.counters.undecodable_records
         await self.ask_end()
         target = self._required_end
@@ -398,6 +402,7 @@ class Follower:
         replay.seconds = now - replay.started
         self._replay_time_check.check(began.seconds_until(self._now()), tombstone_seconds=description.tombstone_seconds)
         self.has_map = True
+        self.recorder.map_complete()
         self._check_owner()
         logger.info("replay finished", extra={**replay.describe(now), "keys": len(self.store)})
         self._indexing = asyncio.create_task(self._index(), name="index")
@@ -405,7 +410,7 @@ class Follower:
     def _note_read(self, batch: Batch) -> None:
         """Process a batch that the reader has delivered, before it is applied or held back."""
         now = self._now()
-        self.completeness.add(batch, now)
+        self.completeness.add(batch, now, is_damaged=self._log.counters.undecodable_records > self._skipped_at_start)
         if batch.records:
             self._record_read_at = now.monotonic
 
@@ -479,9 +484,12 @@ class Follower:
             self.lag.observe_applied(self.position, batch.timestamp_ms)  # tells the time of the log
             return
         if batch.records and batch.records[0][0] < self.position:
-            known = bisect_left(batch.records, self.position, key=itemgetter(0))
-            batch = Batch(batch.records[known:], batch.position, batch.timestamp_ms)
+            _, batch = batch.split(self.position)
+        position, revision, completeness = self.position, self.revisions.revision, self.completeness
         self._apply(batch)
+        self.recorder.map_complete()
+        if not self.recorder.history.is_complete and completeness.gapless_from > position:
+            self.recorder.record_step(revision, may_lack_records=completeness.intact_from > position)
 
     def _apply(self, batch: Batch) -> None:
         self._on_applied(self._apply_to_map(batch))
@@ -489,13 +497,16 @@ class Follower:
     def _apply_to_map(self, batch: Batch) -> Sequence[tuple[Offset, ControlRecord]]:
         """Apply the batch, and return its control records."""
         self.load.begin_batch()
-        store, revisions = self.store, self.revisions
-        records_without_rev = store.records_without_rev
-        control_records = revisions.apply(store.apply(batch.records), batch.position)
-        if store.records_without_rev > records_without_rev or store.foreign.pending:
-            count = store.foreign.apply(batch.records, dict(control_records), leader_offset=revisions.leader_offset)
-            if self.has_map:
-                self.foreign_records += count
+        control_records: list[tuple[Offset, ControlRecord]] = []
+        rest, may_merge = batch, self.has_map and not self.revisions.is_numbered_by_leader
+        restart = self.recorder.find_restart(batch, self.position, self.completeness, may_merge=may_merge)
+        if restart is not None:
+            before, rest = batch.split(restart)
+            control_records, _ = self._apply_to_store(before)
+            self.recorder.restart(self.revisions.revision)
+        later_control_records, events = self._apply_to_store(rest)
+        self.recorder.record(events, later_control_records, self.revisions)
+        control_records += later_control_records
         for _, record in control_records:
             if isinstance(record, Ownership):
                 self.ownership.apply(record)
@@ -509,6 +520,22 @@ class Follower:
                 waiters.release()
         self.load.end_batch(batch)
         return control_records
+
+    def _apply_to_store(self, batch: Batch) -> tuple[list[tuple[Offset, ControlRecord]], list[Event]]:
+        """Apply the batch to the store and its revision. Return its control records and its events."""
+        store, revisions = self.store, self.revisions
+        records_without_rev = store.records_without_rev
+        events: list[Event] = []
+        control_records = revisions.apply(store.apply(batch.records, events), batch.position)
+        if store.records_without_rev > records_without_rev or store.foreign.pending:
+            leader_offset = revisions.leader_offset
+            count = store.foreign.apply(batch.records, dict(control_records), leader_offset=leader_offset)
+            if self.has_map:
+                self.foreign_records += count
+            if leader_offset is not None:
+                is_foreign = find_foreign(batch.records, leader_offset=leader_offset)
+                events = self.recorder.history.without_foreign(events, is_foreign)
+        return control_records, events
 
     async def ask_end(self) -> Position:
         """Ask the log for its end, and update `lag` and `freshness`. Raises the errors of `SharedLog.end`."""

@@ -90,9 +90,7 @@ class Reads:
             case AskReadIndex(revision):
                 return self._join(self._read_index_singleflight, revision, timeout_seconds)
             case ForeignToken(token=foreign):
-                raise TokenOfAnotherLog(
-                    f"the token is of log {foreign.log_id}, and this replica serves {context.log_id}; discard the token"
-                )
+                raise TokenOfAnotherLog(foreign.log_id, context.log_id)
             case NoReadIndex():
                 raise ConsistencyUnavailable(
                     "a linearizable read may have to append to the log, and this replica is ReadOnly; use bounded "

@@ -13,6 +13,7 @@ from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.control_records import Ownership
+from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView
 from sharedlogkv_replica.core.ownership import OwnershipTracker
@@ -77,6 +78,9 @@ class Replica:
     Attributes:
         name: name in `/status` and in the logs.
         store: the map. Read it only while `readiness.ready` is true.
+        history: the latest changes of the map.
+        past_views: the store at past revisions.
+        watches: the open watches and long polls.
         write_mode: how writes are handled.
         value_limit_bytes: size of the largest accepted value: the configured limit, or less if the log accepts less.
         ownership: owner of the log, and whether this replica may write to it.
@@ -102,6 +106,7 @@ class Replica:
         connect: ConnectLeader | None = None,
         shed_at_lag_seconds: float = 0.0,
         max_bytes: int = NO_LIMIT,
+        history_bytes: int = DEFAULT_LIMIT_BYTES,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the replica, which does nothing before `run`.
@@ -118,6 +123,7 @@ class Replica:
             shed_at_lag_seconds: largest lag that the map should have. Reads are refused before the lag gets larger;
                 0 disables this.
             max_bytes: size limit of the store; see `Store.max_bytes`.
+            history_bytes: size limit of the history.
             clock: monotonic clock in seconds; see `Committer`.
         """
         assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
@@ -140,6 +146,10 @@ class Replica:
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
         self.store: Store = self.follower.store
         self.store.max_bytes = max_bytes
+        self.history = self.follower.recorder.history
+        self.history.limit_bytes = history_bytes
+        self.past_views = self.follower.recorder.past_views
+        self.watches = self.follower.recorder.watches
         self.window = IdempotencyWindow()
         self.committer: Committer | None = None
         self.barrier_committer: Committer | None = None
@@ -439,6 +449,9 @@ class Replica:
                 "dataBytes": self.store.data_bytes,
                 "sizeBytes": self.store.size_bytes,
                 "maxBytes": self.store.max_bytes,
+                "oldestRevision": self.history.oldest_revision,
+                "historyBytes": self.history.size_bytes,
+                "watches": len(self.watches),
                 "leases": len(self.store.leases.granted),
             },
         }

@@ -1,0 +1,103 @@
+"""The store at a past revision: the present map, without the changes that the history has since then.
+
+A view only stores the old entries of the keys that have changed. The pages of a list use the same view, so each page
+only processes the events since the previous page.
+"""
+
+import heapq
+import itertools
+from bisect import bisect_left
+from collections.abc import Iterator
+from typing import Final, final
+
+from sharedlogkv_replica.core.history import History, index_after
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.store import Store, Versioned
+
+MAX_VIEWS: Final = 64
+MAX_VIEW_KEYS: Final = 1_000_000
+"""Limit of the changed keys in all cached views together. Each takes about 50 bytes."""
+
+
+@final
+class PastView:
+    """The store at `revision`. Call `update` before reading, because the map may have changed."""
+
+    def __init__(self, store: Store, history: History, revision: Revision) -> None:
+        self._store = store
+        self._history = history
+        self._updated_at = revision
+        self._changed: dict[bytes, Versioned | None] = {}  # the old entries
+        self._deleted: list[bytes] = []  # keys that the map may lack, in byte order
+
+    def __len__(self) -> int:
+        return len(self._changed)
+
+    def update(self) -> None:
+        """Undo the events since the last call."""
+        events, deleted_before = self._history.events, len(self._deleted)
+        for key, _, value, previous in events[index_after(events, self._updated_at) :]:
+            if self._changed.setdefault(key, previous) is not None and value is None:
+                self._deleted.append(key)
+        if len(self._deleted) > deleted_before:
+            self._deleted.sort()
+        self._updated_at = self._history.revision
+
+    def get_visible(self, key: bytes) -> Versioned | None:
+        """Return header and value of a key; None if it did not exist."""
+        if key in self._changed:
+            return self._changed[key]
+        hidden = self._history.hidden_by_foreign
+        return hidden[key] if key in hidden else self._store.get(key)
+
+    def scan_visible(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, Versioned]]:
+        """Yield the keys of a range with their entries, as `Store.scan_visible` does."""
+        present = (key for key, _ in self._store.scan(start, end))
+        absent = [_slice(keys, start, end) for keys in (self._deleted, sorted(self._history.hidden_by_foreign))]
+        for key, _ in itertools.groupby(heapq.merge(present, *absent)):
+            found = self.get_visible(key)
+            if found is not None:
+                yield key, found
+
+
+def _slice(keys: list[bytes], start: bytes, end: bytes | None) -> Iterator[bytes]:
+    return map(keys.__getitem__, range(bisect_left(keys, start), len(keys) if end is None else bisect_left(keys, end)))
+
+
+@final
+class PastViews:
+    """The recently used views of one map."""
+
+    def __init__(self, store: Store, history: History) -> None:
+        self._store = store
+        self._history = history
+        self._views: dict[Revision, PastView] = {}  # the least recently used one first
+
+    def at(self, revision: Revision) -> Store | PastView:
+        """Return the store at `revision`, which the map must have reached. Use it before the map changes.
+
+        Raises:
+            HistoryGone: the history does not reach back to this revision.
+        """
+        if revision == self._history.revision:
+            return self._store
+        self._history.require_state(revision)
+        view = self._views.pop(revision, None)
+        if view is None:
+            view = PastView(self._store, self._history, revision)
+        view.update()
+        while self._views and (
+            len(self._views) >= MAX_VIEWS or len(view) + sum(map(len, self._views.values())) > MAX_VIEW_KEYS
+        ):
+            del self._views[next(iter(self._views))]
+        self._views[revision] = view
+        return view
+
+    def forget_unreachable(self) -> None:
+        """Drop the views that the history no longer reaches, because they keep old values in memory."""
+        oldest = self._history.oldest_revision
+        self._views = {revision: view for revision, view in self._views.items() if revision >= oldest}
+
+    def clear(self) -> None:
+        """Drop all views."""
+        self._views.clear()

@@ -1,0 +1,91 @@
+"""The response to a `GET` of one key: its value as bytes or as JSON, 304, or 404."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final
+
+import orjson
+
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.revisions import lease_of, revision_of
+from sharedlogkv_replica.core.store import Versioned
+from sharedlogkv_replica.http_api.items import JSON_TYPE
+from sharedlogkv_replica.http_api.messages import Request, Response
+from sharedlogkv_replica.http_api.problems import RequestRefused, problem
+from sharedlogkv_replica.http_api.state_headers import etag_header, lease_header
+from sharedlogkv_replica.http_api.urls import printable
+
+# Clients may store a response, but must revalidate it by its ETag before they use it again. Shared caches
+# must not store it, because it depends on the caller.
+FRESHNESS: Final = b"Cache-Control: private, no-cache\r\nVary: Accept, Authorization, Origin\r\n"
+VALUE_TYPE: Final = b"Content-Type: application/octet-stream\r\n"
+
+MISSING_VERSION: Final = Revision(0)
+"""Entity tag of a key that does not exist. With it, a long poll waits until the key is created."""
+
+_BYTES_TYPES: Final = frozenset({b"*/*", b"application/*", b"application/octet-stream"})
+
+
+@dataclass(frozen=True, slots=True)
+class Formats:
+    """The formats in which a client accepts a value."""
+
+    json: bool = False
+    raw: bool = True
+
+
+def accepted_types(request: Request) -> set[bytes]:
+    """Return the media types in `Accept`, without those that `q=0` excludes (RFC 9110 section 12.5.1)."""
+    types = set()
+    for member in request.headers.get(b"accept", b"").lower().split(b","):
+        name, *parameters = (part.strip() for part in member.split(b";"))
+        if not any(parameter.rstrip(b"0") in (b"q=", b"q=0.") for parameter in parameters):
+            types.add(name)
+    return types
+
+
+def parse_formats(request: Request, parameters: Mapping[str, bytes]) -> Formats:
+    """Return the formats that `format` or `Accept` ask for. Raises `RequestRefused` if `format` is not valid."""
+    name = parameters.get("format")
+    if name is not None:
+        if name != b"json":
+            raise RequestRefused("bad-request", f"format is {printable(name)!r}; the only format is json")
+        return Formats(json=True, raw=False)
+    types = accepted_types(request)
+    return Formats(json=True, raw=bool(types & _BYTES_TYPES)) if b"application/json" in types else Formats()
+
+
+def is_known_version(request: Request, found: Versioned | None) -> bool:
+    """Return whether `If-None-Match` names the version of a key, by the weak comparison (RFC 9110 section 13.1.2)."""
+    tags = [tag.strip().removeprefix(b"W/") for tag in request.headers.get(b"if-none-match", b"").split(b",")]
+    if found is None:
+        return b'"%d"' % MISSING_VERSION in tags
+    return b"*" in tags or b'"%d"' % revision_of(found[0]) in tags
+
+
+def render_value(request: Request, found: Versioned, formats: Formats, *, is_foreign: bool, state: bytes) -> Response:
+    """Return the response for a key that exists. `state` has the token and the lag."""
+    rev, value = found
+    headers = state + etag_header(revision_of(rev), is_weak=is_foreign) + lease_header(lease_of(rev))
+    if request.headers and is_known_version(request, found):
+        return Response(304, FRESHNESS + headers)
+    if formats.json and _is_json(value):
+        return Response(200, FRESHNESS + JSON_TYPE + headers, value)
+    if not formats.raw:
+        return problem("not-json", "the value is not valid JSON; write a JSON value, or read it as bytes")
+    return Response(200, FRESHNESS + VALUE_TYPE + headers, value)
+
+
+def render_missing(*, is_unchanged: bool, state: bytes) -> Response:
+    """Return the response for a key that does not exist. It is 304 if a long poll has waited for the key in vain."""
+    if is_unchanged:
+        return Response(304, FRESHNESS + state + etag_header(MISSING_VERSION))
+    return problem("key-not-found", "no such key at the revision that was read", headers=etag_header(MISSING_VERSION))
+
+
+def _is_json(value: bytes) -> bool:
+    try:
+        orjson.loads(value)
+    except orjson.JSONDecodeError:
+        return False
+    return True

@@ -1,0 +1,77 @@
+"""Parser of the query and the header fields of `GET /v1/watch`."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, Literal
+
+from sharedlogkv_replica.core.authorization import KeyRange, key_end
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.token import Token, parse_token
+from sharedlogkv_replica.http_api import listing, read_options
+from sharedlogkv_replica.http_api.messages import Request
+from sharedlogkv_replica.http_api.problems import RequestRefused
+from sharedlogkv_replica.http_api.urls import check_key, parse_duration, printable
+from sharedlogkv_replica.http_api.values import accepted_types
+
+PARAMETERS: Final = (
+    frozenset({"key", "from", "previous", "progress"}) | listing.RANGE_PARAMETERS | read_options.PARAMETERS
+)
+
+DEFAULT_PROGRESS_SECONDS: Final = 5.0
+
+
+@dataclass(frozen=True, slots=True)
+class WatchOptions:
+    """The watch that a client asks for.
+
+    Attributes:
+        key_range: the keys, including those that the caller may not read.
+        key: the key, if the client watches a single one.
+        after: the watch shows the events after this revision.
+        with_previous: True if each event shows the entry that it has replaced.
+        progress_seconds: interval of the progress lines.
+        is_event_stream: True for server-sent events, False for JSON lines.
+    """
+
+    key_range: KeyRange
+    key: bytes | None
+    after: Revision | Token | Literal["now", "oldest"]
+    with_previous: bool
+    progress_seconds: float
+    is_event_stream: bool
+
+
+def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> WatchOptions:
+    """Return the options of a watch.
+
+    Raises:
+        RequestRefused: a parameter is not valid.
+        InvalidToken: `from` is a malformed token.
+    """
+    key = check_key(parameters["key"]) if "key" in parameters else None
+    if key is not None and parameters.keys() & listing.RANGE_PARAMETERS:
+        raise RequestRefused("bad-request", "a watch has either key, or prefix, start and end")
+    previous = parameters.get("previous", b"false")
+    if previous not in (b"true", b"false"):
+        raise RequestRefused("bad-request", f"previous is {printable(previous)!r}; it must be true or false")
+    return WatchOptions(
+        listing.parse_range(parameters) if key is None else (key, key_end(key)),
+        key,
+        # A browser repeats the original URL when it reconnects, and adds the id of the last event.
+        _parse_start(request.headers.get(b"last-event-id") or parameters.get("from")),
+        previous == b"true",
+        parse_duration(parameters, "progress", minimum_seconds=1, maximum_seconds=60) or DEFAULT_PROGRESS_SECONDS,
+        b"text/event-stream" in accepted_types(request),
+    )
+
+
+def _parse_start(text: bytes | None) -> Revision | Token | Literal["now", "oldest"]:
+    if text is None:
+        return "now"
+    if text == b"oldest":
+        return "oldest"
+    if b":" in text:
+        return parse_token(text.decode("latin-1"))
+    if not text.isdigit() or len(text) > 18:
+        raise RequestRefused("bad-request", f"from is {printable(text)!r}; it must be a revision, a token or oldest")
+    return Revision(int(text))

@@ -1,0 +1,130 @@
+"""Keeps the history in step with the map, and tells the watches. `core/history.py` has the rules.
+
+For each batch, the follower calls `find_restart`. If there is one, it applies the records before it, and calls
+`restart`. Then it applies the other records, and calls `record`.
+"""
+
+from collections.abc import Sequence
+
+from sharedlogkv_replica.core.completeness import Completeness
+from sharedlogkv_replica.core.control_records import (
+    BATCH_HEADER_KEY,
+    BatchHeader,
+    ControlRecord,
+    OffsetNumbering,
+    Ownership,
+)
+from sharedlogkv_replica.core.history import History, Step
+from sharedlogkv_replica.core.past_view import PastViews
+from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
+from sharedlogkv_replica.core.revisions import RevisionTracker
+from sharedlogkv_replica.core.store import Event, Store
+from sharedlogkv_replica.replication.watches import Watches
+
+
+class HistoryRecorder:
+    """Records the events of one map.
+
+    Attributes:
+        history: the events.
+        past_views: the store at past revisions.
+        watches: the open watches.
+    """
+
+    def __init__(self, store: Store) -> None:
+        self.history = History()
+        self.past_views = PastViews(store, self.history)
+        self.watches = Watches(self.history)
+        self._may_lack_records = False  # the map has crossed a gap, and is not complete yet
+        self._awaits_header = False  # no batch header has followed this gap yet
+        self._store_id: str | None = None
+
+    def find_restart(
+        self, batch: Batch, position: Position, completeness: Completeness, *, may_merge: bool
+    ) -> Position | None:
+        """Return the position in `batch` at which the history must begin again; None if it continues.
+
+        Args:
+            batch: the records that the map applies next.
+            position: position of the map.
+            completeness: knows the gaps.
+            may_merge: True if the records across a gap may become a step.
+        """
+        restart = None
+        if position < completeness.intact_from <= batch.position and (self.history.is_complete or not may_merge):
+            restart = completeness.intact_from
+            self._may_lack_records = self._awaits_header = True
+        if self._awaits_header:  # the gap may be inside a transaction, and only a header tells the next revision
+            for offset, key, _, _ in batch.records:
+                if key == BATCH_HEADER_KEY and offset >= completeness.intact_from:
+                    self._awaits_header = False
+                    return Position(offset + 1)
+        return restart
+
+    def restart(self, revision: Revision) -> None:
+        """Begin the history again at `revision`, which the map has now."""
+        self.history.restart(revision)
+        self.past_views.clear()
+        self.watches.history_restarted()
+
+    def record(
+        self, events: list[Event], control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker
+    ) -> None:
+        """Add the events of records that the map has applied. `control` has the control records among them."""
+        history = self.history
+        if revisions.revision < history.revision:  # the log has lost its end, and a new leader continues it
+            self.restart(revisions.revision)
+            self.watches.map_lost()
+            return
+        history.add(events, revisions.revision)
+        if self._may_lack_records and revisions.is_numbered_by_leader:
+            history.verify_previous(events)
+        elif self._may_lack_records:  # records without a header do not tell what they replace
+            history.unverified_revision = revisions.revision
+        self.watches.add(events)
+        if control:
+            self._check_new_numbering(control, revisions)
+        if history.size_bytes > history.limit_bytes:
+            history.trim()
+            self.past_views.forget_unreachable()
+            self.watches.history_trimmed()
+
+    def _check_new_numbering(self, control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker) -> None:
+        """Drop the events before a take-over, and before offsets begin to number the changes.
+
+        After a take-over, a client may know revisions that this copy of the log lacks. After a change of the numbering,
+        foreign records will never get their events.
+        """
+        header_revision = begins_at = None
+        for offset, record in control:
+            if isinstance(record, BatchHeader):
+                header_revision = record.revision
+            elif isinstance(record, OffsetNumbering):
+                header_revision, begins_at = None, Revision(offset + 1)
+                self.history.hidden_by_foreign.clear()
+            elif isinstance(record, Ownership):
+                if self._store_id not in (None, record.store_id):
+                    is_led = revisions.is_numbered_by_leader
+                    begins_at = (header_revision or revisions.revision) if is_led else Revision(offset + 1)
+                self._store_id = record.store_id
+        if begins_at is not None:
+            self.history.forget_through(min(begins_at, revisions.revision))
+            self.past_views.forget_unreachable()
+            self.watches.history_restarted()
+
+    def record_step(self, after: Revision, *, may_lack_records: bool) -> None:
+        """Note that the map has applied everything since the revision `after` at once, across a gap."""
+        if after < self.history.revision:
+            self.history.add_step(Step(after, self.history.revision, may_lack_records))
+
+    def map_complete(self) -> None:
+        """Note that the map lacks no record any more."""
+        self._may_lack_records = self._awaits_header = False
+
+    def map_lost(self) -> None:
+        """Forget everything, and end all watches."""
+        self.restart(Revision(0))
+        self.history.hidden_by_foreign.clear()
+        self.watches.map_lost()
+        self.map_complete()
+        self._store_id = None

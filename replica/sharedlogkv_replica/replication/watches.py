@@ -1,0 +1,166 @@
+"""The open watches of a replica. Tells each one when it has something to read (`core/feeds.py`).
+
+Watches are served in *rounds*. A round calls every watch that has something to read, in slices, so that requests run in
+between. After a long round there is a pause of the same length. So watches take at most about half of the processor:
+under load, each one gets several transactions at once.
+"""
+
+import asyncio
+import time
+from collections.abc import Callable
+from typing import Final
+
+from sharedlogkv_replica.core.feeds import Changes, Feed, Feeds, Ranges
+from sharedlogkv_replica.core.history import History
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.store import Event
+from sharedlogkv_replica.errors import NotReady
+
+SLICE_SECONDS: Final = 0.002
+"""Time after which a round lets other work run."""
+MIN_PAUSE_SECONDS: Final = 0.001
+"""A shorter round is not followed by a pause."""
+
+
+class Watch:
+    """A cursor into the events of some ranges.
+
+    Attributes:
+        feed: the latest events of its ranges.
+        revision: the watch has read all events up to this revision.
+        with_previous: True if it needs the previous entries of the events.
+        on_ready: called in a round when `Watches.read` may return something new. It must not raise.
+        has_lost_map: True if the map was dropped while the watch was open.
+    """
+
+    __slots__ = ("feed", "has_lost_map", "on_ready", "revision", "with_previous")
+
+    def __init__(self, feed: Feed, revision: Revision, with_previous: bool, on_ready: Callable[[], None]) -> None:
+        self.feed = feed
+        self.revision = revision
+        self.with_previous = with_previous
+        self.on_ready = on_ready
+        self.has_lost_map = False
+
+
+class Watches:
+    """The open watches on one history; for use on one event loop."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._feeds = Feeds(history)
+        self._watches: dict[Feed, dict[Watch, None]] = {}  # in the order of their start
+        self._changed_feeds: set[Feed] = set()
+        self._woken: dict[Watch, None] = {}
+        self._round: list[Watch] = []  # the watches that the current round has not called yet, the next one last
+        self._round_seconds = 0.0
+        self._is_scheduled = False  # a round is scheduled, runs, or pauses
+
+    def __len__(self) -> int:
+        return sum(map(len, self._watches.values()))
+
+    # --- for the owner of a watch ---
+
+    def open(self, ranges: Ranges, *, after: Revision, with_previous: bool, on_ready: Callable[[], None]) -> Watch:
+        """Open a watch of the events after the revision `after`, which may be in the future. The caller must close it.
+
+        Raises:
+            HistoryGone: the history does not reach back to this revision.
+            TooManyWatches: there is no room for another range.
+        """
+        self._history.require_events(after, with_previous=with_previous)
+        watch = Watch(self._feeds.open(ranges), after, with_previous, on_ready)
+        self._watches.setdefault(watch.feed, {})[watch] = None
+        return watch
+
+    def close(self, watch: Watch) -> None:
+        """Close a watch. Idempotent."""
+        if not self._is_open(watch):
+            return
+        del self._watches[watch.feed][watch]
+        if not self._watches[watch.feed]:
+            del self._watches[watch.feed]
+            self._feeds.close(watch.feed)
+
+    def read(self, watch: Watch) -> list[Changes]:
+        """Return the next changes of a watch, and advance it. If there are more, `on_ready` is called again.
+
+        Raises:
+            HistoryGone: the watch has fallen behind the history.
+            NotReady: the map was dropped.
+        """
+        if watch.has_lost_map:
+            raise NotReady("the replica reads the log again; continue the watch at another replica")
+        changes, watch.revision = self._feeds.read(watch.feed, watch.revision, with_previous=watch.with_previous)
+        if not self.is_current(watch):
+            self.wake(watch)
+        return changes
+
+    def is_current(self, watch: Watch) -> bool:
+        """Return whether the watch has read all events of the map."""
+        return watch.revision >= self._history.revision
+
+    def wake(self, watch: Watch) -> None:
+        """Call `on_ready` of the watch in the next round."""
+        self._woken[watch] = None
+        self._schedule()
+
+    # --- for the follower ---
+
+    def add(self, events: list[Event]) -> None:
+        """Pass on new events of the history."""
+        if self._watches and (changed := self._feeds.add(events)):
+            self._changed_feeds |= changed
+            self._schedule()
+
+    def history_trimmed(self) -> None:
+        """Note that the history has dropped its oldest events for lack of room."""
+        self._feeds.trim()
+
+    def history_restarted(self) -> None:
+        """Note that the history may have missed events. Each watch learns whether it is affected."""
+        self._feeds.restart()
+        if self._watches:
+            self._changed_feeds.update(self._watches)
+            self._schedule()
+
+    def map_lost(self) -> None:
+        """End all watches, because the map was dropped."""
+        for watches in self._watches.values():
+            for watch in watches:
+                watch.has_lost_map = True
+        self.history_restarted()
+
+    # --- rounds ---
+
+    def _is_open(self, watch: Watch) -> bool:
+        return watch in self._watches.get(watch.feed, ())
+
+    def _schedule(self) -> None:
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._begin_round)
+
+    def _begin_round(self) -> None:
+        for feed in self._changed_feeds:
+            self._woken.update(self._watches.get(feed, ()))
+        self._changed_feeds.clear()
+        self._round, self._woken, self._round_seconds = [*reversed(self._woken)], {}, 0.0
+        self._is_scheduled = bool(self._round)
+        if self._round:
+            self._continue_round()
+
+    def _continue_round(self) -> None:
+        began = time.perf_counter()
+        while self._round and time.perf_counter() - began < SLICE_SECONDS:
+            watch = self._round.pop()
+            if self._is_open(watch):
+                watch.on_ready()
+        self._round_seconds += time.perf_counter() - began
+        loop = asyncio.get_running_loop()
+        if self._round:
+            loop.call_soon(self._continue_round)
+        elif self._round_seconds < MIN_PAUSE_SECONDS:
+            loop.call_soon(self._begin_round)
+        else:
+            loop.call_later(self._round_seconds, self._begin_round)
