@@ -96,8 +96,9 @@ class SelfishWriter(FencedWriter):
 class GapsIgnored(Completeness):
     """Shows records at once, although compaction may have removed others before them."""
 
-    def _add_gap(self, now: Moment, log_ms: int) -> None:
+    def _add_gap(self, now: Moment, log_ms: int) -> bool:
         del now, log_ms
+        return True
 
 
 def _read_stale() -> None:

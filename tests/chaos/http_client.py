@@ -5,7 +5,8 @@ write that is missing in the history.
 """
 
 import asyncio
-from collections.abc import Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Mapping
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
 from urllib.parse import quote
 
@@ -21,6 +22,19 @@ class Answer:
     status: int
     headers: Mapping[str, str]
     body: bytes
+
+    @property
+    def is_replayed(self) -> bool:
+        """True if this answers the repetition of a request with an `Idempotency-Key`."""
+        return self.headers.get("idempotency-replayed") == "true"
+
+
+class Refused(Exception):
+    """A request for a stream got another status than 200."""
+
+    def __init__(self, answer: Answer) -> None:
+        super().__init__(answer)
+        self.answer = answer
 
 
 class NotSent(Exception):
@@ -55,13 +69,7 @@ class Connections:
             NoAnswer: the connection broke, or there was no answer in time.
         """
         address = (host, port)
-        streams = self._open.pop(address, None)
-        if streams is None:
-            try:
-                async with asyncio.timeout(_CONNECT_SECONDS):
-                    streams = await asyncio.open_connection(host, port)
-            except (OSError, TimeoutError) as error:
-                raise NotSent(f"{host}: {error!r}") from error
+        streams = self._open.pop(address, None) or await _connect(host, port)
         reader, producer = streams
         lines = [f"{method} {target} HTTP/1.1", f"Host: {host}", f"Content-Length: {len(body)}"]
         lines += [f"{name}: {value}" for name, value in (headers or {}).items()]
@@ -85,6 +93,51 @@ class Connections:
         for _, producer in self._open.values():
             producer.transport.abort()
         self._open.clear()
+
+
+@asynccontextmanager
+async def stream_lines(host: str, target: str, *, silence_seconds: float) -> AsyncIterator[AsyncIterator[bytes]]:
+    """Send a GET on a new connection, and yield the lines of the chunked body.
+
+    Raises:
+        NotSent: there was no connection.
+        NoAnswer: the body has ended, the connection broke, or nothing arrived for `silence_seconds`.
+        Refused: the status is not 200.
+    """
+    reader, writer = await _connect(host, HTTP_PORT)
+    try:
+        writer.write(f"GET {target} HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
+        async with asyncio.timeout(silence_seconds):
+            answer = await _receive(reader)
+        if answer.status != 200:
+            raise Refused(answer)
+        async with aclosing(_read_lines(reader, silence_seconds)) as lines:
+            yield lines
+    except (OSError, EOFError, TimeoutError) as error:
+        raise NoAnswer(f"{host}: {error!r}") from error
+    finally:
+        writer.transport.abort()
+
+
+async def _read_lines(reader: asyncio.StreamReader, silence_seconds: float) -> AsyncGenerator[bytes, None]:
+    rest = b""
+    while True:
+        async with asyncio.timeout(silence_seconds):
+            size = int(await reader.readuntil(b"\r\n"), 16)
+            chunk = await reader.readexactly(size + 2)
+        if not size:
+            raise EOFError("the body has ended")
+        *lines, rest = (rest + chunk[:-2]).split(b"\n")
+        for line in lines:
+            yield line
+
+
+async def _connect(host: str, port: int) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+    try:
+        async with asyncio.timeout(_CONNECT_SECONDS):
+            return await asyncio.open_connection(host, port)
+    except (OSError, TimeoutError) as error:
+        raise NotSent(f"{host}: {error!r}") from error
 
 
 async def _receive(reader: asyncio.StreamReader) -> Answer:

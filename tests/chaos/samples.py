@@ -1,7 +1,7 @@
 """Checks during the faults that no two replicas differ at one revision.
 
-A sample is a listing of the few keys that the clients use at the moment. It has one page, so its items and its token
-describe the same state. All replicas are asked at the same time, so that they often have the same revision.
+A sample is a listing of the few keys that the clients use at the moment. It names the revision that it shows.
+All replicas are asked at the same time, so that they often have the same revision.
 
 The keys of `write-from-outside` have another prefix. They may differ at one revision, because a replica applies a
 foreign record before the leader gives it a revision.
@@ -26,7 +26,7 @@ _ANSWER_SECONDS: Final = 3.0
 
 
 class Samples:
-    """Compares each sample with a sample of another replica that has the same prefix and token.
+    """Compares each sample with a sample of another replica that has the same prefix and revision.
 
     Attributes:
         comparisons: number of comparisons between two replicas. Empty listings and repeated samples do not count.
@@ -36,22 +36,22 @@ class Samples:
     def __init__(self) -> None:
         self.comparisons = 0
         self.differences: list[str] = []
-        self._states: dict[tuple[str, str], dict[str, Map]] = {}  # by prefix and token, then by replica
+        self._states: dict[tuple[str, int], dict[str, Map]] = {}  # by prefix and revision, then by replica
 
     def add(self, replica: str, prefix: str, listing: Answer) -> None:
         """Compare a replica's listing of `prefix`. Ignore a refusal, for example of a replica that is not Ready."""
         if listing.status != 200:
             return
-        token = listing.headers["slkv-token"]
-        items = {item["key"]: (item["version"], item["value"]) for item in json.loads(listing.body)["items"]}
-        maps = self._states.setdefault((prefix, token), {})
+        page = json.loads(listing.body)
+        items = {item["key"]: (item["version"], item["value"]) for item in page["items"]}
+        maps = self._states.setdefault((prefix, page["revision"]), {})
         if maps.get(replica) == items:
             return
         other = next((name for name in maps if name != replica), None)
         if other is not None and (items or maps[other]):
             self.comparisons += 1
             found = check_maps({other: maps[other], replica: items})
-            self.differences += [f"at revision {token.rpartition(':')[2]}, {difference}" for difference in found]
+            self.differences += [f"at revision {page['revision']}, {difference}" for difference in found]
         maps[replica] = items
         if len(self._states) > KEPT_STATES:
             del self._states[next(iter(self._states))]

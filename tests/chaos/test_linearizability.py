@@ -86,6 +86,20 @@ def a_lost_conditional_write_whose_condition_did_not_hold(script: Script) -> Non
     script.get(3, "k", 3, "c")
 
 
+def deletions_of_a_missing_key_without_a_revision(script: Script) -> None:
+    script.put(1, "k", "a", 1)
+    script.delete(1, "k", 2)
+    script.delete(1, "k", 2)
+    script.put(1, "k", "b", 3)
+
+
+def a_replayed_refusal_by_a_write_with_a_lost_answer(script: Script) -> None:
+    script.put(1, "k", "a", 1)
+    script.lose(script.begin(2, "put", "k", "b"))
+    script.refuse_again(script.begin(3, "put", "k", "c", condition="version", expected=1))
+    script.refuse_again(script.begin(3, "put", "k", "d", condition="absent"))
+
+
 def weaker_reads_that_are_old(script: Script) -> None:
     script.put(1, "k", "a", 1)
     script.put(1, "k", "b", 2)
@@ -102,6 +116,8 @@ def weaker_reads_that_are_old(script: Script) -> None:
         a_refusal_by_an_unknown_version,
         a_deletion_with_a_lost_answer_that_is_visible,
         a_lost_conditional_write_whose_condition_did_not_hold,
+        deletions_of_a_missing_key_without_a_revision,
+        a_replayed_refusal_by_a_write_with_a_lost_answer,
         weaker_reads_that_are_old,
     ],
 )
@@ -173,6 +189,16 @@ def a_refusal_by_an_old_version(script: Script) -> None:
     script.ok(script.begin(2, "put", "k", "c", condition="version", expected=7), 1, held=False)
 
 
+def a_replayed_refusal_without_a_reason(script: Script) -> None:
+    script.put(1, "k", "a", 1)
+    script.refuse_again(script.begin(2, "put", "k", "b", condition="version", expected=1))
+
+
+def a_deletion_of_a_present_key_without_a_revision(script: Script) -> None:
+    script.put(1, "k", "a", 1)
+    script.delete(1, "k", 1)
+
+
 def two_creations(script: Script) -> None:
     script.ok(script.begin(1, "put", "k", "a", condition="absent"), 1)
     script.ok(script.begin(2, "put", "k", "b", condition="absent"), 2)
@@ -196,6 +222,8 @@ def a_version_that_falls(script: Script) -> None:
         a_write_after_a_failed_answer,
         a_refusal_without_a_reason,
         a_refusal_by_an_old_version,
+        a_replayed_refusal_without_a_reason,
+        a_deletion_of_a_present_key_without_a_revision,
         two_creations,
         a_version_that_falls,
     ],

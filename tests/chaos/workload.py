@@ -18,10 +18,10 @@ from tests.chaos.planned_requests import Abilities, PlannedRequest, plan_request
 OPERATIONS_PER_GENERATION: Final = 300
 """Number of operations after which the clients use new keys. A long history of a key makes the check slow."""
 
-_READ_SECONDS = 3.0  # above the replica's own limit of 1 s
-_WRITE_SECONDS = 7.0  # above the replica's own limit of 5 s
-_REPEAT_SECONDS = 10.0  # well below the topic's min.compaction.lag.ms, within which requests are remembered
-_BACK_OFF_SECONDS = 0.1
+READ_SECONDS: Final = 3.0  # above the replica's own limit of 1 s
+WRITE_SECONDS: Final = 7.0  # above the replica's own limit of 5 s
+REPEAT_SECONDS: Final = 10.0  # well below the topic's min.compaction.lag.ms, within which requests are remembered
+BACK_OFF_SECONDS: Final = 0.1
 
 
 @dataclass(slots=True)
@@ -81,7 +81,7 @@ class Client:
                     break
                 await asyncio.sleep(planned.pause_seconds)
                 if (await self.do(planned)).event == "fail":
-                    await asyncio.sleep(_BACK_OFF_SECONDS)
+                    await asyncio.sleep(BACK_OFF_SECONDS)
         finally:
             self.close()
 
@@ -138,9 +138,7 @@ class Client:
             target += f"&max_lag_ms={invocation.max_lag_ms}"
         headers = {} if invocation.token is None else {"SLKV-Token": f"{self._shared.log_id}:{invocation.token}"}
         try:
-            answer = await self._connections.request(
-                host, "GET", target, headers=headers, timeout_seconds=_READ_SECONDS
-            )
+            answer = await self._connections.request(host, "GET", target, headers=headers, timeout_seconds=READ_SECONDS)
         except (NotSent, NoAnswer) as error:
             return _end(invocation, "fail", why=str(error))
         match answer.status:
@@ -158,7 +156,7 @@ class Client:
         return _end(invocation, "ok", version=revision, token=revision)
 
     async def _write(self, invocation: Invocation, hosts: Sequence[str]) -> End:
-        deadline = time.monotonic() + _REPEAT_SECONDS
+        deadline = time.monotonic() + REPEAT_SECONDS
         attempt, doubtful = 0, False
         while True:
             end = await self._attempt(invocation, hosts[attempt % len(hosts)])
@@ -166,7 +164,7 @@ class Client:
             if end.event == "ok" or invocation.request_id is None or time.monotonic() > deadline:
                 break
             attempt += 1
-            await asyncio.sleep(_BACK_OFF_SECONDS)
+            await asyncio.sleep(BACK_OFF_SECONDS)
         return replace(end, event="info") if doubtful and end.event == "fail" else end
 
     async def _attempt(self, invocation: Invocation, host: str) -> End:
@@ -181,7 +179,7 @@ class Client:
         target = key_target(invocation.key)
         try:
             answer = await self._connections.request(
-                host, method, target, headers=headers, body=body, timeout_seconds=_WRITE_SECONDS
+                host, method, target, headers=headers, body=body, timeout_seconds=WRITE_SECONDS
             )
         except NotSent as error:
             return _end(invocation, "fail", why=str(error))
@@ -203,13 +201,15 @@ class Client:
             self._shared.unexpected_answers.append(
                 f"operation {invocation.operation} was answered from another log: {log_id}"
             )
-        etag = answer.headers.get("etag")
+        version = int(answer.headers.get("etag", "0").strip('"')) or None  # A missing key has the ETag "0".
+        if (answer.status == 404) != (answer.headers.get("etag") == '"0"') and invocation.kind == "get":
+            return self._unexpected(invocation, answer)
         return _end(
             invocation,
             "ok",
             answer,
             held=answer.status != 412,
-            version=int(etag.strip('"')) if etag and answer.status != 404 else None,
+            version=version,
             value=answer.body.decode() if answer.status == 200 else "",
             token=int(revision) if revision else None,
         )
@@ -254,6 +254,7 @@ def _end(
         version=version,
         value=value,
         token=token,
+        replayed=answer is not None and answer.is_replayed,
         status=None if answer is None else answer.status,
         why=why,
     )

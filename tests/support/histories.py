@@ -64,6 +64,10 @@ class Script:
             )
         )
 
+    def refuse_again(self, operation: int) -> None:
+        """End an operation with a replayed 412, which names no version."""
+        self.events.append(End(operation=operation, at=self._tick(), event="ok", held=False, replayed=True))
+
     def lose(self, operation: int) -> None:
         """End an operation with an unknown outcome."""
         self.events.append(End(operation=operation, at=self._tick(), event="info"))

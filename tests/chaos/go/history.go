@@ -25,6 +25,7 @@ type event struct {
 	Level     string `json:"level"`
 	Held      *bool  `json:"held"`
 	Version   *int64 `json:"version"`
+	Replayed  bool   `json:"replayed"`
 }
 
 func orNone(version *int64) int64 {
@@ -80,7 +81,7 @@ type keyHistory struct {
 	operations []porcupine.Operation
 	versions   map[string]int64 // known version of each value
 	seenBy     map[string]int64 // time of the first answer to a linearizable read of each value
-	refusals   []int64          // versions for which conditions failed
+	refusals   []int64          // versions for which conditions failed; none if the answer did not tell
 }
 
 func (k *keyHistory) add(invoked, ended event) {
@@ -106,6 +107,9 @@ func (k *keyHistory) add(invoked, ended event) {
 		}
 	case !out.Known:
 		returned = math.MaxInt64
+	case ended.Held != nil && !*ended.Held && ended.Replayed:
+		out.Held, out.Replayed = false, true
+		k.refusals = append(k.refusals, none)
 	case ended.Held != nil && !*ended.Held:
 		out.Held, out.Present = false, ended.Version != nil
 		if out.Present {

@@ -24,6 +24,8 @@ type output struct {
 	Present bool   // whether the key existed, for a read or a failed condition
 	Version int64  // version that was written or seen; none if it is unknown
 	Value   string // of a read
+
+	Replayed bool // the answer to a repeated request whose condition failed; it tells nothing else about the key
 }
 
 // state is one key: a register with versions.
@@ -64,11 +66,15 @@ func (s state) admit(in input) (state, bool) {
 }
 
 // write returns the state after a put or a delete. It returns false if the version is not higher than all earlier ones.
+// The deletion of a missing key may take no revision, so its version only must not be lower.
 func (s state) write(in input, version int64) (state, bool) {
 	after := state{in.Kind == "put", in.Value, version, version}
 	if version == none {
 		after.Floor = s.Floor
 		return after, true
+	}
+	if in.Kind == "delete" && !s.Present {
+		return after, version >= s.Floor
 	}
 	return after, version > s.Floor
 }
@@ -95,6 +101,10 @@ func step(from, request, outcome any) (bool, any) {
 		}
 		after, _ := admitted.write(in, none)
 		return true, after
+	case out.Replayed:
+		_, holds := s.admit(in)
+		mayDiffer := in.Condition == "version" && s.Version == none
+		return !holds || mayDiffer, s
 	case !out.Held:
 		after, ok := s.observe(out)
 		_, holds := after.admit(in)
@@ -124,6 +134,8 @@ func describe(request, outcome any) string {
 		return fmt.Sprintf("%s -> %s at %d", call, out.Value, out.Version)
 	case in.Kind == "get":
 		return call + " -> absent"
+	case out.Replayed:
+		return call + " -> refused"
 	case !out.Held && out.Present:
 		return fmt.Sprintf("%s -> refused at %d", call, out.Version)
 	case !out.Held:

@@ -13,7 +13,7 @@ ITEMS = {"k0.1": (5, "a")}
 
 def listing(revision: int, items: Map) -> Answer:
     page = {"items": [{"key": key, "version": version, "value": value} for key, (version, value) in items.items()]}
-    return Answer(200, {"slkv-token": f"log:{revision}"}, json.dumps(page).encode())
+    return Answer(200, {}, json.dumps({"revision": revision, **page}).encode())
 
 
 @pytest.mark.parametrize("other", [{"k0.1": (5, "b")}, {"k0.1": (6, "a")}, {}], ids=["value", "version", "missing"])
@@ -38,7 +38,7 @@ def test_other_revisions_other_prefixes_and_refusals_are_not_compared() -> None:
     samples.add("one", "k0.", listing(7, ITEMS))
     samples.add("two", "k0.", listing(8, {}))
     samples.add("two", "k1.", listing(7, {}))
-    samples.add("two", "k0.", Answer(503, {"slkv-token": "log:7"}, b"{}"))
+    samples.add("two", "k0.", Answer(503, {}, b"{}"))
     assert (samples.comparisons, samples.differences) == (0, [])
 
 
