@@ -1,6 +1,6 @@
 """`make chaos`: breaks replicas, brokers and the network, and checks that every promise of a store holds.
 
-    python -m tests.chaos prepare                            build the checker and the clock library (needs Go and gcc)
+    python -m tests.chaos prepare                            build the checkers and the clock library (needs Go, gcc)
     python -m tests.chaos run --seconds 1800                 run all nemeses in rounds for half an hour
     python -m tests.chaos run --seed 7 --nemesis race        run one nemesis once, with the requests of seed 7
     python -m tests.chaos check FOLDER/history.jsonl         check a recorded history again
@@ -25,6 +25,7 @@ from tests.chaos.answers import check_answers
 from tests.chaos.history import operations, read
 from tests.chaos.nemeses.table import NEMESES
 from tests.chaos.nemesis_runner import Report
+from tests.chaos.robustness import validator
 from tests.chaos.run import Options, run
 from tests.support.replica_program import replica_program
 
@@ -41,13 +42,15 @@ def main() -> int:
 
 def _prepare(_: argparse.Namespace) -> int:
     linearizability.build()
+    validator.build()
     wall_clock.build()
     return 0
 
 
 def _check(options: argparse.Namespace) -> int:
     verdict = linearizability.check_linearizability(options.history)
-    return _tell([*verdict.failures, *check_answers(operations(read(options.history)))])
+    validation = validator.validate(sorted(options.history.parent.glob(f"{validator.FOLDER_NAME}/*")))
+    return _tell([*verdict.failures, *validation.failures, *check_answers(operations(read(options.history)))])
 
 
 def _run(options: argparse.Namespace) -> int:
@@ -102,7 +105,7 @@ def _parser() -> argparse.ArgumentParser:
     raw = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__, formatter_class=raw)
     actions = parser.add_subparsers(required=True, metavar="COMMAND")
-    actions.add_parser("prepare", help="build the checker").set_defaults(act=_prepare)
+    actions.add_parser("prepare", help="build the checkers").set_defaults(act=_prepare)
     check = actions.add_parser("check", help="check a recorded history")
     check.add_argument("history", type=Path, metavar="FILE")
     check.set_defaults(act=_check)

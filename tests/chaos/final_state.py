@@ -26,6 +26,12 @@ def replay(entries: Sequence[Entry]) -> Map:
     return items
 
 
+def leased_keys(entries: Sequence[Entry]) -> set[str]:
+    """Return the keys whose last record names a lease, which is the fourth word of its header."""
+    headers = {entry.key.decode(): entry.rev or b"" for entry in entries}
+    return {key for key, rev in headers.items() if len(rev.split()) > 3}
+
+
 def check_maps(maps: Mapping[str, Map]) -> list[str]:
     """Return each difference between the maps as text. The replicas must have applied the same writes."""
     (first, reference), *others = maps.items()

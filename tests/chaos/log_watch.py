@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from types import TracebackType
 from typing import Final, Self
 
-from confluent_kafka import Consumer, KafkaError, TopicPartition
+from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
@@ -30,6 +30,8 @@ from sharedlogkv_replica.core.control_records import (
     decode_control_record,
 )
 from sharedlogkv_replica.core.records import RESERVED_PREFIX
+from sharedlogkv_replica.log.base import REV_HEADER
+from tests.chaos.robustness.topic import LEASE_KEY_PREFIX, TopicHistory
 from tests.support.waiting import wait_until
 
 _POLL_SECONDS: Final = 0.2
@@ -87,6 +89,7 @@ class LogWatch:
         seen: the control records, in log order.
         records: number of records with a user key.
         values: all values that were written to user keys.
+        history: the transactions and leases.
         position: the next offset to read.
         timestamp_ms: the broker's timestamp of the last record, in ms since the epoch.
     """
@@ -95,6 +98,7 @@ class LogWatch:
         self.seen: list[Seen] = []
         self.records = 0
         self.values: set[str] = set()
+        self.history = TopicHistory()
         self.position = 0
         self.timestamp_ms = 0
         self._bootstrap_servers = bootstrap_servers
@@ -152,15 +156,28 @@ class LogWatch:
                     if error.code() != KafkaError._ALL_BROKERS_DOWN:
                         time.sleep(0.01)
                     continue
-                key, offset = message.key(), message.offset()
+                offset = message.offset()
                 assert offset is not None
-                assert not isinstance(key, str)
-                if key is not None and key.startswith(RESERVED_PREFIX):
-                    record = decode_control_record(key, message.value())
-                    if record is not None:
-                        self.seen.append(Seen(offset, time.monotonic_ns(), record))
-                elif key is not None:
-                    self.records += 1
-                    self.values.add((message.value() or b"").decode())
+                self._add(message, offset)
                 self.timestamp_ms = message.timestamp()[1]
                 self.position = offset + 1
+
+    def _add(self, message: Message, offset: int) -> None:
+        key, value, now = message.key(), message.value(), time.monotonic_ns()
+        assert not isinstance(key, str)
+        if key is None:
+            return
+        if key.startswith(LEASE_KEY_PREFIX):
+            self.history.add_lease_record(key, value, read_at=now)
+        elif key.startswith(RESERVED_PREFIX):
+            record = decode_control_record(key, value)
+            if record is not None:
+                self.seen.append(Seen(offset, now, record))
+            if isinstance(record, BatchHeader):
+                self.history.add_batch_header(record.revision)
+        else:
+            self.records += 1
+            self.values.add((value or b"").decode())
+            rev = dict(message.headers() or []).get(REV_HEADER)
+            assert not isinstance(rev, str)
+            self.history.add_record(offset, key.decode(), None if value is None else value.decode(), rev, read_at=now)

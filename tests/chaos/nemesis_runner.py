@@ -25,12 +25,14 @@ class Report:
         breaches: descriptions of broken promises; empty after a successful run.
         facts: descriptions of the nemeses and their effects.
         outages: longest time without an acknowledged write in seconds, by nemesis.
+        judged: number of judged transactions, watch events and so on, by kind.
     """
 
     folder: Path
     breaches: list[str] = field(default_factory=list)
     facts: list[str] = field(default_factory=list)
     outages: dict[str, float] = field(default_factory=dict)
+    judged: dict[str, int] = field(default_factory=dict)
 
     def summary(self) -> list[str]:
         """Return the facts, and the longest outage of each nemesis, as lines of text."""

@@ -24,6 +24,9 @@ from tests.testbed import layout
 
 OWNER: Final = "testbed/chaos/store"
 PEER_PORT: Final = 8081
+HISTORY_BYTES: Final = 1 << 20
+"""Size of each replica's history. It is so small that some watches and past reads find their revision gone."""
+
 _READY_SECONDS = 120.0
 _STOP_SECONDS = 20.0
 
@@ -55,6 +58,7 @@ class Setting:
         ports = ["--http-port", str(HTTP_PORT), "--admin-port", str(ADMIN_PORT)]
         flags = ["--log", self.log, "--topic-id", self.log_id, "--name", name, "--write-mode", self.write_mode, *ports]
         flags += ["--owner", OWNER, "--drain-seconds", "0", "--stop-seconds", "5"]
+        flags += ["--history-bytes", str(HISTORY_BYTES)]
         if self.write_mode == "Leader":
             secret = self.folder / "peer-secret"
             secret.write_text("shared by the replicas of one run\n")

@@ -24,6 +24,9 @@ from tests.chaos.nemesis_runner import Report, order, run_nemeses
 from tests.chaos.planned_requests import ABILITIES
 from tests.chaos.recreation import recreate_the_log
 from tests.chaos.replicas import Replica, Setting
+from tests.chaos.robustness.judge import judge
+from tests.chaos.robustness.observations import Observations
+from tests.chaos.robustness.traffic import robustness_traffic
 from tests.chaos.samples import Samples
 from tests.chaos.scene import TOPIC_CONFIG, Scene
 from tests.chaos.workload import SharedState, Workload
@@ -133,7 +136,7 @@ async def run(options: Options) -> Report:
             breaches=report.breaches,
             say=options.say,
         )
-        await _run_load(options, scene, nemeses, report)
+        seen = await _run_load(options, scene, nemeses, report)
         maps = await asyncio.to_thread(_maps, scene)
         recorder.flush()
         history = operations(recorder.events)
@@ -141,6 +144,7 @@ async def run(options: Options) -> Report:
             shared.unexpected_answers + check_maps(maps) + _check_history(history, maps[fresh.name], report)
         )
         await asyncio.to_thread(_check_log, scene, history, report)
+        await asyncio.to_thread(_check_robustness, scene, seen, report)
         if options.compaction:
             await asyncio.to_thread(_check_compaction, scene, report)
         if options.recreation and options.write_mode is not WriteMode.READ_ONLY:
@@ -149,8 +153,11 @@ async def run(options: Options) -> Report:
     return report
 
 
-async def _run_load(options: Options, scene: Scene, nemeses: Sequence[Nemesis], report: Report) -> None:
-    """Run the nemeses while clients send requests and the replicas are compared. Then read every key."""
+async def _run_load(options: Options, scene: Scene, nemeses: Sequence[Nemesis], report: Report) -> Observations:
+    """Run the nemeses while clients send requests and the replicas are compared. Then read every key.
+
+    Return the observations of the transaction clients, lease holders and watchers.
+    """
     for replica in scene.replicas:
         replica.start()
     for replica in scene.replicas:
@@ -160,7 +167,7 @@ async def _run_load(options: Options, scene: Scene, nemeses: Sequence[Nemesis], 
     until = None if options.seconds is None else time.monotonic() + options.seconds
     samples = Samples()
     collectors = [partial(samples.collect, replica, scene.clients) for replica in [*scene.replicas, scene.spare]]
-    async with workload, in_background(*collectors):
+    async with robustness_traffic(scene, seed=options.seed) as seen, workload, in_background(*collectors):
         await scene.until_steady()
         await run_nemeses(scene, order(nemeses, scene.chance, until=until), report)
         if report.breaches:
@@ -170,13 +177,14 @@ async def _run_load(options: Options, scene: Scene, nemeses: Sequence[Nemesis], 
     if not samples.comparisons and not report.breaches:  # a failed nemesis may end the run before the first sample
         report.breaches.append("no two replicas were compared at one revision")
     await workload.read_all()
+    return seen
 
 
 def _maps(scene: Scene) -> dict[str, Map]:
     """Start the spare replica. Return the maps of all replicas, which contain everything that clients know."""
     scene.spare.start()
     scene.spare.await_ready()
-    token = scene.clients.token or 0
+    token = max(scene.clients.token or 0, scene.watch.history.revision)
     replicas = [*scene.replicas, scene.spare]
     for replica in replicas:
         replica.await_revision(token)
@@ -203,6 +211,17 @@ def _check_log(scene: Scene, history: Sequence[Operation], report: Report) -> No
         for version, op in acknowledged(history)
         if op.invocation.kind == "put" and op.invocation.value not in scene.watch.values
     ]
+
+
+def _check_robustness(scene: Scene, seen: Observations, report: Report) -> None:
+    """Check transactions, lists, watches and leases. `scene.watch` must have read the whole log."""
+    replicas = [replica.name for replica in scene.replicas]
+    judgement = judge(seen, scene.watch.history, report.folder, replicas=replicas, has_leader=scene.has_leader)
+    report.judged = judgement.counts
+    report.facts.append("judged: " + ", ".join(f"{count} {kind}" for kind, count in judgement.counts.items()))
+    report.breaches += judgement.breaches
+    if not report.breaches:  # a failed nemesis may end the run at once
+        report.breaches += judgement.omissions
 
 
 def _check_compaction(scene: Scene, report: Report) -> None:

@@ -18,6 +18,7 @@ from tests.chaos.__main__ import RESULTS, conclude
 from tests.chaos.faulty_replica import command
 from tests.chaos.nemeses.table import NEMESES, Nemesis
 from tests.chaos.nemesis_runner import Report
+from tests.chaos.robustness import validator
 from tests.chaos.run import Options, run
 from tests.chaos.scene import Scene
 from tests.support.environment import Environment
@@ -50,6 +51,7 @@ def say(capsys: pytest.CaptureFixture[str]) -> Say:
 
 async def run_chaos(environment: Environment, say: Say, **options: Any) -> Report:
     linearizability.build()
+    validator.build()
     wall_clock.build()
     assert environment.testbed, "this breaks brokers, so it needs a testbed, with `--brokers 3 --hosts 4`"
     seed = int(os.environ.get("SEED") or random.SystemRandom().randrange(1 << 32))
@@ -80,12 +82,14 @@ async def breaches_of(
 async def test_all_promises_hold_while_replicas_and_brokers_fail(environment: Environment, say: Say) -> None:
     report = await run_chaos(environment, say)
     assert report.breaches == []
+    assert all(report.judged.values()), report.judged
 
 
 async def test_replicas_whose_linearizable_reads_are_stale_are_caught(environment: Environment, say: Say) -> None:
     breaches = await breaches_of(environment, say, fault="stale-reads", nemeses=["pause-leader"])
     assert any(STALE_READ.fullmatch(breach) for breach in breaches), breaches
     assert any(re.match(r"key \S+ is violated", breach) for breach in breaches), breaches
+    assert any(re.match(r"etcd's validator rejects \S+ linearization", breach) for breach in breaches), breaches
 
 
 async def test_leaders_that_are_not_fenced_are_caught(environment: Environment, say: Say) -> None:

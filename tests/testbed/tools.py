@@ -12,8 +12,8 @@ from pathlib import Path
 from . import layout
 from .processes import lock, run
 
-GO_VERSION = (1, 25)
-"""The oldest Go that compiles the module in `go/`."""
+GO_VERSION = (1, 26)
+"""The oldest Go that compiles all Go modules of the tests."""
 JAVA_VERSION = (17,)
 """The oldest Java that runs Kafka."""
 

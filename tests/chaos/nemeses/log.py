@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.control_records import Resignation, encode_control
 from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.write_mode import WriteMode
-from tests.chaos.final_state import Map, check_maps, replay
+from tests.chaos.final_state import Map, check_maps, leased_keys, replay
 from tests.chaos.http_client import HTTP_PORT
 from tests.chaos.replicas import OWNER, Replica
 from tests.chaos.scene import RECOVERY_SECONDS, TOPIC_CONFIG, Scene
@@ -71,7 +71,8 @@ async def write_from_outside(scene: Scene) -> str:
 def _has_rewritten(replica: Replica, keys: Collection[str]) -> bool:
     """Return whether all keys have a revision. A foreign record has a weak ETag until the leader writes it again."""
     with ReplicaClient(replica.address, HTTP_PORT) as client:
-        return all(client.get(key.encode()).headers.get("etag", "").startswith('"') for key in keys)
+        replies = (client.get(key.encode()) for key in keys)
+        return all(reply.status == 200 and reply.headers["etag"].startswith('"') for reply in replies)
 
 
 async def copy_log(scene: Scene) -> str:
@@ -100,7 +101,7 @@ def _copy_and_use(scene: Scene, *, is_suspended: bool) -> str:
         second.produce(scene.topic, entries)
         store = LedStore(f"kafka://{address}/{scene.topic}", folder, owner=OWNER)
         try:
-            outcome = f"continued with revision {_use_copy(scene, store, replay(entries))}"
+            outcome = f"continued with revision {_use_copy(scene, store, replay(entries), leased_keys(entries))}"
         except AssertionError as error:
             scene.breaches.append(f"on a copy of the log: {error}")
             outcome = "failed"
@@ -109,8 +110,10 @@ def _copy_and_use(scene: Scene, *, is_suspended: bool) -> str:
     return f"a copy of {len(entries)} records on a second Kafka {outcome}"
 
 
-def _use_copy(scene: Scene, store: LedStore, copied: Map) -> int:
+def _use_copy(scene: Scene, store: LedStore, copied: Map, leased: Collection[str]) -> int:
     """Start the store, compare its maps with `copied`, and write to it. Return the revision of the write.
+
+    The `leased` keys may be missing, because they expire in the copy.
 
     Raises:
         AssertionError: the store has broken a promise.
@@ -120,10 +123,12 @@ def _use_copy(scene: Scene, store: LedStore, copied: Map) -> int:
         _take_over(store)
         used_revision = max(used_revision, scene.clients.token or 0)  # The original has continued since the copy.
     store.start()
-    maps = {replica.name: replica.items() for replica in store.replicas}
-    scene.breaches.extend(check_maps({"the copied topic": copied, **maps}))
+    for replica in store.replicas:
+        items = replica.items()
+        unexpired = {key: item for key, item in copied.items() if key in items or key not in leased}
+        scene.breaches.extend(check_maps({"the copied topic": unexpired, replica.name: items}))
 
-    key = min(copied)
+    key = min(copied.keys() - leased)
     version, _ = copied[key]
     follower = store.followers()[0]
     written = _put_if_version(follower, key, version, value="first")

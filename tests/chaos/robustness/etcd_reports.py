@@ -1,0 +1,253 @@
+"""Translates observations into etcd's client reports, and the topic into etcd's persisted requests.
+
+The names of the fields are those of the Go package `go.etcd.io/etcd/tests/v3/robustness/model`. Its model compares
+`null` and `[]` as different values. The README of the chaos tests explains the mapping.
+"""
+
+import itertools
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+from typing import Any, Final, TypeAlias
+
+from tests.chaos.robustness.observations import (
+    NEW_LEASE,
+    DeleteStep,
+    Item,
+    KeyEvent,
+    Keys,
+    Observations,
+    PutStep,
+    Snapshot,
+    Step,
+    StepResult,
+    Txn,
+    WatchStream,
+    group_of,
+)
+from tests.chaos.robustness.topic import Commit, TopicHistory
+
+Document: TypeAlias = dict[str, Any]
+
+_EMPTY_REVISION: Final = 1  # of a new etcd
+_FIRST_EXTRA_CLIENT: Final = 1000
+
+
+@dataclass(slots=True)
+class EtcdHistory:
+    """The input of one call of the validator.
+
+    Attributes:
+        operations: values of `porcupine.Operation`. The operations of each client are in the order of time.
+        watches: values of `model.WatchOperation`, by client.
+        persisted: values of `model.EtcdRequest`, in log order.
+    """
+
+    operations: list[Document] = field(default_factory=list)
+    watches: defaultdict[int, list[Document]] = field(default_factory=lambda: defaultdict(list))
+    persisted: list[Document] = field(default_factory=list)
+
+
+def build_histories(seen: Observations, topic: TopicHistory) -> Iterator[tuple[str, EtcdHistory]]:
+    """Yield each group of keys with its history. Groups with foreign records are left out."""
+    groups: defaultdict[str, _Group] = defaultdict(_Group)
+    for commit in topic.commits:
+        changes = [change for change in commit.changes if change.has_effect]
+        for name in {group_of(change.key) for change in changes}:
+            groups[name].commits.append(replace(commit, changes=[c for c in changes if group_of(c.key) == name]))
+    for txn in seen.transactions:
+        groups[txn.group].transactions.append(txn)
+    for snapshot in seen.snapshots:
+        groups[group_of(snapshot.keys.key)].snapshots.append(snapshot)
+    granted = {request.lease: request.sent_at for request in seen.lease_requests if request.kind == "grant"}
+    for name, group in groups.items():
+        if name not in topic.foreign_groups:
+            yield name, _Translator(name, group, topic).translate(seen, granted)
+
+
+@dataclass(slots=True)
+class _Group:
+    commits: list[Commit] = field(default_factory=list)
+    transactions: list[Txn] = field(default_factory=list)
+    snapshots: list[Snapshot] = field(default_factory=list)
+
+
+class _Translator:
+    """Presents one group of keys as a whole etcd, in which the group's nth transaction has the revision n + 1."""
+
+    def __init__(self, name: str, group: _Group, topic: TopicHistory) -> None:
+        self._name, self._group, self._topic = name, group, topic
+        self._revisions = [commit.revision for commit in group.commits]
+        self._commit_by_value = {c.item.value: commit for commit in group.commits for c in commit.changes if c.item}
+        self._extra_clients = itertools.count(_FIRST_EXTRA_CLIENT)
+        self._history = EtcdHistory()
+
+    def translate(self, seen: Observations, grant_sent_at: dict[str, int]) -> EtcdHistory:
+        """Return the history of the group."""
+        first = seen.first_list
+        items = [item for item in first.items if group_of(item.key) == self._name]
+        self._add_snapshot(replace(first, keys=Keys(self._name, is_prefix=True), items=items))
+        if self._group.transactions:  # The model can't explain a read without the requests that wrote its keys.
+            self._add_requests(grant_sent_at)
+        for commit in self._group.commits:
+            steps = [PutStep(c.key, c.item.value) if c.item else DeleteStep(c.key) for c in commit.changes]
+            self._history.persisted.append({"Type": "txn", "Txn": {"OperationsOnSuccess": list(map(_step, steps))}})
+        for watch in seen.watches:
+            self._add_watch(watch)
+        self._history.operations.sort(key=lambda operation: operation["Call"])
+        return self._history
+
+    def _state(self, revision: int) -> int:
+        """Return etcd's revision for the state of the group at a revision of the store."""
+        return _EMPTY_REVISION + bisect_right(self._revisions, revision)
+
+    def _write(self, revision: int) -> int:
+        """Return etcd's revision for a write. It is negative, and so never right, if the topic has no such write."""
+        state = self._state(revision)
+        return state if state != self._state(revision - 1) else -revision
+
+    def _add(self, client: int | None, sent_at: int, ended_at: int, request: Document, response: Document) -> None:
+        """Add an operation. The client None stands for a new one, because a client's operations must not overlap."""
+        number = next(self._extra_clients) if client is None else client
+        self._history.operations.append(
+            {"ClientID": number, "Call": sent_at, "Return": ended_at, "Input": request, "Output": response}
+        )
+
+    def _add_requests(self, grant_sent_at: dict[str, int]) -> None:
+        for snapshot in self._group.snapshots:
+            if snapshot.is_linearizable:
+                self._add_snapshot(snapshot)
+        leases: dict[str, int] = {}  # the time of the first request for each lease
+        for sent in self._group.transactions:
+            txn = self._with_new_lease(sent)
+            self._add_transaction(txn)
+            for put in txn.puts:
+                if put.lease in self._topic.granted_at:
+                    leases.setdefault(put.lease, grant_sent_at.get(put.lease, txn.sent_at))
+        for lease, sent_at in leases.items():
+            grant = {"Type": "leaseGrant", "LeaseGrant": {"LeaseID": _lease_id(lease)}}
+            self._add(None, sent_at, self._topic.granted_at[lease], grant, {"Persisted": True})
+        for commit in self._group.commits:
+            if commit.ended_lease in leases:
+                revoke = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": _lease_id(commit.ended_lease)}}
+                self._add(None, leases[commit.ended_lease], commit.read_at, revoke, self._persisted(commit.revision))
+
+    def _with_new_lease(self, txn: Txn) -> Txn:
+        """Return a put with `?ttl=` and an unknown outcome with the lease that it has in the topic."""
+        put = txn.then[0]
+        if txn.answer or not isinstance(put, PutStep) or put.lease != NEW_LEASE:
+            return txn
+        commit = self._commit_by_value.get(put.value)
+        item = commit.changes[0].item if commit else None
+        return replace(txn, then=[replace(put, lease=item.lease if item else None)])
+
+    def _add_transaction(self, txn: Txn) -> None:
+        conditions = [
+            {"Key": key, "ExpectedRevision": version and self._write(version)}
+            for key, version in txn.conditions.items()
+        ]
+        body = {
+            "Conditions": conditions,
+            "OperationsOnSuccess": list(map(_step, txn.then)),
+            "OperationsOnFailure": list(map(_step, txn.otherwise or ())),
+        }
+        request, answer = {"Type": "txn", "Txn": body}, txn.answer
+        if answer is None:
+            # etcd's own resolution would take any deletion of the same key as a sign that this request is persisted.
+            commits = (self._commit_by_value.get(put.value) for put in txn.puts)
+            if commit := next(filter(None, commits), None):
+                self._add(None, txn.sent_at, commit.read_at, request, self._persisted(commit.revision))
+            return
+        steps = txn.then if answer.succeeded else txn.otherwise or ()
+        has_written = any(isinstance(step, PutStep) for step in steps)
+        revision = self._write(answer.revision) if has_written else self._state(answer.revision)
+        response: Document = {"Persisted": True, "PersistedRevision": revision}
+        if answer.results is not None:
+            results = [self._result(result) for result in answer.results]
+            response = {"Txn": {"Failure": not answer.succeeded, "Results": results}, "Revision": revision}
+        self._add(txn.client, txn.sent_at, answer.answered_at, request, response)
+
+    def _persisted(self, revision: int) -> Document:
+        return {"Persisted": True, "PersistedRevision": self._write(revision)}
+
+    def _add_snapshot(self, snapshot: Snapshot) -> None:
+        past = self._state(snapshot.revision) if snapshot.is_past else 0
+        request = {"Type": "range", "Range": {**_range(snapshot.keys), "Revision": past}}
+        present = snapshot.token if snapshot.is_past else snapshot.revision
+        response = {"Range": self._result(snapshot.items), "Revision": self._state(present)}
+        self._add(snapshot.client, snapshot.sent_at, snapshot.answered_at, request, response)
+
+    def _result(self, result: StepResult) -> Document:
+        if result is None:
+            return {}
+        if isinstance(result, int):
+            return {"Deleted": result}
+        return {"KVs": [{"Key": item.key, **self._value(item)} for item in result], "Count": len(result)}
+
+    def _value(self, item: Item) -> Document:
+        change = self._topic.change_at(item.key, item.version)
+        writes = change.writes if change else 0
+        return {"Value": {"Value": item.value}, "ModRevision": self._write(item.version), "Version": writes}
+
+    def _add_watch(self, watch: WatchStream) -> None:
+        if not watch.lines or not self._revisions:
+            return
+        ends_before = watch.lines[-1].revision < self._revisions[0]
+        begins_after = min(watch.after, watch.lines[0].revision - 1) >= self._revisions[-1]
+        if ends_before or begins_after:
+            return
+        responses: list[Document] = []
+        for line in watch.lines:
+            events = [
+                self._event(watch, event, line.revision)
+                for event in line.events
+                if group_of(event.key) == self._name and self._has_effect(event, line.revision)
+            ]
+            # A line without events of this group promises, like a progress line, that no earlier event is missing.
+            response = {"Events": events, "IsProgressNotify": not events, "Revision": self._state(line.revision)}
+            if events or responses[-1:] != [response]:
+                responses.append(response)
+        request = {
+            "Key": watch.keys.key,
+            "WithPrefix": watch.keys.is_prefix,
+            "Revision": self._state(watch.after) + 1,
+            "WithProgressNotify": True,
+            "WithPrevKV": watch.has_previous,
+        }
+        self._history.watches[watch.client].append({"Request": request, "Responses": responses})
+
+    def _has_effect(self, event: KeyEvent, revision: int) -> bool:
+        change = self._topic.change_at(event.key, revision)
+        return change is None or change.has_effect or event != KeyEvent(event.key, None)
+
+    def _event(self, watch: WatchStream, event: KeyEvent, revision: int) -> Document:
+        document: Document = {"Type": "delete-operation", "Key": event.key, "Revision": self._write(revision)}
+        if event.previous:
+            document["PrevValue"] = self._value(event.previous)
+        elif watch.has_previous and not event.item:
+            document["PrevValue"] = {}  # etcd may omit the previous value of a deletion, and we must not.
+        if event.item:
+            source = event if watch.has_previous else self._topic.change_at(event.key, revision)
+            is_create = source is not None and source.previous is None
+            document |= {"Type": "put-operation", "Value": {"Value": event.item.value}, "IsCreate": is_create}
+        return document
+
+
+def _step(step: Step) -> Document:
+    match step:
+        case PutStep(key, value, lease):
+            put = {"Key": key, "Value": {"Value": value}, "LeaseID": _lease_id(lease)}
+            return {"Type": "put-operation", "Put": put}
+        case DeleteStep(key):
+            return {"Type": "delete-operation", "Delete": {"Key": key}}
+        case Keys():
+            return {"Type": "range-operation", "Range": _range(step)}
+
+
+def _range(keys: Keys) -> Document:
+    return {"Start": keys.key, "End": keys.key[:-1] + chr(ord(keys.key[-1]) + 1) if keys.is_prefix else ""}
+
+
+def _lease_id(lease: str | None) -> int:
+    return int.from_bytes(bytes.fromhex(lease), signed=True) if lease else 0

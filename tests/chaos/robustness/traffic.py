@@ -1,0 +1,99 @@
+"""Starts and stops the transaction clients, lease holders, readers and watchers of a run."""
+
+import asyncio
+import random
+from collections.abc import AsyncIterator, Callable
+from contextlib import ExitStack, asynccontextmanager, closing
+from typing import Final
+
+from tests.chaos.planned_requests import ABILITIES, KEYS_AT_A_TIME
+from tests.chaos.robustness.api import Caller
+from tests.chaos.robustness.clients import (
+    LONGEST_TTL_SECONDS,
+    Context,
+    LeaseHolder,
+    SnapshotReader,
+    Transactor,
+    read_snapshot,
+)
+from tests.chaos.robustness.observations import Keys, Observations
+from tests.chaos.robustness.watchers import Watcher
+from tests.chaos.scene import RECOVERY_SECONDS, Scene
+from tests.support.background import in_background
+from tests.support.waiting import DeadlinePassed
+
+_READER: Final = 1
+_TRANSACTORS: Final = (2, 3, 4)
+_LEASE_HOLDERS: Final = (5, 6)
+_FIRST_WATCHER: Final = 7
+_SETTLE_SECONDS: Final = LONGEST_TTL_SECONDS + 30.0
+_ALL_KEYS: Final = Keys("", is_prefix=True)
+
+
+@asynccontextmanager
+async def robustness_traffic(scene: Scene, *, seed: int) -> AsyncIterator[Observations]:
+    """Run the clients and watchers during the block, and yield their observations. The store must be empty at first.
+
+    After the block, wait until all leases have ended and the watchers have the last revision.
+
+    Raises:
+        AssertionError: the store can't be read.
+        TimeoutError: the store does not recover, so a client can't finish.
+    """
+    seen = await _observe_empty_store(scene)
+    context = Context(scene.clients, seen, seed, scene.has_leader, ABILITIES[scene.write_mode].linearizable)
+    reader, watchers = SnapshotReader(context, _READER), _build_watchers(context)
+    clients: list[SnapshotReader | Transactor | LeaseHolder] = [reader]
+    if scene.has_leader:
+        clients += [Transactor(context, number) for number in _TRANSACTORS]
+        clients += [LeaseHolder(context, number) for number in _LEASE_HOLDERS]
+    async with in_background(*(watcher.run for watcher in watchers)):
+        with ExitStack() as stack:
+            tasks = [asyncio.create_task(stack.enter_context(closing(client)).run()) for client in clients]
+            for task in tasks:
+                stack.callback(task.cancel)
+            yield seen
+            context.stop.set()
+            await asyncio.wait_for(asyncio.gather(*tasks), RECOVERY_SECONDS)
+            topic = scene.watch.history
+            known = {request.lease for request in seen.lease_requests}
+            await _settle(
+                scene, lambda: topic.lease_ends.keys() >= known | topic.granted_at.keys(), "the end of all leases"
+            )
+            for group in sorted(
+                {txn.group for txn in seen.transactions}
+            ):  # The validator must explain the last writes.
+                is_read = await reader.read(Keys(group, is_prefix=True), None, is_linearizable=True)
+                assert is_read, f"{group} can't be listed"
+            last = max(topic.revision, scene.clients.token or 0)
+            await _settle(scene, lambda: all(w.revision >= last for w in watchers), f"watchers at revision {last}")
+
+
+async def _observe_empty_store(scene: Scene) -> Observations:
+    with closing(Caller(scene.clients, random.Random(0))) as caller:
+        first = await read_snapshot(caller, _ALL_KEYS, None, client=0, is_linearizable=False, limit=1, refusals=[])
+    assert first, "the new store can't be listed"
+    return Observations(first)
+
+
+def _build_watchers(context: Context) -> list[Watcher]:
+    def busy_group(chance: random.Random) -> Keys:
+        return Keys(context.choose_busy_group(chance), is_prefix=True)
+
+    def busy_key(chance: random.Random) -> Keys:
+        return Keys(f"{context.choose_busy_group(chance)}{chance.randrange(KEYS_AT_A_TIME)}")
+
+    clients_keys = Keys("t" if context.has_leader else context.shared.prefix, is_prefix=True)
+    return [
+        Watcher(context, _FIRST_WATCHER, lambda _: _ALL_KEYS, has_previous=False, jumps=False),
+        Watcher(context, _FIRST_WATCHER + 1, lambda _: clients_keys, has_previous=True, jumps=False),
+        Watcher(context, _FIRST_WATCHER + 2, busy_group, has_previous=True, jumps=True),
+        Watcher(context, _FIRST_WATCHER + 3, busy_key, has_previous=False, jumps=True),
+    ]
+
+
+async def _settle(scene: Scene, is_settled: Callable[[], bool], what: str) -> None:
+    try:
+        await scene.until(is_settled, what, seconds=_SETTLE_SECONDS)
+    except DeadlinePassed as error:
+        scene.breaches.append(str(error))
