@@ -1,4 +1,4 @@
-"""A TCP proxy between a Kafka client and a broker. It loses, holds back, cuts or damages what they send.
+"""A TCP proxy between a client and a broker or a replica. It loses, holds back, cuts or damages what they send.
 
 `lose_answers_to` needs a client that has only one request in flight on each connection, like the replica's writer.
 """
@@ -35,6 +35,8 @@ class TcpProxy:
         hold_requests: while True, the proxy holds all data from clients. A connection that has sent data meanwhile
             stays held, also after the client has closed it. `deliver_held` delivers the data.
         lose_answers_to: number of a request (API key) whose answers are dropped; None to drop none.
+        answers_to_cut: number of the next answers that are dropped by breaking their connection; for any protocol.
+        is_closing: while True, the proxy closes each new connection at once.
         lost_answers: number of dropped answers.
         damaged_answers: number of answers with a damaged byte.
     """
@@ -44,6 +46,8 @@ class TcpProxy:
         self._passages: list[_Passage] = []
         self.hold_requests = False
         self.lose_answers_to: int | None = None
+        self.answers_to_cut = 0
+        self.is_closing = False
         self.lost_answers = 0
         self.damaged_answers = 0
         self._replacements: dict[bytes, bytes] = {}  # in answers
@@ -97,6 +101,9 @@ class TcpProxy:
         """Forward the connections to `listener` to the server at `host:port`."""
 
         async def accept(from_client: asyncio.StreamReader, to_client: asyncio.StreamWriter) -> None:
+            if self.is_closing:
+                to_client.close()
+                return
             from_server, to_server = await asyncio.open_connection(host, port)
             passage = _Passage(to_client, to_server)
             self._passages.append(passage)
@@ -131,6 +138,10 @@ class TcpProxy:
                     passage.late_answers += chunk
                 elif passage.request == self.lose_answers_to:
                     self.lost_answers += 1
+                elif self.answers_to_cut:
+                    self.answers_to_cut -= 1
+                    self.lost_answers += 1
+                    break
                 else:
                     passage.to_client.write(self._change(chunk))
         passage.to_client.close()

@@ -27,7 +27,7 @@ class Lease:
 
 @dataclass(frozen=True, slots=True)
 class LeaseStatus(Lease):
-    """A lease with its remaining time at the leader, and those of its keys that the caller may read."""
+    """A lease with its remaining time at the leader. `keys` leaves out keys that the caller may not read."""
 
     remaining_seconds: float
     keys: tuple[str, ...]

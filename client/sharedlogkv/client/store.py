@@ -55,7 +55,7 @@ class Store:
         ca_file: str | os.PathLike[str] | None = None,
         cert_file: str | os.PathLike[str] | None = None,
         key_file: str | os.PathLike[str] | None = None,
-        timeout_seconds: float = 15.0,
+        timeout_seconds: float = 20.0,
     ) -> None:
         if key_file is not None and cert_file is None:
             raise ValueError("key_file is given without cert_file; a client certificate needs both")

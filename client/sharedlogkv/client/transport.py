@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import io
 import json
 import logging
 import random
@@ -33,7 +34,13 @@ CONCURRENT_REQUESTS: Final = 100
 """Further calls wait for their turn. Watches and keepalives do not count."""
 
 ATTEMPTS_PER_TIMEOUT: Final = 3
-"""An attempt that can be repeated gets this fraction of a call's time, so a silent replica leaves time for another."""
+"""An attempt that can be repeated gets a third of a call's time, so a silent replica leaves time for another."""
+
+RESERVED_FRACTION: Final = 0.05
+"""No retry begins in this last part of a call's time."""
+
+LARGE_BODY_BYTES: Final = 1 << 20
+"""A larger body is sent in pieces, and only after `100 Continue`, so a refusal is not lost in a broken connection."""
 
 _T = TypeVar("_T")
 
@@ -204,7 +211,7 @@ class Transport:
         pauses = backoff_seconds()
         attempts, retry_after_seconds, is_in_doubt = 0, 0.0, False
         while True:
-            attempt = _Attempt(self._current)
+            attempt = _Attempt(self._current, time.monotonic())
             seconds = deadline - time.monotonic()
             if request.is_repeatable:
                 seconds = min(seconds, timeout_seconds / ATTEMPTS_PER_TIMEOUT)
@@ -224,7 +231,12 @@ class Transport:
                 pause = 0.0
                 if attempts % len(self._urls) == 0:
                     pause, retry_after_seconds = retry_after_seconds + next(pauses), 0.0
-                if (is_in_doubt and not request.is_repeatable) or time.monotonic() + pause >= deadline:
+                # A write that the deadline cuts short has an unknown outcome. So it begins only with time to finish.
+                now = time.monotonic()
+                needed_seconds = timeout_seconds * RESERVED_FRACTION
+                if request.is_write and not is_in_doubt:
+                    needed_seconds += now - attempt.started_at
+                if (is_in_doubt and not request.is_repeatable) or now + pause + needed_seconds >= deadline:
                     if is_in_doubt:
                         raise OutcomeUnknown(f"the write may have happened: {error}", error.problem) from error
                     raise Unavailable(str(error), error.problem) from error
@@ -242,15 +254,17 @@ class Transport:
     ) -> _T:
         if not self._sessions:
             raise RuntimeError("the store is not open; use it inside `async with Store(...) as store`")
-        url, sent_token, sent_at = self._urls[attempt.endpoint], self.token, time.monotonic()
+        url, sent_token = self._urls[attempt.endpoint], self.token
         headers = self._build_headers(request)
+        is_large = len(request.body or b"") > LARGE_BODY_BYTES
         try:
             async with asyncio.timeout(timeout_seconds):
                 response = await self._sessions[is_pooled].request(
                     request.method,
                     URL(url + request.target, encoded=True),  # Otherwise yarl resolves `..` and changes escapes.
                     headers=headers,
-                    data=request.body,
+                    data=io.BytesIO(request.body or b"") if is_large else request.body,
+                    expect100=is_large,
                     allow_redirects=False,
                     middlewares=(_forbid_hidden_retry,),
                     # Shorter than the attempt, so that a write to an unreachable host is known not to be sent.
@@ -260,7 +274,7 @@ class Transport:
                     if "SLKV-Token" in response.headers:
                         self.observe(response.headers["SLKV-Token"])
                     if response.status < 300:
-                        return await read(response, attempt.endpoint, sent_at)
+                        return await read(response, attempt.endpoint, attempt.started_at)
                     error = build_error(response.status, await _read_problem(response))
                 except BaseException:
                     response.close()
@@ -290,9 +304,10 @@ class Transport:
 
 @dataclass(slots=True)
 class _Attempt:
-    """The endpoint of one attempt, and the `Retry-After` of its answer."""
+    """The endpoint and the monotonic start of one attempt, and the `Retry-After` of its answer."""
 
     endpoint: int
+    started_at: float
     retry_after_seconds: float = 0.0
 
 
@@ -313,7 +328,7 @@ class _Response(aiohttp.ClientResponse):
 async def _forbid_hidden_retry(
     request: aiohttp.ClientRequest, handler: aiohttp.ClientHandlerType
 ) -> aiohttp.ClientResponse:
-    """Change the errors after which aiohttp would repeat a PUT or a DELETE by itself, and so might write twice."""
+    """Keep aiohttp from repeating a PUT or a DELETE on a broken connection, which might write twice."""
     try:
         return await handler(request)
     except aiohttp.ClientConnectorError:

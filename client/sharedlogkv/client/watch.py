@@ -30,6 +30,7 @@ class _Stream:
         self._progress_seconds = progress_seconds
         self._progress_made_at = sent_at - progress_seconds * PROGRESS_TOLERANCE
         self._buffer = bytearray()
+        self.unread_line: Json | None = None
 
     async def read_line(self) -> Json:
         """Return the next line, of any length. A cancellation loses no data.
@@ -38,6 +39,9 @@ class _Stream:
             Unavailable: the connection has ended, or two progress lines are missing.
             StoreError: the line is the replica's last line, with an error.
         """
+        if self.unread_line is not None:
+            unread, self.unread_line = self.unread_line, None
+            return unread
         searched = 0
         while (end := self._buffer.find(b"\n", searched)) < 0:
             searched = len(self._buffer)
@@ -174,7 +178,9 @@ class Watch:
         self._log_id, _ = parse_token(stream.response.headers["SLKV-Token"])
         self.revision = first["revision"]
         self.complete = self.complete and first["complete"]
-        self._note_staleness(first, stream.sent_at)
+        if "stalenessMs" in first:  # There is nothing to catch up, so the first line is also a progress line.
+            self._note_staleness(first, stream.sent_at)
+            stream.unread_line = first
         return stream
 
     def _leave_replica(self) -> None:

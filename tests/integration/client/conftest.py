@@ -1,0 +1,22 @@
+"""One replica process that the tests of a module share. Each test uses its own prefix."""
+
+from collections.abc import AsyncIterator, Iterator
+
+import pytest
+import pytest_asyncio
+
+from sharedlogkv.client import Store
+from tests.support.client_stores import leading, url_of
+from tests.support.replica_process import Running
+
+
+@pytest.fixture(scope="module")
+def replica() -> Iterator[Running]:
+    with leading() as started:
+        yield started
+
+
+@pytest_asyncio.fixture
+async def store(replica: Running) -> AsyncIterator[Store]:
+    async with Store(url_of(replica)) as opened:
+        yield opened
