@@ -19,6 +19,42 @@ from tests.support.transport import RecordingTransport
 NOW, FAST, LATER, LARGE = (request("GET", target) for target in ("/now", "/fast", "/later", "/large"))
 
 
+class ScriptedStream:
+    """A `Stream` whose parts come from the test.
+
+    Attributes:
+        reads: number of calls of `read`.
+        is_closed: True once the connection has closed the stream.
+    """
+
+    def __init__(self) -> None:
+        self.is_ended = self.is_closed = False
+        self.reads = 0
+        self._parts: list[tuple[bytes | Exception, bool]] = []
+        self._on_ready: Callable[[], None] = lambda: None
+
+    def offer(self, part: bytes | Exception, *, is_last: bool = False) -> None:
+        """Make `read` return or raise `part`, and tell the connection."""
+        self._parts.append((part, is_last))
+        self._on_ready()
+
+    def start(self, on_ready: Callable[[], None]) -> None:
+        """See `Stream`."""
+        self._on_ready = on_ready
+
+    def read(self) -> bytes:
+        """See `Stream`."""
+        self.reads += 1
+        part, self.is_ended = self._parts.pop(0) if self._parts else (b"", False)
+        if isinstance(part, Exception):
+            raise part
+        return part
+
+    def close(self) -> None:
+        """See `Stream`."""
+        self.is_closed = True
+
+
 class ScriptedHandler:
     """Answers each target in its own way.
 
@@ -27,7 +63,8 @@ class ScriptedHandler:
     | `/now` | immediately |
     | `/fast` | immediately; a simple GET takes the fast path |
     | begins with `/later` | when the test ends its future in `pending`: with a body, or with an error |
-    | `/stream` | a streamed body; each future in `pending` is a part of it |
+    | `/stream` | a streamed body from a new stream in `streams` |
+    | `/poll` | as `/later`, or with the body `interrupted` when the connection is about to end |
     | `/large` | a mebibyte |
     | `/bug`, `/fast-bug` | the handler fails |
 
@@ -35,6 +72,7 @@ class ScriptedHandler:
         handled: targets of the requests, without those on the fast path.
         fast_tokens: tokens of the requests on the fast path.
         pending: futures of the responses that are not ready, in the order of their requests.
+        streams: the streamed bodies, in the order of their requests.
     """
 
     body_limit_bytes = 1 << 20
@@ -45,6 +83,7 @@ class ScriptedHandler:
         self.handled: list[bytes] = []
         self.fast_tokens: list[bytes | None] = []
         self.pending: list[asyncio.Future[bytes]] = []
+        self.streams: list[ScriptedStream] = []
 
     def fast_get(self, target: bytes, request: Request) -> bytes | None:
         """Respond to `/fast`."""
@@ -72,7 +111,12 @@ class ScriptedHandler:
             return PendingResponse(self._wait(), _respond_later, abandonable=request.method == b"GET")
         match request.target:
             case b"/stream":
-                return Response(200, next_part=self._wait)
+                self.streams.append(ScriptedStream())
+                return Response(200, stream=self.streams[-1])
+            case b"/poll":
+                future = self._wait()
+                interrupt = functools.partial(_interrupt, future)
+                return PendingResponse(future, _respond_later, abandonable=True, interrupt=interrupt)
             case b"/large":
                 return Response(200, b"", b"x" * (1 << 20))
             case b"/bug":
@@ -85,6 +129,11 @@ class ScriptedHandler:
     def _wait(self) -> "asyncio.Future[bytes]":
         self.pending.append(asyncio.get_running_loop().create_future())
         return self.pending[-1]
+
+
+def _interrupt(future: "asyncio.Future[bytes]") -> None:
+    if not future.done():
+        future.set_result(b"interrupted")
 
 
 def _respond_later(request: Request, pending: PendingResponse) -> Response:

@@ -343,7 +343,8 @@ class HttpConnection(asyncio.Protocol):
         """End the streamed body, and continue with the next request."""
         self._close_stream()
         request = next(iter(self._in_progress.values()))
-        self._out.append(b"" if request.http_1_0 else b"0\r\n\r\n")
+        if not request.http_1_0:
+            self._out.append(b"0\r\n\r\n")
         self._complete(request)
         self._advance()
 
@@ -385,7 +386,8 @@ class HttpConnection(asyncio.Protocol):
 
         Closing a socket with unread input would reset the connection, and the reset may overtake the response.
         """
-        self._flush()
+        if self._out:
+            self._flush()
         self._drop_requests()
         if self._client_closed:
             self._transport.close()
