@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.access_policy import ANONYMOUS
-from sharedlogkv_replica.core.records import LogRecord, Offset
+from sharedlogkv_replica.core.records import LogRecord, Offset, Revision
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.http_api.listing import decode_cursor, encode_cursor, parse_span, render_page
 
@@ -38,7 +38,7 @@ def test_pages_are_a_sorted_scan(data: dict[bytes, bytes], bounds: dict[str, byt
     parameters = {**bounds, "limit": b"%d" % limit}
     listed: list[tuple[bytes, bytes, int]] = []
     for _ in range(len(data) + 1):
-        page = orjson.loads(render_page(store, parse_span(parameters), ANONYMOUS))
+        page = orjson.loads(render_page(store, parse_span(parameters), ANONYMOUS, revision=Revision(len(data))))
         assert len(page["items"]) <= limit
         listed += [(read_back(item, "key"), read_back(item, "value"), item["version"]) for item in page["items"]]
         if "cursor" not in page:
@@ -53,9 +53,9 @@ def test_pages_are_a_sorted_scan(data: dict[bytes, bytes], bounds: dict[str, byt
     )
 
 
-@given(key=st.binary(min_size=1, max_size=100))
-def test_a_cursor_gives_back_its_key(key: bytes) -> None:
-    cursor = encode_cursor(key)
-    assert decode_cursor(cursor.encode()) == key
+@given(key=st.binary(min_size=1, max_size=100), revision=st.integers(0, 10**18 - 1))
+def test_a_cursor_gives_back_its_revision_and_its_key(key: bytes, revision: int) -> None:
+    cursor = encode_cursor(Revision(revision), key)
+    assert decode_cursor(cursor.encode()) == (revision, key)
     assert cursor.isascii()
     assert not set(cursor) & set("+/=&#% ")

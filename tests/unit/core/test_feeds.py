@@ -1,0 +1,118 @@
+"""A watch reads whole transactions from its feed or from the history, or learns that they are gone."""
+
+import itertools
+
+import pytest
+
+from sharedlogkv_replica.core import feeds
+from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, READ_EVENTS, Changes, Feed, Feeds, Ranges
+from sharedlogkv_replica.core.history import History, Step
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.errors import HistoryGone, TooManyWatches
+from tests.support.recorded_store import RecordedStore
+
+A_KEYS: Ranges = ((b"a", b"b"),)
+
+
+def read(made: RecordedStore, feed: Feed, after: int) -> tuple[dict[int, list[bytes]], int]:
+    """Return the changed keys by revision, and the revision that one read reaches."""
+    found, reached = made.feeds.read(feed, Revision(after), with_previous=False)
+    return {changes.revision: [event[0] for event in changes.events] for changes in found}, reached
+
+
+def test_the_feed_and_the_history_give_the_same_events_of_a_range() -> None:
+    made = RecordedStore()
+    early = made.feeds.open(A_KEYS)
+    for changes in ({b"a": b"", b"b": b"", b"a2": b""}, {b"b": b""}, {b"a": None}, {b"c": b""}):
+        made.commit(changes)
+    assert read(made, early, 0) == ({1: [b"a", b"a2"], 3: [b"a"]}, 4)
+    made.feeds.close(early)
+    late = made.feeds.open(A_KEYS)
+    assert read(made, late, 0) == ({1: [b"a", b"a2"], 3: [b"a"]}, 4)
+    assert read(made, late, 1) == ({3: [b"a"]}, 4)
+
+
+def test_a_watch_from_a_future_revision_skips_the_events_before_it() -> None:
+    made = RecordedStore()
+    feed = made.feeds.open(A_KEYS)
+    made.commit({b"a": b"1"})
+    assert read(made, feed, 2) == ({}, 2)
+    made.commit({b"a": b"2"})
+    made.commit({b"a": b"3"})
+    assert read(made, feed, 2) == ({3: [b"a"]}, 3)
+
+
+def test_a_watch_survives_trimming_until_an_event_of_its_range_is_dropped() -> None:
+    made = RecordedStore(limit_bytes=1000)
+    quiet, busy = made.feeds.open(A_KEYS), made.feeds.open(((b"b", None),))
+    for _ in range(10):
+        made.commit({b"b": b""})
+    made.commit({b"a": b""})
+    assert read(made, quiet, 0) == ({11: [b"a"]}, 11)
+    with pytest.raises(HistoryGone):
+        read(made, busy, 0)
+
+
+def test_a_restart_of_the_history_also_ends_the_watch_of_a_quiet_range() -> None:
+    made = RecordedStore()
+    feed = made.feeds.open(A_KEYS)
+    made.history.restart(Revision(7))
+    made.feeds.restart()
+    assert read(made, feed, 7) == ({}, 7)
+    with pytest.raises(HistoryGone):
+        read(made, feed, 6)
+
+
+def test_a_watch_behind_a_full_feed_continues_from_the_history() -> None:
+    made, count = RecordedStore(), 2 * FEED_EVENTS + 1
+    feed = made.feeds.open(A_KEYS)
+    for _ in range(count):
+        made.commit({b"a": b""})
+    assert len(feed.events) <= FEED_EVENTS
+    assert read(made, feed, 0) == ({revision + 1: [b"a"] for revision in range(count)}, count)
+
+
+@pytest.mark.parametrize(("keys", "value_bytes"), [(READ_EVENTS + 1, 0), (2, READ_BYTES)], ids=["events", "bytes"])
+def test_a_read_that_exceeds_a_limit_ends_after_a_whole_transaction(keys: int, value_bytes: int) -> None:
+    made = RecordedStore()
+    changes = {b"a%d" % number: bytes(value_bytes) for number in range(keys)}
+    made.commit(changes)
+    made.commit({b"a": b""})
+    assert read(made, made.feeds.open(A_KEYS), 0) == ({1: list(changes)}, 1)
+
+
+def test_a_step_is_one_change_with_the_last_value_and_the_first_previous_entry_of_each_key() -> None:
+    made = RecordedStore()
+    made.history.is_complete = False
+    for value in (b"1", b"2", b"3"):
+        made.commit({b"a": value})
+    made.history.add_step(Step(Revision(1), Revision(3), may_lack_records=True))
+    merged = Changes(Revision(2), Revision(3), [(b"a", b"3 1 3", b"3", (b"1", b"1"))])
+    assert made.feeds.read(made.feeds.open(A_KEYS), Revision(1), with_previous=True) == ([merged], 3)
+
+
+def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_closed() -> None:
+    all_ranges: list[Ranges] = [
+        ((b"", None),),
+        ((b"b", b"d"),),
+        ((b"c", None),),
+        ((b"a", b"b"), (b"d", b"e")),
+        ((b"b", b"c"), (b"c", b"d")),
+    ]
+    for order in itertools.permutations(all_ranges):
+        index = Feeds(History())
+        opened = {ranges: index.open(ranges) for ranges in all_ranges}
+        for ranges in order:
+            assert index.open(ranges) is opened[ranges]
+            index.close(opened.pop(ranges))
+            for key in (b"0", b"a", b"b", b"c", b"d", b"e"):
+                assert index.add([(key, b"1", b"", None)]) == {feed for feed in opened.values() if feed.contains(key)}
+        assert (index._bounds, index._index_entries) == ([b""], 0)
+
+
+def test_a_full_index_refuses_only_new_ranges(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(feeds, "MAX_INDEX_ENTRIES", 0)
+    index = Feeds(History())
+    assert index.open(A_KEYS) is index.open(A_KEYS)
+    with pytest.raises(TooManyWatches):
+        index.open(((b"b", None),))

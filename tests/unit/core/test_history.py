@@ -1,0 +1,116 @@
+"""The history has every event after its oldest revision, and views of past revisions undo these events."""
+
+import pytest
+
+from sharedlogkv_replica.core.history import EVENT_OVERHEAD_BYTES, Step, revision_of_event
+from sharedlogkv_replica.core.past_view import MAX_VIEWS, PastViews
+from sharedlogkv_replica.core.records import Offset, Revision
+from sharedlogkv_replica.core.store import Event
+from sharedlogkv_replica.errors import HistoryGone
+from tests.support.recorded_store import RecordedStore
+
+
+def content_at(views: PastViews, revision: int, start: bytes = b"", end: bytes | None = None) -> list[bytes]:
+    """Return `key=value` for each key of a range, in the order of the scan."""
+    return [b"%b=%b" % (key, value) for key, (_, value) in views.at(Revision(revision)).scan_visible(start, end)]
+
+
+def test_a_full_history_drops_whole_transactions() -> None:
+    made = RecordedStore(limit_bytes=4 * (EVENT_OVERHEAD_BYTES + 1))
+    made.commit({b"a": b"", b"b": b"", b"c": b""})
+    made.commit({b"d": b""})
+    assert made.history.oldest_revision == 0
+    made.commit({b"e": b""})
+    assert [revision_of_event(event) for event in made.history.events] == [2, 3]
+    assert made.history.size_bytes == 2 * (EVENT_OVERHEAD_BYTES + 1)
+    made.history.require_events(Revision(1), with_previous=True)
+    with pytest.raises(HistoryGone) as caught:
+        made.history.require_events(Revision(0), with_previous=False)
+    assert caught.value.oldest_revision == 1
+
+
+def test_the_size_of_the_history_counts_replaced_values_and_may_leave_no_room_for_any_event() -> None:
+    made = RecordedStore(limit_bytes=1000)
+    made.commit({b"k": bytes(1000)})
+    assert made.history.oldest_revision == 0
+    made.commit({b"k": None})
+    assert (made.history.oldest_revision, made.history.events, made.history.size_bytes) == (2, [], 0)
+
+
+@pytest.mark.parametrize(
+    ("event", "is_verified"),
+    [
+        ((b"k", b"5", b"v", None), True),
+        ((b"k", b"5 2 2", b"v", (b"2", b"old")), True),
+        ((b"k", b"5 2 1", None, (b"2", b"old")), True),
+        ((b"k", b"5 2 2", b"v", None), False),
+        ((b"k", b"5 2 3", b"v", (b"2", b"old")), False),
+        ((b"k", b"5", b"v", (b"2", b"old")), False),
+        ((b"k", b"5 2 1", None, None), False),
+    ],
+)
+def test_previous_values_begin_after_an_event_whose_predecessor_is_missing(event: Event, is_verified: bool) -> None:
+    history = RecordedStore().history
+    history.add([event], Revision(5))
+    history.verify_previous([event])
+    assert (history.oldest_revision, history.oldest_exact_revision) == (0, 0 if is_verified else 5)
+
+
+def test_a_past_view_undoes_writes_creations_and_deletions() -> None:
+    made = RecordedStore()
+    views = PastViews(made.store, made.history)
+    made.commit({b"a": b"1", b"c": b"1", b"d": b"1"})
+    made.commit({b"a": b"2", b"b": b"2", b"c": None})
+    made.commit({b"b": None, b"c": b"3"})
+    assert content_at(views, 0) == []
+    assert content_at(views, 1) == [b"a=1", b"c=1", b"d=1"]
+    assert content_at(views, 2) == [b"a=2", b"b=2", b"d=1"]
+    assert content_at(views, 2, b"b", b"d") == [b"b=2"]
+    assert content_at(views, 2, b"a", b"b") == [b"a=2"]
+    assert views.at(Revision(1)).get_visible(b"a") == (b"1", b"1")
+
+
+def test_a_cached_view_stays_the_same_while_the_map_changes() -> None:
+    made = RecordedStore()
+    views = PastViews(made.store, made.history)
+    made.commit({b"a": b"1", b"b": b"1"})
+    for changes in ({b"b": None}, {b"b": b"3", b"c": b"3"}, {b"a": None, b"b": None}):
+        made.commit(changes)
+        assert content_at(views, 1) == [b"a=1", b"b=1"]
+
+
+def test_the_cache_drops_the_least_recently_used_view() -> None:
+    made = RecordedStore()
+    views = PastViews(made.store, made.history)
+    for _ in range(MAX_VIEWS + 1):
+        made.commit({b"k": b""})
+    first, second, *_ = [views.at(Revision(revision)) for revision in range(MAX_VIEWS)]
+    views.at(Revision(0))
+    views.at(Revision(MAX_VIEWS))
+    assert views.at(Revision(0)) is first
+    assert views.at(Revision(1)) is not second
+
+
+def test_no_state_is_known_before_the_history_or_inside_a_step_that_may_lack_records() -> None:
+    made = RecordedStore()
+    views = PastViews(made.store, made.history)
+    for number in range(1, 6):
+        made.commit({b"k": b"%d" % number})
+    made.history.forget_through(Revision(1))
+    made.history.add_step(Step(Revision(2), Revision(4), may_lack_records=True))
+    assert [content_at(views, revision) for revision in (1, 2, 4)] == [[b"k=1"], [b"k=2"], [b"k=4"]]
+    for revision in (0, 3):
+        with pytest.raises(HistoryGone):
+            views.at(Revision(revision))
+
+
+def test_a_foreign_record_is_in_no_past_view_and_is_not_the_previous_value_of_its_rewrite() -> None:
+    made, events = RecordedStore(), list[Event]()
+    views = PastViews(made.store, made.history)
+    made.commit({b"a": b"1", b"b": b"1"})
+    made.commit({b"c": b"2"})
+    made.store.apply([(Offset(50), b"a", b"foreign", None), (Offset(51), b"b", None, None)], events)
+    assert made.history.without_foreign(events, [True, True]) == []
+    assert content_at(views, 1) == [b"a=1", b"b=1"]
+    rewrite = (b"a", b"3", b"foreign", made.store.get(b"a"))
+    assert made.history.without_foreign([rewrite], [False]) == [(b"a", b"3", b"foreign", (b"1", b"1"))]

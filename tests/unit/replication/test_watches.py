@@ -1,0 +1,94 @@
+"""The follower records the history of its map, and wakes the watches. Time is virtual."""
+
+import asyncio
+
+import pytest
+
+from sharedlogkv_replica.core.records import Entry, Revision
+from sharedlogkv_replica.core.transactions import Put, Transaction
+from sharedlogkv_replica.errors import HistoryGone, NotReady
+from sharedlogkv_replica.replication.replica import Replica
+from tests.support import virtual_time
+from tests.support.eventually import eventually
+from tests.support.memory import MemoryBroker
+from tests.support.owned_store import await_owner, owned_replica
+from tests.support.transactions import delete, put
+
+
+class Watcher:
+    """A watch of the keys that begin with `a`."""
+
+    def __init__(self, replica: Replica, after: int) -> None:
+        self._watches = replica.watches
+        self.is_ready = asyncio.Event()
+        self.watch = replica.watches.open(
+            ((b"a", b"b"),), after=Revision(after), with_previous=False, on_ready=self.is_ready.set
+        )
+
+    def read(self) -> dict[int, dict[bytes, bytes | None]]:
+        """Return the next changes, by revision."""
+        self.is_ready.clear()
+        found = self._watches.read(self.watch)
+        return {changes.revision: {key: value for key, _, value, _ in changes.events} for changes in found}
+
+    async def read_when_ready(self) -> dict[int, dict[bytes, bytes | None]]:
+        await eventually(self.is_ready.is_set)
+        return self.read()
+
+
+def test_only_an_open_watch_of_a_changed_key_is_woken() -> None:
+    async def main() -> None:
+        async with owned_replica(MemoryBroker(), "prod") as replica:
+            watcher, closed = Watcher(replica, 0), Watcher(replica, 0)
+            replica.watches.close(closed.watch)
+            await replica.write(put(b"b", b"1"))
+            await asyncio.sleep(1)
+            assert not watcher.is_ready.is_set()
+            await replica.write(Transaction((Put(b"a1", b"1"), Put(b"b", b"2"), Put(b"a2", b"2"))))
+            assert await watcher.read_when_ready() == {replica.revision: {b"a1": b"1", b"a2": b"2"}}
+            assert (closed.is_ready.is_set(), len(replica.watches)) == (False, 1)
+
+    virtual_time.run(main())
+
+
+def test_a_foreign_record_has_one_event_at_the_revision_of_its_rewrite() -> None:
+    async def main() -> None:
+        broker = MemoryBroker()
+        async with owned_replica(broker, "prod") as replica:
+            await await_owner(replica, "prod")
+            revision = replica.revision
+            watcher = Watcher(replica, revision)
+            broker.append([Entry(b"a", b"foreign")])
+            assert await watcher.read_when_ready() == {revision + 1: {b"a": b"foreign"}}
+
+    virtual_time.run(main())
+
+
+def test_a_new_replica_has_the_history_after_the_last_gap_of_compaction() -> None:
+    async def main() -> None:
+        broker = MemoryBroker(compaction_lag_seconds=0)
+        async with owned_replica(broker, "prod") as old:
+            await old.write(put(b"a", b"1"))
+            await old.write(put(b"a", b"2"))
+            broker.compact()
+            revision = old.revision
+            await old.write(delete(b"a"))
+        async with owned_replica(broker, "prod") as new:
+            assert Watcher(new, revision).read() == {revision + 1: {b"a": None}}
+            with pytest.raises(HistoryGone):
+                Watcher(new, revision - 2)
+
+    virtual_time.run(main())
+
+
+def test_a_watch_ends_when_the_log_is_replaced() -> None:
+    async def main() -> None:
+        broker = MemoryBroker()
+        async with owned_replica(broker, "prod") as replica:
+            await replica.write(put(b"a", b"1"))
+            watcher = Watcher(replica, replica.revision)
+            broker.recreate()
+            with pytest.raises(NotReady, match="another replica"):
+                await watcher.read_when_ready()
+
+    virtual_time.run(main())
