@@ -27,6 +27,9 @@ PREFIX: Final = "SLKV_REPLICA_"
 T = TypeVar("T")
 N = TypeVar("N", int, float)
 
+_PROCESS_BYTES: Final = 120 << 20  # memory of a replica beside its map and its history
+_MIN_HISTORY_BYTES: Final = 8 << 20
+
 
 @dataclass(frozen=True, slots=True)
 class Setting:
@@ -99,7 +102,13 @@ def _max_bytes(text: str) -> int:
 
 
 def _history_bytes(text: str) -> int:
-    return _number(int, minimum=1)(text) if text else min(DEFAULT_LIMIT_BYTES, read_memory_limit_bytes() // 4)
+    return _number(int, minimum=1)(text) if text else default_history_bytes(read_memory_limit_bytes())
+
+
+def default_history_bytes(memory_bytes: int) -> int:
+    """Return a size limit of the history that leaves room for a full store in `memory_bytes` (docs/sizing.md)."""
+    free_bytes = memory_bytes // 2 - _PROCESS_BYTES
+    return max(_MIN_HISTORY_BYTES, min(DEFAULT_LIMIT_BYTES, memory_bytes // 4, free_bytes))
 
 
 def _write_mode(text: str) -> WriteMode:
@@ -195,7 +204,7 @@ class Config:
     history_bytes: int = _setting(
         "",
         _history_bytes,
-        "size limit of the history for watches and past reads (default: a quarter of the memory, at most 256 MiB)",
+        "size limit of the history for watches and past reads (default: up to a quarter of the memory, and 256 MiB)",
     )
     value_limit_bytes: int = _setting("1048576", _number(int, minimum=1, maximum=64 << 20), "size limit of a value")
     shed_at_lag_seconds: float = _setting(

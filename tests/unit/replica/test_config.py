@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.config import SETTINGS, Setting, find_unknown_variables, parse_config
+from sharedlogkv_replica.config import SETTINGS, Setting, default_history_bytes, find_unknown_variables, parse_config
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
@@ -117,3 +117,8 @@ def test_every_setting_is_documented_with_its_default(setting: Setting) -> None:
     default = f"`{setting.default}`" if setting.default else "" if setting.default == "" else "(required)"
     row = f"| `{setting.flag}` | `{setting.variable}` | {default} | {setting.help} |"
     assert row in REFERENCE.read_text()
+
+
+@pytest.mark.parametrize(("memory_mib", "history_mib"), [(128, 8), (256, 8), (384, 72), (512, 128), (4096, 256)])
+def test_the_default_history_leaves_room_for_a_full_store(memory_mib: int, history_mib: int) -> None:
+    assert default_history_bytes(memory_mib << 20) == history_mib << 20
