@@ -41,6 +41,7 @@ class Store:
         ca_file: PEM file with the CAs to trust, instead of the system's CAs.
         cert_file: PEM file with a client certificate.
         key_file: PEM file with the key of the client certificate, unless `cert_file` contains it.
+        server_name: the name that the store's certificate must have, if the URL leads through a tunnel.
         timeout_seconds: the time for one request with all its retries.
 
     Attributes:
@@ -55,6 +56,7 @@ class Store:
         ca_file: str | os.PathLike[str] | None = None,
         cert_file: str | os.PathLike[str] | None = None,
         key_file: str | os.PathLike[str] | None = None,
+        server_name: str | None = None,
         timeout_seconds: float = 20.0,
     ) -> None:
         if key_file is not None and cert_file is None:
@@ -70,6 +72,7 @@ class Store:
             [urls] if isinstance(urls, str) else urls,
             bearer_token=bearer_token,
             tls=tls,
+            server_name=server_name,
             timeout_seconds=timeout_seconds,
         )
         self._accepts_idempotency_keys = True
@@ -86,6 +89,11 @@ class Store:
     def token(self) -> str | None:
         """Names the newest state that this client has written or seen. None before the first answer."""
         return self._transport.token
+
+    @property
+    def lag_seconds(self) -> float | None:
+        """The lag that a replica has reported last, for display. None before the first answer."""
+        return self._transport.lag_seconds
 
     def observe(self, token: str | None) -> None:
         """Make all later reads include the state that another client's `token` names."""

@@ -112,6 +112,7 @@ class Transport:
 
     Attributes:
         token: the newest token that any answer had. Every request sends it.
+        lag_seconds: the last `SLKV-Lag-Ms`.
         timeout_seconds: the time for one call with all its attempts.
     """
 
@@ -122,6 +123,7 @@ class Transport:
         bearer_token: str | Callable[[], str] | None,
         tls: ssl.SSLContext | None,
         timeout_seconds: float,
+        server_name: str | None = None,
     ) -> None:
         parsed = [URL(url) for url in urls]
         if not parsed or any(url.scheme not in ("http", "https") or not url.host for url in parsed):
@@ -132,9 +134,11 @@ class Transport:
         self._current = 0
         self._bearer_token = bearer_token
         self._tls = tls
+        self._server_name = server_name
         self._sessions: dict[bool, aiohttp.ClientSession] = {}
         self._turns = asyncio.Semaphore(CONCURRENT_REQUESTS)
         self.token: str | None = None
+        self.lag_seconds: float | None = None
         self.timeout_seconds = timeout_seconds
 
     def open(self) -> None:
@@ -266,6 +270,7 @@ class Transport:
                     data=io.BytesIO(request.body or b"") if is_large else request.body,
                     expect100=is_large,
                     allow_redirects=False,
+                    server_hostname=self._server_name if url.startswith("https:") else None,
                     middlewares=(_forbid_hidden_retry,),
                     # Shorter than the attempt, so that a write to an unreachable host is known not to be sent.
                     timeout=aiohttp.ClientTimeout(connect=timeout_seconds / 2),
@@ -273,6 +278,8 @@ class Transport:
                 try:
                     if "SLKV-Token" in response.headers:
                         self.observe(response.headers["SLKV-Token"])
+                    if (lag_ms := response.headers.get("SLKV-Lag-Ms", "")).isdecimal():
+                        self.lag_seconds = int(lag_ms) / 1000
                     if response.status < 300:
                         return await read(response, attempt.endpoint, attempt.started_at)
                     error = build_error(response.status, await _read_problem(response))
