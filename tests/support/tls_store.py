@@ -18,7 +18,7 @@ class TlsStore(LedStore):
         super().__init__(f"file://{folder}/log", folder)
         del self.replicas[replicas:]
         self._secret = secret = folder / "secret"
-        self._mount(certificate, ca)
+        self.mount(certificate, ca)
         for replica in self.replicas:
             replica.options = {
                 "access-file": secret / "access.json",
@@ -33,7 +33,8 @@ class TlsStore(LedStore):
                 "write-timeout-seconds": 10,
             }
 
-    def _mount(self, certificate: Certificate, *authorities: Certificate) -> None:
+    def mount(self, certificate: Certificate, *authorities: Certificate) -> None:
+        """Write the Secret. `replace_secret` also waits for running replicas."""
         bundle = "".join(authority.pem for authority in authorities)
         access = json.dumps({"users": [build_user("admin", "admin"), build_user("shop", "read", "write")]})
         mount_secret(self._secret, {**certificate.entries, "ca.crt": bundle, "access.json": access})
@@ -48,7 +49,7 @@ class TlsStore(LedStore):
             return sum(line["files"] == "data-tls" for line in lines)
 
         expected = count_reloads() + len(self.replicas)
-        self._mount(certificate, *authorities)
+        self.mount(certificate, *authorities)
         wait_until(lambda: count_reloads() == expected, what="the reload", timeout_seconds=20)
 
     @contextmanager

@@ -1,0 +1,71 @@
+"""The entry points of `slkv` and `kubectl-slkv`: signals, error messages and the exit status."""
+
+import logging
+import os
+import signal
+import sys
+from collections.abc import Mapping, Sequence
+from typing import NoReturn
+
+from sharedlogkv.cli import streams
+from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+
+
+class _Signalled(KeyboardInterrupt):
+    """A signal asks the program to end. asyncio passes only this base class and SystemExit through its loop."""
+
+    def __init__(self, number: int) -> None:
+        self.number = number
+
+
+def main(*, is_plugin: bool = False) -> NoReturn:
+    """Run `slkv` with the arguments and the environment of the process."""
+    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
+        if signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, _raise_signalled)
+    logging.getLogger().addHandler(logging.NullHandler())
+    logging.getLogger("sharedlogkv").setLevel(logging.DEBUG)
+    logging.getLogger("sharedlogkv").addHandler(streams.NoteHandler())
+    try:
+        sys.exit(run(sys.argv[1:], os.environ, is_plugin=is_plugin))
+    except _Signalled as signalled:
+        _end_by_signal(signalled.number)
+    except BrokenPipeError:
+        _end_by_signal(signal.SIGPIPE)
+
+
+def main_as_plugin() -> NoReturn:
+    """Run `kubectl slkv`."""
+    main(is_plugin=True)
+
+
+def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = False) -> ExitStatus:
+    """Run a command line, and return its exit status. `--help` and wrong arguments raise SystemExit."""
+    arguments = parse_arguments(words, environ, is_plugin=is_plugin)
+    try:
+        from sharedlogkv.cli.dispatch import run_command  # noqa: PLC0415 -- `--help` need not wait for aiohttp
+    except ModuleNotFoundError as error:
+        streams.note(f"the module {error.name} is missing; install the package as 'sharedlogkv[client]'")
+        return ExitStatus.FAILED
+    try:
+        run_command(arguments, environ, is_plugin=is_plugin)
+    except CommandFailed as error:
+        streams.note(str(error))
+        return error.status
+    return ExitStatus.OK
+
+
+def _raise_signalled(number: int, _frame: object) -> NoReturn:
+    raise _Signalled(number)
+
+
+def _end_by_signal(number: int) -> NoReturn:
+    """End as if the signal had no handler. Only then does Ctrl-C also stop the shell's loop around the command."""
+    signal.signal(number, signal.SIG_DFL)
+    signal.raise_signal(number)
+    sys.exit(128 + number)  # The first process of a container ignores the signal.
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,232 @@
+"""The command line. In `kubectl slkv`, each command takes the store's name as its first argument."""
+
+import argparse
+import math
+import os
+import re
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any, Final
+
+DEFAULT_TIMEOUT_SECONDS: Final = 20.0
+"""One attempt gets a third of this. That exceeds a replica's write timeout, so its error arrives."""
+
+STATUS_TIMEOUT_SECONDS: Final = 5.0
+
+KUBECTL_OPTIONS: Final = {
+    "context": "the context of the kubeconfig file",
+    "kubeconfig": "the kubeconfig file",
+    "as": "the user to impersonate in Kubernetes",
+}
+"""The options that `kubectl slkv` passes to kubectl, in addition to `--namespace`."""
+
+_CREDENTIAL_FILES: Final = {
+    "token-file": ("SLKV_TOKEN_FILE", "file with the token"),
+    "ca-file": ("SLKV_CA_FILE", "PEM file with the CAs that verify the store"),
+    "cert-file": ("SLKV_CERT_FILE", "PEM file with a client certificate"),
+    "key-file": ("SLKV_KEY_FILE", "PEM file with the key of the client certificate"),
+}
+_UNIT_SECONDS: Final = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_EXIT_STATUSES: Final = (
+    "Exit statuses: 0 success, 1 other error, 2 wrong usage, 3 key or lease not found, 4 condition failed, "
+    "5 access denied, 6 unavailable, 7 outcome of a write unknown, 8 history gone."
+)
+
+
+def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool) -> argparse.Namespace:
+    """Return the arguments. `command` is the name of the command, such as `get` or `lease grant`.
+
+    `kubectl slkv` ignores the variables, because they may hold the credentials of another store.
+    """
+    defaults: dict[str, object] = {"output": "text", "timeout_seconds": None}
+    for option, (variable, _) in _CREDENTIAL_FILES.items():
+        defaults[option.replace("-", "_")] = None if is_plugin else environ.get(variable) or None
+    defaults |= dict.fromkeys(["namespace", *KUBECTL_OPTIONS]) if is_plugin else {"url": environ.get("SLKV_URL")}
+    arguments = _build_parser(is_plugin=is_plugin).parse_args(words, argparse.Namespace(**defaults))
+    if arguments.timeout_seconds is None:
+        is_probe = arguments.command == "status" and not is_plugin
+        arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS
+    return arguments
+
+
+def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
+    """Return the parser of `slkv` or of `kubectl slkv`."""
+    common = _build_common_options(is_plugin=is_plugin)
+    source = "the store's resource and its admin Secret" if is_plugin else "SLKV_URL, SLKV_TOKEN and SLKV_CA_FILE"
+    parser = _Parser(
+        prog="kubectl slkv" if is_plugin else "slkv",
+        description=f"Read, write and inspect a SharedLogKV store. Address and credentials come from {source}.",
+        epilog=_EXIT_STATUSES,
+        parents=[common],
+    )
+    parser.add_argument("--version", action=_ShowVersion, nargs=0, help="show the version and exit")
+    commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True, prog=parser.prog)
+
+    def add(group: Any, name: str, summary: str, *add_arguments: Callable[[argparse.ArgumentParser], None]) -> None:
+        command = group.add_parser(name.rsplit(maxsplit=1)[-1], help=summary, description=summary, parents=[common])
+        command.set_defaults(command=name)
+        if is_plugin:
+            command.add_argument("store", metavar="STORE", help="name of the SharedLogKV resource")
+        for add_argument in add_arguments:
+            add_argument(command)
+
+    add(commands, "get", "print the value of a key", _add_key, _add_revision, _add_consistency)
+    add(commands, "put", "write a value", _add_key, _add_put)
+    add(commands, "del", "delete a key, or all keys with a prefix", _add_key, _add_del)
+    add(commands, "ls", "list keys and values", _add_ls, _add_revision, _add_consistency)
+    add(commands, "txn", "run a transaction", _add_txn)
+    add(commands, "watch", "print changes as they happen", _add_changes, _add_watch, _add_consistency)
+    add(commands, "history", "print the past changes that the store remembers", _add_changes, _add_consistency)
+    lease = commands.add_parser("lease", help="grant, renew, show and revoke leases", parents=[common])
+    leases = lease.add_subparsers(title="commands", metavar="COMMAND", required=True, prog=lease.prog)
+    add(leases, "lease grant", "create a lease, and print its id", _add_ttl)
+    add(leases, "lease keepalive", "renew a lease until the command is stopped", _add_lease_id, _add_once)
+    add(leases, "lease show", "print the remaining time and the keys of a lease", _add_lease_id)
+    add(leases, "lease revoke", "end a lease, and delete its keys", _add_lease_id)
+    add(leases, "lease ls", "list your leases")
+    add(commands, "status", "show the store's state, and what to do" if is_plugin else "show whether each URL serves")
+    return parser
+
+
+class _Parser(argparse.ArgumentParser):
+    """Refuses abbreviated options, because a new option would break the scripts that use them."""
+
+    def __init__(self, **settings: Any) -> None:
+        super().__init__(allow_abbrev=False, **settings)
+
+    def _match_arguments_partial(self, actions: Sequence[argparse.Action], arg_strings_pattern: str) -> list[int]:
+        """Keep optional arguments for the words after an option, as in `put KEY --ttl 5 VALUE`.
+
+        Before Python 3.12.7, argparse takes them as missing at the first option (CPython issue 59317).
+        """
+        counts = super()._match_arguments_partial(actions, arg_strings_pattern)
+        if arg_strings_pattern[sum(counts) :].startswith("O"):
+            while counts and not counts[-1]:
+                counts.pop()
+        return counts
+
+
+class _ShowVersion(argparse.Action):
+    def __call__(self, parser: argparse.ArgumentParser, *_arguments: object, **_settings: object) -> None:
+        from importlib.metadata import version  # noqa: PLC0415 -- a slow import that only this option needs
+
+        print(f"slkv {version('sharedlogkv')}")
+        parser.exit()
+
+
+def _build_common_options(*, is_plugin: bool) -> _Parser:
+    """Return the options that may stand before or after a command. A default here would overwrite the former."""
+    parser = _Parser(add_help=False, argument_default=argparse.SUPPRESS)
+    add = parser.add_argument_group("options of all commands").add_argument
+    add("-o", "--output", choices=("text", "json"), help="format of the output (default: text)")
+    summary = f"time for one request with its retries (default: {DEFAULT_TIMEOUT_SECONDS:g})"
+    add("--timeout", dest="timeout_seconds", metavar="SECONDS", type=_parse_timeout, help=summary)
+    if is_plugin:
+        add("-n", "--namespace", help="the store's namespace")
+        for option, summary in KUBECTL_OPTIONS.items():
+            add(f"--{option}", help=summary)
+    else:
+        add("--url", help="the store's URL, or several separated by commas (default: $SLKV_URL)")
+    for option, (variable, summary) in _CREDENTIAL_FILES.items():
+        add(f"--{option}", metavar="FILE", help=summary if is_plugin else f"{summary} (default: ${variable})")
+    return parser
+
+
+def _add_key(command: argparse.ArgumentParser) -> None:
+    command.add_argument("key", metavar="KEY", type=_parse_key)
+
+
+def _add_revision(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--revision", type=_parse_number, help="read the state at this past revision")
+
+
+def _add_consistency(command: argparse.ArgumentParser) -> None:
+    summary = "default: linearizable, or the store's default if it is read-only"
+    command.add_argument("--consistency", choices=("eventual", "bounded", "linearizable"), help=summary)
+
+
+def _add_put(command: argparse.ArgumentParser) -> None:
+    command.add_argument("value", metavar="VALUE", nargs="?", type=os.fsencode, help="default: standard input")
+    add = command.add_mutually_exclusive_group().add_argument
+    add("--if-version", metavar="VERSION", type=_parse_positive, help="write only if the key has this version")
+    add("--if-absent", dest="if_version", action="store_const", const=0, help="write only if the key does not exist")
+    add = command.add_mutually_exclusive_group().add_argument
+    add("--ttl", dest="ttl_seconds", metavar="TTL", type=_parse_ttl, help="delete the key after this time: 90, 5m, 2h")
+    add("--lease", metavar="ID", help="delete the key when this lease ends")
+
+
+def _add_del(command: argparse.ArgumentParser) -> None:
+    add = command.add_mutually_exclusive_group().add_argument
+    add("--prefix", action="store_true", help="delete all keys that begin with KEY, at one revision")
+    add("--if-version", metavar="VERSION", type=_parse_positive, help="delete only if the key has this version")
+
+
+def _add_ls(command: argparse.ArgumentParser) -> None:
+    add = command.add_argument
+    add("prefix", metavar="PREFIX", nargs="?", default="", type=os.fsencode, help="default: all keys")
+    add("--start", metavar="KEY", type=_parse_key, help="only keys from this key on")
+    add("--end", metavar="KEY", type=_parse_key, help="only keys below this key")
+    add("--limit", metavar="N", type=_parse_positive, help="at most N keys")
+    add("--keys-only", action="store_true", help="leave out the values")
+
+
+def _add_txn(command: argparse.ArgumentParser) -> None:
+    summary = 'JSON with "if", "then" and "else", as for POST /v1/txn (default: standard input)'
+    command.add_argument("file", metavar="FILE", nargs="?", help=summary)
+
+
+def _add_changes(command: argparse.ArgumentParser) -> None:
+    add = command.add_argument
+    add("key", metavar="KEY", nargs="?", type=_parse_key, help="default: all keys")
+    add("--prefix", action="store_true", help="all keys that begin with KEY")
+    add("--from", dest="after", metavar="REVISION", type=_parse_number, help="begin after this revision")
+
+
+def _add_watch(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--previous", action="store_true", help="also print the value before each change")
+    command.add_argument("--count", metavar="N", type=_parse_positive, help="end after N revisions with changes")
+
+
+def _add_ttl(command: argparse.ArgumentParser) -> None:
+    command.add_argument("ttl_seconds", metavar="TTL", type=_parse_ttl, help="time to live: 90, 5m, 2h")
+
+
+def _add_lease_id(command: argparse.ArgumentParser) -> None:
+    command.add_argument("lease", metavar="ID")
+
+
+def _add_once(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--once", action="store_true", help="renew the lease once, and end")
+
+
+def _parse_key(text: str) -> bytes:
+    """Return the bytes of a key. An empty key is refused, because `del --prefix "$UNSET"` would delete all keys."""
+    if not text:
+        raise argparse.ArgumentTypeError("it must not be empty")
+    return os.fsencode(text)
+
+
+def _parse_number(text: str, *, minimum: int = 0) -> int:
+    if not text.isdecimal() or int(text) < minimum:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of at least {minimum}")
+    return int(text)
+
+
+def _parse_positive(text: str) -> int:
+    return _parse_number(text, minimum=1)
+
+
+def _parse_ttl(text: str) -> int:
+    match = re.fullmatch(r"(\d+)([smhd]?)", text)
+    if match is None:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a time such as 90, 90s, 5m, 2h or 7d")
+    return int(match[1]) * _UNIT_SECONDS[match[2]]
+
+
+def _parse_timeout(text: str) -> float:
+    try:
+        seconds = float(text.removesuffix("s"))
+    except ValueError:
+        seconds = 0
+    if not 0 < seconds < math.inf:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds above 0")
+    return seconds

@@ -1,0 +1,40 @@
+"""Reads the input of a command, connects to the store, and runs the command."""
+
+import argparse
+import asyncio
+import contextlib
+from collections.abc import Mapping
+
+from sharedlogkv.cli import streams
+from sharedlogkv.cli.commands import COMMANDS
+from sharedlogkv.cli.connection import parse_connection, translate_error
+from sharedlogkv.cli.endpoint_status import show_endpoints
+from sharedlogkv.cli.plugin.discovery import connect
+from sharedlogkv.cli.plugin.status import show_store
+from sharedlogkv.cli.transaction_input import parse_transaction
+from sharedlogkv.client import StoreError
+
+
+def run_command(arguments: argparse.Namespace, environ: Mapping[str, str], *, is_plugin: bool) -> None:
+    """Run the command in `arguments`.
+
+    Raises:
+        CommandFailed: the exit status is not 0.
+    """
+    if arguments.command == "put" and arguments.value is None:
+        arguments.value = streams.read_input(None, what="the value")
+    elif arguments.command == "txn":
+        arguments.transaction = parse_transaction(streams.read_input(arguments.file, what="the transaction"))
+    try:
+        asyncio.run(_run(arguments, environ, is_plugin=is_plugin))
+    except StoreError as error:
+        raise translate_error(error) from error
+
+
+async def _run(arguments: argparse.Namespace, environ: Mapping[str, str], *, is_plugin: bool) -> None:
+    if arguments.command == "status":
+        await (show_store(arguments) if is_plugin else show_endpoints(parse_connection(arguments, environ), arguments))
+        return
+    connecting = connect(arguments) if is_plugin else contextlib.nullcontext(parse_connection(arguments, environ))
+    async with connecting as connection, connection.build_store() as store:
+        await COMMANDS[arguments.command](store, arguments)

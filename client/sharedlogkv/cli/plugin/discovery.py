@@ -1,0 +1,163 @@
+"""Finds the pods and the credentials of a store, and connects to it through `kubectl port-forward`."""
+
+import asyncio
+import base64
+import contextlib
+import dataclasses
+import tempfile
+from argparse import Namespace
+from collections.abc import AsyncIterator, Callable
+from dataclasses import dataclass, field
+from typing import Final
+
+from sharedlogkv.cli.arguments import KUBECTL_OPTIONS
+from sharedlogkv.cli.connection import Connection, build_token_reader
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
+from sharedlogkv.cli.plugin.report import is_ready
+
+DATA_PORT: Final = 8080
+RETRY_SECONDS: Final = 1.0
+
+
+@dataclass(frozen=True, slots=True)
+class Credentials:
+    """A function that returns the bearer token, and the file with the store's CAs."""
+
+    read_token: Callable[[], str] | None = field(repr=False)
+    ca_file: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class StoreResource:
+    """A SharedLogKV resource, and a kubectl for its namespace."""
+
+    manifest: Manifest
+    kubectl: Kubectl
+
+    @property
+    def name(self) -> str:
+        """The name of the resource."""
+        return str(self.manifest["metadata"]["name"])
+
+    @property
+    def server_name(self) -> str:
+        """The name in the replicas' certificates. A certificate from `tls.secretRef` need not have `localhost`."""
+        return f"{self.name}.{self.manifest['metadata']['namespace']}.svc"
+
+    async def list_pods(self) -> list[Manifest]:
+        """Return the pods of the replicas."""
+        selector = f"app.kubernetes.io/component=replica,sharedlog.dev/store={self.name}"
+        return list((await self.kubectl.get("pods", f"--selector={selector}"))["items"])
+
+    async def list_events(self) -> list[Manifest]:
+        """Return the events of the resource. The uid excludes former resources of this name."""
+        selector = f"involvedObject.uid={self.manifest['metadata']['uid']}"
+        return list((await self.kubectl.get("events", f"--field-selector={selector}"))["items"])
+
+    @contextlib.asynccontextmanager
+    async def load_credentials(
+        self, arguments: Namespace, *, needs_token: bool = True, needs_ca: bool = True
+    ) -> AsyncIterator[Credentials]:
+        """Yield the credentials from the options. The admin Secret supplies the rest; its token stays in memory."""
+        given = Credentials(build_token_reader(arguments.token_file), arguments.ca_file)
+        lacks_token = needs_token and given.read_token is None
+        if not lacks_token and (given.ca_file or not needs_ca):
+            yield given
+            return
+        entries = await self._read_admin_secret()
+        read_token = entries["SLKV_TOKEN"].decode if lacks_token else given.read_token
+        with tempfile.NamedTemporaryFile(prefix="slkv-", suffix=".crt", buffering=0) as file:
+            file.write(entries["ca.crt"])
+            yield Credentials(read_token, given.ca_file or file.name)
+
+    async def _read_admin_secret(self) -> dict[str, bytes]:
+        name = f"{self.name}-admin"
+        try:
+            data = (await self.kubectl.get(f"secret/{name}")).get("data", {})
+        except CommandFailed as error:
+            if error.status is not ExitStatus.ACCESS_DENIED:
+                raise
+            advice = "to use other credentials, pass --token-file and --ca-file"
+            raise CommandFailed(f"{error}; {advice}", error.status) from error
+        if missing := [entry for entry in ("SLKV_TOKEN", "ca.crt") if not data.get(entry)]:
+            raise CommandFailed(f"the Secret {name} lacks {' and '.join(missing)}; check that the operator runs")
+        return {entry: base64.b64decode(value) for entry, value in data.items()}
+
+
+def list_cluster_options(arguments: Namespace) -> list[str]:
+    """Return the user's options for kubectl, without the namespace."""
+    return [f"--{option}={value}" for option in KUBECTL_OPTIONS if (value := getattr(arguments, option))]
+
+
+async def find_store(arguments: Namespace) -> StoreResource:
+    """Return the store that the arguments name."""
+    namespace = [f"--namespace={arguments.namespace}"] if arguments.namespace else []
+    kubectl = Kubectl([*list_cluster_options(arguments), *namespace], arguments.timeout_seconds)
+    try:
+        manifest = await kubectl.get(f"sharedlogkvs.sharedlog.dev/{arguments.store}")
+    except CommandFailed as error:
+        if not str(error).endswith(f'"{arguments.store}" not found'):
+            raise
+        where = f"the namespace {arguments.namespace}" if arguments.namespace else "the current namespace"
+        advice = "`kubectl get slkv --all-namespaces` lists the stores"
+        raise CommandFailed(f"there is no store '{arguments.store}' in {where}; {advice}") from error
+    # A long watch must stay in this namespace if the user changes the namespace of the context meanwhile.
+    options = [*list_cluster_options(arguments), f"--namespace={manifest['metadata']['namespace']}"]
+    return StoreResource(manifest, dataclasses.replace(kubectl, options=options))
+
+
+@contextlib.asynccontextmanager
+async def connect(arguments: Namespace) -> AsyncIterator[Connection]:
+    """Yield a connection to the data port of a ready replica."""
+    store = await find_store(arguments)
+    spec = store.manifest["spec"]
+    has_tls = spec.get("tls", {}).get("mode") != "Disabled"
+    needs_token = spec.get("access", {}).get("mode") != "Open" and arguments.cert_file is None
+    pod = await _choose_pod(store)
+    async with (
+        store.load_credentials(arguments, needs_token=needs_token, needs_ca=has_tls) as credentials,
+        _keep_forwarding(store, pod) as port,
+    ):
+        yield Connection(
+            urls=[f"{'https' if has_tls else 'http'}://{LOOPBACK}:{port}"],
+            bearer_token=credentials.read_token,
+            ca_file=credentials.ca_file,
+            cert_file=arguments.cert_file,
+            key_file=arguments.key_file,
+            timeout_seconds=arguments.timeout_seconds,
+            server_name=store.server_name,
+        )
+
+
+async def _choose_pod(store: StoreResource) -> str:
+    """Return a ready pod. The leader is the first choice, because a rollout replaces it last."""
+    names: list[str] = [pod["metadata"]["name"] for pod in await store.list_pods() if is_ready(pod)]
+    if not names:
+        state = "is suspended" if store.manifest["spec"].get("suspend") else "has no ready replica"
+        message = f"the store {store.name} {state}; `kubectl slkv status {store.name}` says what to do"
+        raise CommandFailed(message, ExitStatus.UNAVAILABLE)
+    leader = store.manifest.get("status", {}).get("leader", {}).get("name")
+    return next((name for name in names if name == leader), names[0])
+
+
+@contextlib.asynccontextmanager
+async def _keep_forwarding(store: StoreResource, pod: str) -> AsyncIterator[int]:
+    """Yield a local port that leads to `pod`, and to another pod once kubectl ends. The client retries meanwhile."""
+    async with store.kubectl.forward(pod, DATA_PORT) as first:
+
+        async def replace_forwards() -> None:
+            await first.ended
+            while True:
+                with contextlib.suppress(CommandFailed):
+                    other = await _choose_pod(store)
+                    async with store.kubectl.forward(other, DATA_PORT, local_port=first.port) as forward:
+                        await forward.ended
+                await asyncio.sleep(RETRY_SECONDS)
+
+        replacing = asyncio.create_task(replace_forwards())
+        try:
+            yield first.port
+        finally:
+            replacing.cancel()
+            await asyncio.wait([replacing])

@@ -1,0 +1,173 @@
+"""Says what to do about the state of a store. The advice is a short form of the runbook in docs/operations.md."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from sharedlogkv.cli.plugin.report import Report
+
+RUNBOOK: Final = "docs/operations.md"
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """Advice for one problem.
+
+    Attributes:
+        text: what to do.
+        command: a command that does it, or that shows more. It never deletes data.
+        runbook: the section of the runbook.
+    """
+
+    text: str
+    command: str | None = None
+    runbook: str | None = None
+
+
+# In the commands, {kubectl} has the user's options and the store's namespace. {cluster} has no namespace.
+_LOGS: Final = "{kubectl} logs --selector sharedlog.dev/store={name} --prefix --tail 20"
+_PODS: Final = "{kubectl} get pods --selector sharedlog.dev/store={name} --watch"
+_EDIT: Final = "{kubectl} edit slkv {name}"
+_OPERATOR: Final = "{cluster} get pods --all-namespaces --selector app.kubernetes.io/name=sharedlogkv-operator"
+_TAKE_OVER: Final = f"{RUNBOOK}#take-over-a-topic"
+_SCALING: Final = f"{RUNBOOK}#when-replicas-are-scaled"
+_PAUSING: Final = f"{RUNBOOK}#paused-planning"
+
+STEPS: Final = {
+    "StoreNearlyFull": Step("Delete keys, or raise the replicas' memory limit and spec.maxBytes.", _EDIT),
+    "UpgradePending": Step("Wait: the stores take turns after an upgrade of the operator."),
+    "Progressing": Step("Wait for the operator. If nothing changes within a minute, check that it runs.", _OPERATOR),
+    "RollingOut": Step("Wait until the replicas are replaced or removed.", _PODS),
+    "ReplicasNotReady": Step(
+        "Wait for the replicas. If one does not start, its state or its log has the cause.", _LOGS
+    ),
+    "NoLeader": Step("Wait for the election. If it does not end, check that the topic has a partition leader.", _LOGS),
+    "LeaderUnknown": Step("Allow the operator to reach port 9090 of the replicas.", "{kubectl} get networkpolicies"),
+    "LeaderUnreachable": Step("Allow the pods to reach each other on port 8081.", "{kubectl} get networkpolicies"),
+    "LogUnavailable": Step("Repair Kafka, or the pods' connection to it. Do not restart the pods.", _LOGS),
+    "LeadershipRefused": Step("Grant the ACL in the message. If the broker does not fence, use writeMode: Leaderless."),
+    "ForeignRecords": Step("Find the other program that writes to the topic, and remove its permission."),
+    "RecordLost": Step("Repair the broker's copy of the partition. Only then restart the pod in the message."),
+    "DeletionsMayBeMissing": Step("Raise the topic's delete.retention.ms. Then restart the pod in the message."),
+    "ForeignTransaction": Step("End the other program's open transaction on the topic, or wait for its timeout."),
+    "CopyIncomplete": Step("Let the tool that copies the topic continue until the copy is complete."),
+    "WriteModeChanging": Step("Wait until all pods of the old write mode have stopped.", _PODS),
+    "Suspended": Step(
+        "The store is suspended. Start it when you need it.",
+        """{kubectl} patch slkv {name} --type merge --patch '{{"spec":{{"suspend":false}}}}'""",
+    ),
+    "Paused": Step(
+        "The operator changes nothing until you remove the annotation.",
+        "{kubectl} annotate slkv {name} sharedlog.dev/paused-",
+        _PAUSING,
+    ),
+    "Planning": Step(
+        "Read the plan. To carry it out, remove the annotation.",
+        "{kubectl} annotate slkv {name} sharedlog.dev/plan-",
+        _PAUSING,
+    ),
+    "ChildTerminating": Step("Wait until the children of the former store are gone, or remove their finalizers."),
+    "Deleting": Step("Wait for the deletion. If it takes more than two minutes, check the operator.", _OPERATOR),
+    "KafkaUnavailable": Step("Check that Kafka runs, and that spec.kafka has its address and its protocol.", _EDIT),
+    "KubeUnavailable": Step("Check the API server, its admission webhooks and the operator's permissions."),
+    "TopicAbsent": Step("Let the program that writes the topic create it, or check spec.topic.name."),
+    "ReplicationFactorLow": Step("Add copies with the command in the message, or lower spec.topic.replicationFactor."),
+    "TopicDrifted": Step("Run the command in the message, or copy the topic's settings to spec.topic.config."),
+    "SpecInvalid": Step("Install the CustomResourceDefinition of the operator's version."),
+    "SecretInvalid": Step("Create or correct the Secret in the message.", "{kubectl} get secrets"),
+    "AccessInvalid": Step("Correct the credential or the Secret in the message. All other credentials work."),
+    "KafkaLoginFailed": Step("Correct the user, the password or the certificates that spec.kafka names."),
+    "KafkaAccessDenied": Step("Run the command in the message as an administrator of Kafka."),
+    "KafkaRefused": Step("Solve the problem in Kafka's error. Usually spec.topic.config must change.", _EDIT),
+    "NotEnoughBrokers": Step("Start more brokers, or lower replicationFactor and minInSyncReplicas.", _EDIT),
+    "TopicIncompatible": Step("Correct the topic's settings as the message says, or use another topic."),
+    "TopicNotAllowed": Step("Create the store again with an allowed topic name, or allow the prefix in the chart."),
+    "TopicNotAdopted": Step("Use another topic, or set spec.topic.adoptionPolicy to IfCompatible."),
+    "DataLossNotAllowed": Step("Use another topic. Allow data loss only if no other program needs its records."),
+    "TopicClaimed": Step("Use another topic, or wait until the resource or the pod in the message is gone."),
+    "TopicLost": Step("Check that spec.kafka names the right Kafka. Then restore a back-up, or accept the loss."),
+    "TopicReplaced": Step("If the topic is a copy of the former one, take it over. Otherwise find who replaced it."),
+    "TopicOwnedElsewhere": Step(
+        "Use another topic, or stop the other store and take the topic over.", None, _TAKE_OVER
+    ),
+    "ChildConflict": Step("Delete or rename the object in the message, or give the store another name."),
+    "ChildRefused": Step("Solve the problem in the API server's error: a quota, a policy, or spec.podTemplate."),
+    "InternalError": Step("Report this bug with the traceback from the operator's log.", _OPERATOR),
+}
+"""The advice for each reason of a condition. Without `runbook`, the section has the name of the reason."""
+
+_IMAGE: Final = Step(
+    "A pod can't pull its image. Correct the image's name, or spec.podTemplate.imagePullSecrets.", _EDIT
+)
+_POD_STEPS: Final = {
+    "ErrImagePull": _IMAGE,
+    "ImagePullBackOff": _IMAGE,
+    "Unschedulable": Step("No node suits a pod. Lower spec.resources, relax spec.podTemplate, or add nodes.", _EDIT),
+    "OOMKilled": Step("A replica ran out of memory. Raise spec.resources.limits.memory.", _EDIT),
+    "CrashLoopBackOff": Step("A replica ends after each start. Its log has the cause.", f"{_LOGS} --previous"),
+}
+
+_SCALING_PROBLEMS: Final = frozenset(
+    {("ScalingActive", "False"), ("ScalingLimited", "True"), ("ScalingEffective", "False")}
+)
+
+
+def choose_next_steps(report: Report, *, options: Sequence[str] = ()) -> list[Step]:
+    """Return what to do, the most urgent step first. The list is empty for a healthy store.
+
+    Args:
+        report: the state of the store.
+        options: the options that select the cluster, such as `--context=prod`. The commands repeat them.
+    """
+    cluster = shlex.join(["kubectl", *options])
+    names = {"cluster": cluster, "kubectl": f"{cluster} -n {report.namespace}", "name": report.name}
+    return [
+        Step(step.text, step.command and step.command.format(**names), step.runbook)
+        for step in dict.fromkeys(_find_steps(report))
+    ]
+
+
+def _find_steps(report: Report) -> Iterator[Step]:
+    pod_steps = [_POD_STEPS[replica.state] for replica in report.replicas or () if replica.state in _POD_STEPS]
+    for reason in _find_reasons(report):
+        if not (pod_steps and reason in ("ReplicasNotReady", "RollingOut")):  # Waiting would not help.
+            yield replace(STEPS[reason], runbook=STEPS[reason].runbook or f"{RUNBOOK}#{reason.lower()}")
+    yield from (replace(step, runbook=f"{RUNBOOK}#replicasnotready") for step in pod_steps)
+    if _is_ready_outdated(report):
+        text = "A replica or the leader is missing. If Ready does not show this soon, check that the operator runs."
+        yield Step(text, _OPERATOR, f"{RUNBOOK}#the-operator")
+    for condition in report.conditions:
+        if (condition.type, condition.status) in _SCALING_PROBLEMS and condition.reason not in STEPS:
+            yield Step(f"Scaling is restricted ({condition.reason}). Look this reason up.", None, _SCALING)
+
+
+def _is_ready_outdated(report: Report) -> bool:
+    """Return True if `Ready` says that the store serves, but a replica or the leader is missing."""
+    ready = report.find_condition("Ready")
+    if ready is None or ready.reason != "Serving" or not report.reconciled or report.replicas is None:
+        return False
+    counted = int((report.replica_summary or "0").partition("/")[0])
+    lacks_leader = report.write_mode == "Leader" and report.leader is None and report.data is not None
+    return lacks_leader or sum(replica.ready for replica in report.replicas) < counted
+
+
+def _find_reasons(report: Report) -> Iterator[str]:
+    """Yield the reasons that need advice. Consequences of another problem are left out."""
+    if report.deleting:
+        yield "Deleting"
+        return
+    if not report.reconciled:
+        yield "Progressing"
+        return
+    # Without ready replicas, these reasons only follow from the problem that `Ready` names.
+    consequences = ("Progressing", "ReplicasNotReady", "LeaderUnknown")
+    ready = report.find_condition("Ready")
+    for type_ in ("Ready", "TopicReady", "Paused", "Available"):
+        condition = report.find_condition(type_)
+        if condition is None or condition.reason not in STEPS:
+            continue
+        if condition is ready or condition.reason not in consequences or (ready and ready.status == "True"):
+            yield condition.reason
+    if report.suspended:
+        yield "Suspended"

@@ -1,0 +1,259 @@
+"""The state of a store, read from its Kubernetes objects and from the `/status` of its replicas.
+
+`kubectl slkv status --output json` prints these classes with camelCase names, so scripts rely on their fields.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final
+
+from sharedlogkv.cli.plugin.kubectl import Manifest
+
+EVENTS_SHOWN: Final = 5
+CONTAINER: Final = "replica"
+SERVING: Final = "Serving"
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """A condition of the resource. `since` is the time of its last change."""
+
+    type: str
+    status: str
+    reason: str
+    message: str
+    since: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """An event of the resource. `time` is its last occurrence."""
+
+    time: datetime
+    type: str
+    reason: str
+    message: str
+    count: int
+
+
+@dataclass(frozen=True, slots=True)
+class Leader:
+    """The pod that leads, and its term."""
+
+    name: str
+    term: int
+
+
+@dataclass(frozen=True, slots=True)
+class Topic:
+    """The store's topic. `id` and `origin` are None until the operator has bound the store to it."""
+
+    name: str
+    bootstrap_servers: str
+    id: str | None
+    origin: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class Data:
+    """The size of the store, according to the replica with the highest revision."""
+
+    revision: int
+    keys: int
+    size_bytes: int
+    max_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class Replica:
+    """A pod of the store. The fields from `role` on are None if the replica has not answered.
+
+    Attributes:
+        state: the replica's own reason, such as `Serving` or `Replaying`; otherwise the state of the pod.
+        message: details of a state other than `Serving`.
+        memory_limit: the container's limit as in the pod, such as `512Mi`.
+    """
+
+    name: str
+    ready: bool
+    state: str
+    message: str
+    restarts: int
+    created: datetime
+    node: str | None
+    memory_limit: str | None
+    role: str | None
+    revision: int | None
+    lag_seconds: float | None
+    memory_bytes: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """The state of a store.
+
+    Attributes:
+        reconciled: the conditions describe the present spec.
+        replicas: None if the pods could not be listed.
+        events: the last events, the oldest first; None if they could not be listed.
+        gaps: one sentence for each part that could not be read, with the cause.
+    """
+
+    name: str
+    namespace: str
+    created: datetime
+    write_mode: str
+    suspended: bool
+    deleting: bool
+    reconciled: bool
+    endpoint: str | None
+    replica_summary: str | None
+    leader: Leader | None
+    topic: Topic
+    data: Data | None
+    conditions: Sequence[Condition]
+    plan: Sequence[str]
+    replicas: Sequence[Replica] | None
+    events: Sequence[Event] | None
+    gaps: Sequence[str]
+
+    def find_condition(self, type_: str) -> Condition | None:
+        """Return the condition of this type, or None."""
+        return next((condition for condition in self.conditions if condition.type == type_), None)
+
+
+def build_report(
+    resource: Manifest,
+    *,
+    pods: Sequence[Manifest] | None,
+    statuses: Mapping[str, Manifest],
+    events: Sequence[Manifest] | None,
+    gaps: Sequence[str],
+) -> Report:
+    """Return the state of a store. `statuses` has the `/status` of each pod that has answered, by its name."""
+    metadata, spec, status = resource["metadata"], resource["spec"], resource.get("status", {})
+    bound = status.get("topic", {})
+    topic_name = spec.get("topic", {}).get("name", f"{metadata['namespace']}.{metadata['name']}")
+    replicas = [_parse_replica(pod, statuses.get(pod["metadata"]["name"], {})) for pod in pods or ()]
+    return Report(
+        name=metadata["name"],
+        namespace=metadata["namespace"],
+        created=datetime.fromisoformat(metadata["creationTimestamp"]),
+        write_mode=spec.get("writeMode", "Leader"),
+        suspended=spec.get("suspend", False),
+        deleting="deletionTimestamp" in metadata,
+        reconciled=_is_reconciled(resource),
+        endpoint=status.get("endpoint"),
+        replica_summary=status.get("replicaSummary"),
+        leader=_find_leader(status, statuses),
+        topic=Topic(topic_name, spec["kafka"]["bootstrapServers"], bound.get("id"), bound.get("origin")),
+        data=_find_data(statuses),
+        conditions=[_parse_condition(condition) for condition in status.get("conditions", ())],
+        plan=status.get("plan", []),
+        replicas=None if pods is None else sorted(replicas, key=lambda replica: replica.name),
+        events=None if events is None else _parse_last_events(events),
+        gaps=gaps,
+    )
+
+
+def is_running(pod: Manifest) -> bool:
+    """Return True if the replica's container runs."""
+    return "running" in _find_container(pod.get("status", {}).get("containerStatuses", ())).get("state", {})
+
+
+def is_ready(pod: Manifest) -> bool:
+    """Return True if the Service sends requests to the pod."""
+    return "deletionTimestamp" not in pod["metadata"] and _find_condition(pod, "Ready").get("status") == "True"
+
+
+def _find_container(containers: Sequence[Manifest]) -> Manifest:
+    return next((container for container in containers if container["name"] == CONTAINER), {})
+
+
+def _find_condition(manifest: Manifest, type_: str) -> Manifest:
+    conditions: Sequence[Manifest] = manifest.get("status", {}).get("conditions", ())
+    return next((condition for condition in conditions if condition["type"] == type_), {})
+
+
+def _is_reconciled(resource: Manifest) -> bool:
+    """Return True if `Ready` is of this generation. `status.observedGeneration` changes before the result is known."""
+    return bool(_find_condition(resource, "Ready").get("observedGeneration") == resource["metadata"]["generation"])
+
+
+def _find_leader(status: Manifest, statuses: Mapping[str, Manifest]) -> Leader | None:
+    """Return the leader according to the replicas. The resource is the second choice, because it may be outdated."""
+    named = [view for each in statuses.values() if (view := each["leader"])["name"]]
+    leader = max(named, key=lambda view: view["term"], default=None) if statuses else status.get("leader")
+    return None if leader is None else Leader(leader["name"], leader["term"])
+
+
+def _find_data(statuses: Mapping[str, Manifest]) -> Data | None:
+    stores = [status["store"] for status in statuses.values() if status["ready"]]
+    store = max(stores, key=lambda store: store["revision"], default=None)
+    return None if store is None else Data(store["revision"], store["keys"], store["sizeBytes"], store["maxBytes"])
+
+
+def _parse_condition(condition: Manifest) -> Condition:
+    since = datetime.fromisoformat(condition["lastTransitionTime"])
+    return Condition(condition["type"], condition["status"], condition["reason"], condition["message"], since)
+
+
+def _parse_last_events(events: Sequence[Manifest]) -> list[Event]:
+    # Times are whole seconds. Among the events of one second, the resource's version gives the order.
+    def order(event: Manifest) -> tuple[datetime, int, str]:
+        version = event["involvedObject"].get("resourceVersion", "")
+        return _parse_event_time(event), len(version), version
+
+    return [
+        Event(
+            time=_parse_event_time(event),
+            type=event.get("type", ""),
+            reason=event.get("reason", ""),
+            message=event.get("message", ""),
+            count=event.get("count", 1),
+        )
+        for event in sorted(events, key=order)[-EVENTS_SHOWN:]
+    ]
+
+
+def _parse_event_time(event: Manifest) -> datetime:
+    return datetime.fromisoformat(event.get("lastTimestamp") or event["metadata"]["creationTimestamp"])
+
+
+def _parse_replica(pod: Manifest, status: Manifest) -> Replica:
+    container = _find_container(pod.get("status", {}).get("containerStatuses", ()))
+    resources = _find_container(pod["spec"]["containers"]).get("resources", {})
+    state, message = _describe_state(pod, container, status)
+    return Replica(
+        name=pod["metadata"]["name"],
+        ready=is_ready(pod),
+        state=state,
+        message=message,
+        restarts=container.get("restartCount", 0),
+        created=datetime.fromisoformat(pod["metadata"]["creationTimestamp"]),
+        node=pod["spec"].get("nodeName"),
+        memory_limit=resources.get("limits", {}).get("memory"),
+        role=status.get("leader", {}).get("role"),
+        revision=status.get("store", {}).get("revision"),
+        lag_seconds=status.get("log", {}).get("lagSeconds"),
+        memory_bytes=status.get("load", {}).get("memoryBytes"),
+    )
+
+
+def _describe_state(pod: Manifest, container: Manifest, status: Manifest) -> tuple[str, str]:
+    """Return the state of a replica, and its details."""
+    if "deletionTimestamp" in pod["metadata"]:
+        return "Terminating", ""
+    if status:
+        is_healthy = status["reason"] == SERVING and not status["log"]["unavailableSeconds"]
+        return status["reason"], "" if is_healthy else status["message"]
+    state = container.get("state", {})
+    if stopped := state.get("waiting") or state.get("terminated"):
+        reason, last_end = stopped.get("reason", "Waiting"), container.get("lastState", {}).get("terminated", {})
+        is_out_of_memory = reason == "CrashLoopBackOff" and last_end.get("reason") == "OOMKilled"
+        return "OOMKilled" if is_out_of_memory else reason, stopped.get("message", "")
+    if (scheduled := _find_condition(pod, "PodScheduled")).get("status") == "False":
+        return scheduled.get("reason", "Pending"), scheduled.get("message", "")
+    pod_status = pod.get("status", {})
+    return pod_status.get("reason") or pod_status.get("phase", "Pending"), pod_status.get("message", "")

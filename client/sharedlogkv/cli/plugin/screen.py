@@ -1,0 +1,185 @@
+"""Formats the output of `kubectl slkv status`."""
+
+import dataclasses
+import re
+import textwrap
+from collections.abc import Iterator, Sequence
+from datetime import datetime
+from typing import Any, Final
+
+from sharedlogkv.cli.plugin.next_steps import Step
+from sharedlogkv.cli.plugin.report import Condition, Event, Replica, Report
+from sharedlogkv.cli.text import (
+    MISSING,
+    escape_text,
+    format_count,
+    format_duration,
+    format_lag,
+    format_size,
+    format_table,
+    shorten,
+)
+
+_INDENT: Final = "  "
+_MIN_MESSAGE_COLUMNS: Final = 40
+_SUMMARY_CONDITIONS: Final = ("Reconciling", "Stalled")
+"""These conditions repeat `Ready`. They are shown without a message, and only while they are True."""
+
+
+def format_screen(report: Report, steps: Sequence[Step], *, now: datetime, columns: int) -> list[str]:
+    """Return the lines of the screen for a terminal with this number of columns."""
+    sections = {
+        "Conditions": _format_conditions(report.conditions, now, columns),
+        "Plan": [escape_text(change) for change in report.plan],
+        "Replicas": []
+        if report.replicas is None
+        else _format_replicas(report.replicas, report.conditions, now, columns),
+        "Last events": [] if report.events is None else _format_events(report.events, now, columns),
+        "Not shown": [line for gap in report.gaps for line in _wrap(gap, columns)],
+        "What to do next": list(_format_steps(report, steps)),
+    }
+    lines = format_table(list(_list_facts(report, now)))
+    for title, section in sections.items():
+        if section:
+            lines += ["", title, *(_INDENT + line for line in section)]
+    return lines
+
+
+def build_document(report: Report, steps: Sequence[Step]) -> dict[str, Any]:
+    """Return the content of the screen as a JSON object."""
+
+    def convert(fields: Sequence[tuple[str, object]]) -> dict[str, Any]:
+        return {
+            re.sub(r"_(.)", lambda match: match[1].upper(), name): (
+                value.strftime("%Y-%m-%dT%H:%M:%SZ") if isinstance(value, datetime) else value
+            )
+            for name, value in fields
+        }
+
+    next_steps = [dataclasses.asdict(step) for step in steps]
+    return {**dataclasses.asdict(report, dict_factory=convert), "nextSteps": next_steps}
+
+
+def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None]]:
+    yield "Store", f"{report.namespace}/{report.name}, write mode {report.write_mode}, age {_age(report.created, now)}"
+    yield "Status", _summarize(report)
+    yield "Endpoint", report.endpoint
+    if report.write_mode == "Leader":
+        yield "Leader", _describe_leader(report)
+    topic = report.topic
+    binding = "not bound yet" if topic.id is None else f"{(topic.origin or 'Adopted').lower()}, id {topic.id}"
+    yield "Topic", f"{topic.name} ({binding})"
+    yield "Kafka", topic.bootstrap_servers
+    if (data := report.data) is not None:
+        size = f"{format_size(data.size_bytes)} of {format_size(data.max_bytes)}"
+        yield "Data", f"{format_count(data.keys, 'key')}, {size}, revision {data.revision}"
+
+
+def _describe_leader(report: Report) -> str:
+    if report.leader is not None:
+        return f"{report.leader.name}, term {report.leader.term}"
+    may_serve = report.replicas is None or any(replica.ready for replica in report.replicas)
+    return "unknown" if may_serve and report.data is None else "none"
+
+
+def _summarize(report: Report) -> str:
+    ready = report.find_condition("Ready")
+    if report.deleting:
+        return "Being deleted"
+    if ready is None:
+        return "Not reconciled: the operator has not seen this store yet"
+    if not report.reconciled:
+        return "Not reconciled: the conditions describe an earlier spec"
+    if ready.reason == "Suspended":
+        return "Suspended: no replica runs"
+    summary = {"True": "Ready", "False": "Not ready"}.get(ready.status, "Unknown")
+    replicas = "" if report.replica_summary is None else f", {report.replica_summary} replicas ready"
+    return f"{summary} ({ready.reason}){replicas}"
+
+
+def _format_conditions(conditions: Sequence[Condition], now: datetime, columns: int) -> list[str]:
+    """Return the table of the conditions. A message that does not fit follows below, because it may have a command."""
+    shown = [each for each in conditions if each.type not in _SUMMARY_CONDITIONS or each.status == "True"]
+    if not shown:
+        return ["none"]
+    rows = [(each.type, each.status, each.reason, _age(each.since, now), "|") for each in shown]
+    heading, *starts = format_table([("TYPE", "STATUS", "REASON", "AGE", "MESSAGE"), *rows])
+    lines, said = [heading], set()
+    for condition, start in zip(shown, starts, strict=True):
+        is_repeated = condition.message in said or condition.type in _SUMMARY_CONDITIONS
+        said.add(condition.message)
+        line = start.removesuffix("|") + ("" if is_repeated else escape_text(condition.message))
+        if is_repeated or len(_INDENT + line) <= columns:
+            lines.append(line.rstrip())
+        else:
+            lines += [start.removesuffix("|").rstrip(), _INDENT + escape_text(condition.message)]
+    return lines
+
+
+def _format_replicas(
+    replicas: Sequence[Replica], conditions: Sequence[Condition], now: datetime, columns: int
+) -> list[str]:
+    if not replicas:
+        return ["none"]
+    heading = ("POD", "READY", "STATE", "ROLE", "REVISION", "LAG", "MEMORY", "RESTARTS", "AGE", "NODE")
+    rows = [
+        (
+            replica.name,
+            "yes" if replica.ready else "no",
+            replica.state,
+            None if replica.role == "none" else replica.role,
+            replica.revision,
+            format_lag(replica.lag_seconds),
+            _format_memory(replica),
+            replica.restarts,
+            _age(replica.created, now),
+            replica.node,
+        )
+        for replica in replicas
+    ]
+    pods_by_message: dict[str, list[str]] = {}
+    for replica in replicas:
+        if replica.message and not any(replica.message in condition.message for condition in conditions):
+            pods_by_message.setdefault(replica.message, []).append(replica.name)
+    notes = [f"{', '.join(pods)}: {message}" for message, pods in pods_by_message.items()]
+    return [*format_table([heading, *rows]), *(line for note in notes for line in _wrap(note, columns))]
+
+
+def _format_memory(replica: Replica) -> str:
+    used = MISSING if replica.memory_bytes is None else format_size(replica.memory_bytes)
+    return used if replica.memory_limit is None else f"{used}/{replica.memory_limit}"
+
+
+def _format_events(events: Sequence[Event], now: datetime, columns: int) -> list[str]:
+    if not events:
+        return ["none"]
+    rows = [
+        (_age(each.time, now), each.type, each.reason + (f" (x{each.count})" if each.count > 1 else ""), each.message)
+        for each in events
+    ]
+    lines = format_table([("AGE", "TYPE", "REASON", "MESSAGE"), *rows])
+    limit = max(columns - len(_INDENT), lines[0].index("MESSAGE") + _MIN_MESSAGE_COLUMNS)
+    return [shorten(line, limit) for line in lines]
+
+
+def _format_steps(report: Report, steps: Sequence[Step]) -> Iterator[str]:
+    if not steps:
+        ready = report.find_condition("Ready")
+        yield "Nothing: the store is ready." if ready and ready.status == "True" else "Read the message of Ready."
+    for step in steps:
+        yield f"- {escape_text(step.text)}"
+        if step.command is not None:
+            yield f"{_INDENT}Run: {escape_text(step.command)}"
+        if step.runbook is not None:
+            yield f"{_INDENT}See: {step.runbook}"
+
+
+def _wrap(text: str, columns: int) -> list[str]:
+    width = max(columns - len(_INDENT), _MIN_MESSAGE_COLUMNS)
+    return textwrap.wrap(
+        escape_text(text), width, subsequent_indent=_INDENT, break_long_words=False, break_on_hyphens=False
+    )
+
+
+def _age(time: datetime, now: datetime) -> str:
+    return format_duration((now - time).total_seconds())

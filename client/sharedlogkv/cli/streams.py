@@ -1,0 +1,78 @@
+"""Standard input, output and error. Results go to the output at once; notes and errors go to standard error."""
+
+import json
+import logging
+import os
+import sys
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.text import escape_text
+
+_INPUT: Final = 0
+_OUTPUT: Final = 1
+
+
+def read_input(path: str | None, *, what: str) -> bytes:
+    """Return the content of a file, or of standard input if `path` is None or `-`."""
+    try:
+        if path is not None and path != "-":
+            return Path(path).read_bytes()
+        if os.isatty(_INPUT):
+            note(f"type {what}, and end it with Ctrl-D")
+        with open(_INPUT, "rb", closefd=False) as stream:
+            return stream.read()
+    except OSError as error:
+        source = path or "standard input"
+        raise CommandFailed(f"can't read {what} from {source}: {error.strerror}", ExitStatus.USAGE) from error
+
+
+def is_terminal() -> bool:
+    """Return True if the output goes to a terminal."""
+    return os.isatty(_OUTPUT)
+
+
+def write(data: bytes) -> None:
+    """Write to the output without a buffer.
+
+    Raises:
+        BrokenPipeError: the reader has ended.
+        CommandFailed: the write has failed for another reason.
+    """
+    rest = memoryview(data)
+    try:
+        while rest:
+            rest = rest[os.write(_OUTPUT, rest) :]
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        raise CommandFailed(f"can't write the output: {error.strerror}") from error
+
+
+def write_lines(lines: Iterable[str]) -> None:
+    """Write lines that are already escaped."""
+    write("".join(f"{line}\n" for line in lines).encode())
+
+
+def write_json(document: object) -> None:
+    """Write a document as one line of ASCII."""
+    write_lines([json.dumps(document, separators=(",", ":"))])
+
+
+def note(message: str) -> None:
+    """Write one line to standard error."""
+    print(f"slkv: {escape_text(message)}", file=sys.stderr)
+
+
+class NoteHandler(logging.Handler):
+    """Shows the client's log messages, such as the cause of a retry. An immediate repetition is left out."""
+
+    _last = ""
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """See `logging.Handler`."""
+        if (message := record.getMessage()) != self._last:
+            note(message)
+        self._last = message

@@ -1,0 +1,85 @@
+"""Formats text for a terminal: escapes, tables, sizes and durations."""
+
+import itertools
+import unicodedata
+from collections.abc import Sequence
+from typing import Final
+
+MISSING: Final = "-"
+"""Stands in a table for a value that is not known."""
+
+_GAP: Final = "   "
+_UNDECODABLE: Final = range(0xDC80, 0xDD00)  # `surrogateescape` maps the bytes 0x80 to 0xff here (PEP 383)
+
+
+def escape_bytes(data: bytes) -> str:
+    """Return a key or a value as one line of printable text. Different bytes give different text."""
+    return escape_text(data.replace(b"\\", b"\\\\").decode("utf-8", "surrogateescape"))
+
+
+def escape_text(text: str) -> str:
+    """Return `text` with an escape for each character that could move the cursor, or change colours or direction."""
+    return text if text.isprintable() else "".join(map(_escape_character, text))
+
+
+def _escape_character(character: str) -> str:
+    code = ord(character)
+    if character.isprintable():
+        return character
+    if code in _UNDECODABLE:
+        return f"\\x{code & 0xFF:02x}"
+    if 0x80 <= code <= 0xFF:  # `\x9b` would look like the single byte
+        return f"\\u{code:04x}"
+    return character.encode("unicode_escape").decode()
+
+
+def shorten(text: str, limit: int) -> str:
+    """Return `text`, or its beginning and `...` if it has more than `limit` characters."""
+    return text if len(text) <= limit else f"{text[: limit - 3]}..."
+
+
+def format_table(rows: Sequence[Sequence[object]]) -> list[str]:
+    """Return the lines of a table with aligned columns. Cells are escaped, and None is shown as `MISSING`."""
+    cells = [[MISSING if cell is None else escape_text(str(cell)) for cell in row] for row in rows]
+    widths = [max(map(_measure, column)) for column in itertools.zip_longest(*cells, fillvalue="")]
+    return [
+        _GAP.join(cell + " " * (width - _measure(cell)) for cell, width in zip(row, widths, strict=False)).rstrip()
+        for row in cells
+    ]
+
+
+def _measure(text: str) -> int:
+    """Return the number of terminal columns that `text` takes (Unicode Standard Annex 11)."""
+    if text.isascii():
+        return len(text)
+    spacing = (character for character in text if not unicodedata.combining(character))
+    return sum(2 if unicodedata.east_asian_width(character) in "WF" else 1 for character in spacing)
+
+
+def format_size(size_bytes: int) -> str:
+    """Return a size with the units of Kubernetes: `512B`, `1.5Ki`, `61Mi`."""
+    size, unit = float(size_bytes), "B"
+    for larger in ("Ki", "Mi", "Gi", "Ti"):
+        if size >= 1024:
+            size, unit = size / 1024, larger
+    return f"{round(size, 1 if size < 10 else 0):g}{unit}"
+
+
+def format_duration(seconds: float) -> str:
+    """Return a duration as kubectl shows an age: `90s`, `5m`, `3h`, `12d`."""
+    for unit, unit_seconds in (("d", 86400), ("h", 3600), ("m", 60)):
+        if seconds >= 2 * unit_seconds:
+            return f"{int(seconds // unit_seconds)}{unit}"
+    return f"{max(0, int(seconds))}s"
+
+
+def format_count(count: int, noun: str) -> str:
+    """Return `1 key` or `1,200 keys`."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def format_lag(lag_seconds: float | None) -> str | None:
+    """Return a lag, in milliseconds if it is short. Return None if it is not known."""
+    if lag_seconds is None:
+        return None
+    return f"{lag_seconds * 1000:.0f}ms" if lag_seconds < 2 else format_duration(lag_seconds)

@@ -1,0 +1,57 @@
+"""`kubectl slkv` finds a store, reaches it through port-forward, and shows its state."""
+
+import json
+import re
+import subprocess
+from collections.abc import Callable
+from pathlib import Path
+
+from tests.support.cli import build_environ, list_examples, run_in_one_shell
+from tests.support.commands import run
+from tests.support.store import Store
+from tests.support.waiting import wait_until
+
+
+def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
+    make_store: Callable[[str], Store], tmp_path: Path
+) -> None:
+    store = make_store("settings")
+    store.apply(replicas=2)
+    cluster, namespace = store.cluster, store.namespace
+    cluster.kubectl("create", "rolebinding", "viewer", "--clusterrole=view", "--user=viewer", namespace=namespace)
+    kubeconfig = tmp_path / "kubeconfig"
+    kubeconfig.write_text(cluster.kubectl("config", "view", "--flatten", "--minify"))
+    environ = build_environ(KUBECONFIG=str(kubeconfig), SLKV_TOKEN="of-another-store")
+    run("kubectl", "config", "set-context", "--current", f"--namespace={namespace}", environ=environ)
+    store.await_ready()
+
+    examples = list_examples(of_plugin=True)
+    *outputs, screen = run_in_one_shell([command for command, _ in examples], environ)
+    assert outputs == [output for _, output in examples[:-1]]
+    assert re.findall(r"^\w+", screen, re.MULTILINE) == re.findall(r"^\w+", examples[-1][1], re.MULTILINE), screen
+    roles = re.findall(r"^  settings-\S+ +yes +Serving +(\w+) +2 +\d+m?s +\d+Mi ", screen, re.MULTILINE)
+    assert sorted(roles) == ["follower", "leader"], screen
+    assert "TopicCreated" in screen
+
+    context = cluster.kubectl("config", "current-context").strip()
+    options = (f"--kubeconfig={cluster.environment.kubeconfig}", f"--context={context}", "-n", namespace)
+    plugin, environ = ("kubectl", "slkv", *options), build_environ(KUBECONFIG="/dev/null")
+    report = json.loads(run(*plugin, "status", "settings", "--as=viewer", "-o", "json", environ=environ))
+    assert [(replica["ready"], replica["memoryBytes"]) for replica in report["replicas"]] == [(True, None)] * 2
+    assert ['secrets "settings-admin" is forbidden' in gap for gap in report["gaps"]] == [True]
+
+    output, notes = tmp_path / "output", tmp_path / "notes"
+    with (
+        output.open("w") as stdout,
+        notes.open("w") as stderr,
+        subprocess.Popen([*plugin, "watch", "settings"], env=environ, stdout=stdout, stderr=stderr) as watch,
+    ):
+        try:
+            wait_until(lambda: "watching" in notes.read_text(), what="the watch begins", timeout_seconds=30)
+            cluster.kubectl("delete", "pod", report["leader"]["name"], "--now", namespace=namespace)
+            run(*plugin, "put", "settings", "greeting", "--timeout=40", stdin="bye", environ=environ)
+            event = wait_until(output.read_text, what="the watch continues at another pod", timeout_seconds=40)
+        finally:
+            watch.terminate()
+    assert event.split()[1:] == ["put", "greeting", "bye"]
+    assert "resuming a watch" in notes.read_text()

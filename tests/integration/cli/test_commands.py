@@ -1,0 +1,209 @@
+"""`slkv` with real replicas. Tests of TLS, pipes, terminals and signals start a process; the others call `run`."""
+
+import json
+import os
+import pty
+import re
+import signal
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from sharedlogkv.cli.__main__ import run
+from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.client import Refused, Store
+from tests.support.access import token_of
+from tests.support.certificates import create_authority, issue
+from tests.support.cli import build_environ, list_examples, run_in_one_shell
+from tests.support.led_store import HTTP_PORT
+from tests.support.replica_process import running
+from tests.support.tls_store import TlsStore
+from tests.support.waiting import wait_until
+
+CLOSED_URL = "http://127.0.0.1:1"
+
+
+@dataclass(frozen=True)
+class Result:
+    """The end of a command."""
+
+    status: ExitStatus
+    output: str
+    notes: str
+
+
+Slkv = Callable[..., Result]
+
+
+@contextmanager
+def leading(*options: str) -> Iterator[str]:
+    """Yield the URL of an open store with a leader."""
+    with running("--write-mode", "Leader", *options) as replica:
+        wait_until(
+            lambda: json.loads(replica.get("/status", admin=True)[1])["leader"]["leaseHolds"],
+            what="the replica leads",
+            timeout_seconds=30,
+        )
+        yield f"http://127.0.0.1:{replica.http_port}"
+
+
+@pytest.fixture(scope="module")
+def settings() -> Iterator[dict[str, str]]:
+    """The variables for an open store with a short history."""
+    with leading("--history-bytes", "65536") as url:
+        yield {"SLKV_URL": url}
+
+
+@pytest.fixture(scope="module")
+def secure(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
+    """The variables for a store with TLS and users."""
+    folder, ca = tmp_path_factory.mktemp("store"), create_authority()
+    store = TlsStore(folder, issue(ca), ca, replicas=1)
+    [replica] = store.replicas
+    store.mount(issue(ca, names=["localhost", replica.host]), ca)
+    (folder / "ca.crt").write_text(ca.pem)
+    with store.running():
+        url = f"https://{replica.host}:{HTTP_PORT}"
+        yield {"SLKV_URL": url, "SLKV_TOKEN": token_of("shop"), "SLKV_CA_FILE": str(folder / "ca.crt")}
+
+
+@pytest.fixture
+def slkv(settings: dict[str, str], capfd: pytest.CaptureFixture[str]) -> Slkv:
+    """Runs a command line in this process. Keyword arguments replace variables."""
+    return lambda *words, **variables: Result(run(words, settings | variables), *capfd.readouterr())
+
+
+def start(settings: dict[str, str], *words: str) -> subprocess.Popen[bytes]:
+    """Start the command with three pipes. It gets SIGINT even if the tests run in the background."""
+    pipe, command = subprocess.PIPE, ["env", "--default-signal=INT", "slkv", *words]
+    return subprocess.Popen(command, env=build_environ(**settings), stdin=pipe, stdout=pipe, stderr=pipe)
+
+
+def test_every_example_prints_what_the_document_says() -> None:
+    def comparable(output: str) -> str:
+        text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", re.sub(r"Remaining +\d+s", "Remaining", output))
+        return re.sub(r"http://\S+( +Serving +\d+) .*", r"\1", re.sub(r"^URL +", "URL ", text))
+
+    examples = list_examples(of_plugin=False)
+    assert len(examples) > 15
+    with leading() as url:
+        outputs = run_in_one_shell([command for command, _ in examples], build_environ(SLKV_URL=url))
+    for (command, expected), output in zip(examples, outputs, strict=True):
+        assert comparable(output) == comparable(expected), command
+
+
+def test_all_bytes_pass_through_pipes_and_none_controls_a_terminal(secure: dict[str, str]) -> None:
+    key, value = os.fsdecode(b"bytes/../\xff %2F?"), bytes(range(256))
+    with start(secure, "put", key) as put:
+        assert put.communicate(value, timeout=60)[1] == b""
+    with start(secure, "get", key) as get:
+        assert get.communicate(timeout=60) == (value, b"")
+    screen, terminal = pty.openpty()
+    with os.fdopen(screen, "rb", buffering=0) as shown, os.fdopen(terminal, "wb") as stdout:
+        subprocess.run(["slkv", "get", key], env=build_environ(**secure), stdout=stdout, timeout=60, check=True)
+        lines = shown.readline() + shown.readline()
+    assert rb"\x1a\x1b\x1c" in lines
+    assert lines.endswith(b"\\xff\r\n")
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGPIPE])
+def test_a_watch_prints_at_once_and_ends_silently(settings: dict[str, str], slkv: Slkv, number: int) -> None:
+    with start(settings, "watch", "watched", "-o", "json") as watch:
+        assert watch.stdout
+        assert watch.stderr
+        try:
+            assert b"watching after revision" in watch.stderr.readline()
+            slkv("put", "watched", "1")
+            assert json.loads(watch.stdout.readline())["events"][0]["value"] == "1"
+            if number == signal.SIGPIPE:
+                watch.stdout.close()
+                slkv("put", "watched", "2")
+            else:
+                watch.send_signal(number)
+            assert watch.wait(timeout=30) == -number
+            assert watch.stderr.read() == b""
+        finally:
+            watch.kill()
+
+
+def test_keepalive_renews_a_lease_until_it_is_revoked(settings: dict[str, str], slkv: Slkv) -> None:
+    lease = slkv("lease", "grant", "9").output.strip()
+    with start(settings, "lease", "keepalive", lease) as keepalive:
+        assert keepalive.stdout
+        try:
+            assert keepalive.stdout.readline() == b"renewed for 9s\n"
+            assert slkv("lease", "revoke", lease).status is ExitStatus.OK
+            assert keepalive.wait(timeout=30) == ExitStatus.NOT_FOUND
+        finally:
+            keepalive.kill()
+
+
+def test_a_failed_condition_has_status_4_also_if_else_runs(slkv: Slkv, tmp_path: Path) -> None:
+    version = json.loads(slkv("put", "taken", "1", "--if-absent", "-o", "json").output)["version"]
+    assert slkv("put", "taken", "2", "--if-absent").status is ExitStatus.CONDITION_FAILED
+    assert slkv("del", "taken", "--if-version", str(version + 1)).status is ExitStatus.CONDITION_FAILED
+    (tmp_path / "txn").write_text('{"if": [{"key": "taken", "exists": false}], "else": [{"get": "taken"}]}')
+    result = slkv("txn", str(tmp_path / "txn"), "-o", "json")
+    assert result.status is ExitStatus.CONDITION_FAILED
+    assert json.loads(result.output)["results"] == [{"items": [{"key": "taken", "value": "1", "version": version}]}]
+
+
+@pytest.mark.parametrize(
+    ("variables", "status", "message"),
+    [
+        ({"SLKV_TOKEN": "wrong"}, ExitStatus.ACCESS_DENIED, "unauthenticated"),
+        ({"SLKV_CA_FILE": ""}, ExitStatus.FAILED, "is not trusted"),
+    ],
+)
+def test_a_refusal_is_one_line(secure: dict[str, str], variables: dict[str, str], status: int, message: str) -> None:
+    with start(secure | variables, "get", "key") as get:
+        output, notes = get.communicate(timeout=60)
+    assert (get.returncode, output, notes.count(b"\n")) == (status, b"", 1)
+    assert message in notes.decode()
+
+
+def test_a_token_file_takes_precedence_and_may_be_a_pipe(secure: dict[str, str]) -> None:
+    with start(secure | {"SLKV_TOKEN": "wrong"}, "status", "--token-file", "/dev/stdin", "--timeout", "30") as status:
+        assert b"Serving" in status.communicate(f"{token_of('shop')}\n".encode(), timeout=60)[0]
+
+
+def test_commands_skip_a_closed_url_and_status_reports_it(slkv: Slkv, settings: dict[str, str]) -> None:
+    urls = f"{CLOSED_URL},{settings['SLKV_URL']}"
+    assert slkv("put", "key", "value", SLKV_URL=urls).status is ExitStatus.OK
+    result = slkv("status", "-o", "json", "--timeout", "3", SLKV_URL=urls)
+    closed, serving = json.loads(result.output)["endpoints"]
+    assert (result.status, closed["state"], serving["state"]) == (ExitStatus.UNAVAILABLE, "Failed", "Serving")
+    assert serving["lagSeconds"] is not None
+
+
+def test_a_read_only_store_is_read_with_its_own_consistency(slkv: Slkv) -> None:
+    with running("--write-mode", "ReadOnly") as replica:
+        url = f"http://127.0.0.1:{replica.http_port}"
+        assert slkv("get", "key", SLKV_URL=url).status is ExitStatus.NOT_FOUND
+        assert slkv("history", SLKV_URL=url).status is ExitStatus.OK
+        assert "ReadOnly" in slkv("status", SLKV_URL=url).output
+
+
+def test_a_revision_before_the_history_has_status_8(slkv: Slkv) -> None:
+    for letter in "abcdef":
+        slkv("put", "large", letter * 30_000)
+    assert slkv("history", "--from", "1").status is ExitStatus.HISTORY_GONE
+    result = slkv("history", "large")
+    assert "fff" in result.output
+    assert "remembers only the changes after revision" in result.notes
+
+
+@pytest.mark.asyncio
+async def test_the_certificate_must_have_the_server_name_of_a_tunnel(secure: dict[str, str]) -> None:
+    def connect(name: str) -> Store:
+        url, token, ca_file = secure["SLKV_URL"], secure["SLKV_TOKEN"], secure["SLKV_CA_FILE"]
+        return Store(url, bearer_token=token, ca_file=ca_file, server_name=name)
+
+    async with connect("localhost") as store, connect("other.default.svc") as other:
+        assert await store.get("missing") is None
+        with pytest.raises(Refused, match="not trusted"):
+            await other.get("missing")

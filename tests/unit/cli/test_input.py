@@ -1,0 +1,116 @@
+"""The command line, the settings, and the input of `slkv txn`."""
+
+import re
+import subprocess
+import sys
+
+import pytest
+
+from sharedlogkv.cli.__main__ import run
+from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.transaction_input import Transaction, parse_transaction
+from sharedlogkv.client import Compare, Delete, Get, Put
+from tests.support.cli import DOCUMENT
+
+URL = {"SLKV_URL": "https://127.0.0.1:1"}
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "-n shop -o json put settings key value --ttl 2m",
+        "put settings key value -n shop -o json --ttl 120",
+        "put -n shop settings key --ttl 120s -o json value",
+        "put settings --ttl 2m -n shop -o json -- key value",
+    ],
+)
+def test_options_may_stand_anywhere(line: str) -> None:
+    arguments = parse_arguments(line.split(), {}, is_plugin=True)
+    assert (arguments.store, arguments.key, arguments.value) == ("settings", b"key", b"value")
+    assert (arguments.namespace, arguments.output, arguments.ttl_seconds) == ("shop", "json", 120)
+
+
+def test_an_option_overrides_its_variable_and_the_plugin_ignores_variables() -> None:
+    environ = {"SLKV_CA_FILE": "a", "SLKV_TOKEN_FILE": "b"}
+    arguments = parse_arguments(["--ca-file", "c", "lease", "ls"], environ, is_plugin=False)
+    assert (arguments.ca_file, arguments.token_file) == ("c", "b")
+    arguments = parse_arguments(["ls", "settings"], environ, is_plugin=True)
+    assert (arguments.ca_file, arguments.token_file) == (None, None)
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["del", "--prefix", ""],
+        ["del", "a", "--prefix", "--if-version", "3"],
+        ["put", "a", "b", "--if-version", "0"],
+        ["put", "a", "b", "--ttl", "soon"],
+        ["ls", "--timeout", "nan"],
+        ["lease"],
+    ],
+)
+def test_wrong_arguments_end_with_status_2(words: list[str]) -> None:
+    with pytest.raises(SystemExit, match=r"^2$"):
+        parse_arguments(words, URL, is_plugin=False)
+
+
+@pytest.mark.parametrize(
+    ("environ", "message"),
+    [
+        ({}, "set SLKV_URL"),
+        ({"SLKV_URL": "localhost:8080"}, "must begin with http"),
+        ({**URL, "SLKV_TOKEN": "s3cret\nword"}, "SLKV_TOKEN must contain only the token"),
+        ({**URL, "SLKV_TOKEN_FILE": "/no/file"}, "can't read the token from /no/file"),
+        ({**URL, "SLKV_CA_FILE": __file__}, "can't load"),
+    ],
+)
+def test_a_wrong_setting_is_named_in_one_line(
+    environ: dict[str, str], message: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(["get", "key"], environ) is ExitStatus.USAGE
+    [line] = capsys.readouterr().err.splitlines()
+    assert message in line
+    assert "s3cret" not in line
+
+
+def test_help_does_not_load_the_client() -> None:
+    command = [sys.executable, "-X", "importtime", "-m", "sharedlogkv.cli", "--help"]
+    imports = subprocess.run(command, capture_output=True, text=True, check=True).stderr
+    assert "argparse" in imports
+    assert "aiohttp" not in imports
+
+
+def test_the_document_lists_every_exit_status() -> None:
+    assert list(map(int, re.findall(r"^\| (\d+) \|", DOCUMENT, re.MULTILINE))) == list(ExitStatus)
+
+
+def test_a_transaction_has_the_form_of_the_http_api() -> None:
+    document = b"""{"if": [{"keyBase64": "/w==", "version": 3, "value": "x"}], "else": [],
+        "then": [{"put": "a", "valueBase64": "AA==", "ttl": 5}, {"delete": "b", "prefix": true}, {"get": "c"}]}"""
+    assert parse_transaction(document) == Transaction(
+        [Compare(b"\xff", version=3, value=b"x")],
+        [Put(b"a", b"\0", ttl_seconds=5), Delete(b"b", prefix=True), Get(b"c")],
+        [],
+    )
+    assert parse_transaction(b"{}").else_ is None
+
+
+@pytest.mark.parametrize(
+    ("document", "message"),
+    [
+        (b"", "not JSON"),
+        (b"[]", "expected an object"),
+        (b'{"iff": []}', "'iff' is not expected"),
+        (b'{"if": [{"key": "a", "exists": true}], "if": []}', "repeats"),
+        (b'{"if": [{"key": "a"}]}', r"if\[0\]: a condition needs"),
+        (b'{"if": [{"key": "a", "version": true}]}', "version must be a whole number"),
+        (b'{"then": [{"put": "a"}]}', "a put needs a value"),
+        (b'{"then": [{"delete": "a", "prefix": "no"}]}', "prefix must be true or false"),
+        (b'{"then": [{"delete": "a", "get": "b"}]}', "'get' is not expected"),
+        (b'{"else": [{"get": "a"}, {"getBase64": "?"}]}', r"else\[1\]"),
+    ],
+)
+def test_a_malformed_transaction_is_refused(document: bytes, message: str) -> None:
+    with pytest.raises(CommandFailed, match=message):
+        parse_transaction(document)

@@ -1,0 +1,200 @@
+"""The screen of `kubectl slkv status`, for healthy and broken stores."""
+
+import json
+import re
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from sharedlogkv.cli.plugin.next_steps import STEPS, choose_next_steps
+from sharedlogkv.cli.plugin.report import Report, build_report
+from sharedlogkv.cli.plugin.screen import build_document, format_screen
+from sharedlogkv_operator.core.reasons import Reason
+from tests.support.cli import list_examples
+from tests.support.operator_objects import Manifest
+
+NOW = datetime(2026, 1, 1, 15, tzinfo=UTC)
+CREATED = "2026-01-01T12:00:00Z"
+LEADER, FOLLOWER = "settings-75d8cdb6-ztmnq", "settings-75d8cdb6-vvmjn"
+TOPIC_ID = "EfQHAgM9RDyAw0pwGCLSgg"
+HEALTHY = {
+    "Ready": ("True", "Serving", "2 replicas serve"),
+    "Available": ("True", "Serving", "the store serves reads and writes"),
+    "LeaderElected": ("True", "Elected", f"{LEADER} leads, term 6"),
+    "TopicReady": ("True", "TopicBound", f"bound to topic default.settings, id {TOPIC_ID}"),
+    "Reconciling": ("False", "Settled", ""),
+    "Stalled": ("False", "NotStalled", ""),
+}
+
+
+def build_store(**conditions: tuple[str, str, str]) -> Manifest:
+    """Return a healthy store. The arguments replace the status, the reason and the message of conditions."""
+    common = {"lastTransitionTime": CREATED, "observedGeneration": 1}
+    return {
+        "metadata": {"name": "settings", "namespace": "default", "creationTimestamp": CREATED, "generation": 1},
+        "spec": {"kafka": {"bootstrapServers": "kafka.kafka.svc:9092"}},
+        "status": {
+            "endpoint": "https://settings.default.svc",
+            "replicaSummary": "2/2",
+            "leader": {"name": LEADER, "term": 6},
+            "topic": {"id": TOPIC_ID, "origin": "Created"},
+            "conditions": [
+                {"type": type_, "status": status, "reason": reason, "message": message, **common}
+                for type_, (status, reason, message) in (HEALTHY | conditions).items()
+            ],
+        },
+    }
+
+
+def build_pod(name: str, **container: object) -> Manifest:
+    """Return a ready pod, or with arguments a pod whose container has this status."""
+    limits = {"limits": {"memory": "512Mi"}}
+    return {
+        "metadata": {"name": name, "creationTimestamp": CREATED},
+        "spec": {"nodeName": "node1", "containers": [{"name": "sidecar"}, {"name": "replica", "resources": limits}]},
+        "status": {
+            "phase": "Running",
+            "conditions": [{"type": "Ready", "status": str(not container)}],
+            "containerStatuses": [{"name": "replica", "restartCount": 0, "state": {"running": {}}, **container}],
+        },
+    }
+
+
+def build_status(role: str, *, leader: str | None = LEADER, term: int = 6) -> Manifest:
+    """Return the `/status` of a replica that serves."""
+    return {
+        "ready": True,
+        "reason": "Serving",
+        "message": "serving",
+        "log": {"lagSeconds": 0.0, "unavailableSeconds": 0.0},
+        "leader": {"role": role, "name": leader, "term": term},
+        "load": {"memoryBytes": 61 << 20},
+        "store": {"revision": 2, "keys": 1, "sizeBytes": 313, "maxBytes": 256 << 20},
+    }
+
+
+def build_event(message: str, time: str = "2026-01-01T14:40:00Z") -> Manifest:
+    return {"type": "Normal", "reason": "Elected", "message": message, "lastTimestamp": time, "involvedObject": {}}
+
+
+def report_on(store: Manifest, **changes: Any) -> Report:
+    """Return the report on a store with two healthy replicas. Keyword arguments go to `build_report`."""
+    healthy = {
+        "pods": [build_pod(LEADER), build_pod(FOLLOWER)],
+        "statuses": {LEADER: build_status("leader"), FOLLOWER: build_status("follower")},
+        "events": [build_event(f"{LEADER} leads, term 6")],
+        "gaps": [],
+    }
+    return build_report(store, **(healthy | changes))
+
+
+def show(report: Report, options: Sequence[str] = ()) -> str:
+    steps = choose_next_steps(report, options=options)
+    return "".join(f"{line}\n" for line in format_screen(report, steps, now=NOW, columns=120))
+
+
+def list_runbook_sections(report: Report) -> list[str]:
+    return [str(step.runbook).partition("#")[2] for step in choose_next_steps(report)]
+
+
+def test_a_healthy_store_looks_as_in_the_document() -> None:
+    assert show(report_on(build_store())) == list_examples(of_plugin=True)[-1][1]
+
+
+def test_json_has_camel_case_names_and_times_as_in_kubernetes() -> None:
+    document = json.loads(json.dumps(build_document(report_on(build_store()), [])))
+    assert (document["writeMode"], document["created"], document["nextSteps"]) == ("Leader", CREATED, [])
+    assert document["replicas"][0]["memoryBytes"] == 61 << 20
+
+
+def test_a_store_without_a_status_points_to_the_operator() -> None:
+    store = build_store()
+    del store["status"]
+    screen = show(report_on(store, pods=[], statuses={}, events=[]))
+    assert "Not reconciled: the operator has not seen this store yet" in screen
+    assert "default.settings (not bound yet)" in screen
+    assert "app.kubernetes.io/name=sharedlogkv-operator" in screen
+
+
+def test_conditions_of_an_earlier_spec_do_not_count_as_ready() -> None:
+    store = build_store()
+    store["metadata"]["generation"] = store["status"]["observedGeneration"] = 2
+    assert "Not reconciled: the conditions describe an earlier spec" in show(report_on(store))
+    assert list_runbook_sections(report_on(store)) == ["progressing"]
+
+
+def test_the_command_for_a_suspended_store_names_the_same_cluster() -> None:
+    store = build_store(Ready=("True", "Suspended", "no replica runs"), Available=("False", "Suspended", ""))
+    store["spec"]["suspend"] = True
+    screen = show(report_on(store, pods=[], statuses={}), options=["--context=my prod"])
+    assert screen.count("Run: ") == 1
+    assert "Run: kubectl '--context=my prod' -n default patch slkv settings" in screen
+    assert """--patch '{"spec":{"suspend":false}}'""" in screen
+
+
+def test_a_stalled_store_has_its_whole_message_once_and_one_step() -> None:
+    lost = ("False", "TopicLost", "the topic is gone; " * 10 + "run: kubectl annotate")
+    store = build_store(
+        Ready=lost, TopicReady=lost, Stalled=("True", *lost[1:]), Available=("False", "ReplicasNotReady", "")
+    )
+    report = report_on(store, statuses={})
+    assert show(report).count(lost[2]) == 1
+    assert list_runbook_sections(report) == ["topiclost"]
+
+
+@pytest.mark.parametrize(
+    ("condition", "section"),
+    [
+        ({"TopicReady": ("True", "ForeignRecords", "")}, "foreignrecords"),
+        ({"Available": ("Unknown", "LeaderUnknown", "")}, "leaderunknown"),
+        ({"Paused": ("True", "Planning", "")}, "paused-planning"),
+        ({"ScalingLimited": ("True", "AtMaximum", "")}, "when-replicas-are-scaled"),
+    ],
+)
+def test_a_warning_of_a_ready_store_has_a_step(condition: dict[str, tuple[str, str, str]], section: str) -> None:
+    assert list_runbook_sections(report_on(build_store(**condition))) == [section]
+
+
+def test_a_pod_without_enough_memory_is_not_told_to_wait() -> None:
+    pod = build_pod(
+        FOLLOWER, state={"waiting": {"reason": "CrashLoopBackOff"}}, lastState={"terminated": {"reason": "OOMKilled"}}
+    )
+    report = report_on(build_store(Ready=("False", "ReplicasNotReady", "")), pods=[pod], statuses={})
+    assert re.search(rf"{FOLLOWER} +no +OOMKilled +- +- +- +-/512Mi", show(report))
+    assert [step.text for step in choose_next_steps(report)] == [
+        "A replica ran out of memory. Raise spec.resources.limits.memory."
+    ]
+
+
+def test_the_replicas_overrule_an_outdated_resource() -> None:
+    statuses = {LEADER: build_status("leader"), FOLLOWER: build_status("leader", leader=FOLLOWER, term=9)}
+    assert f"Leader     {FOLLOWER}, term 9" in show(report_on(build_store(), statuses=statuses))
+    leaderless = report_on(build_store(), statuses={LEADER: build_status("follower", leader=None)})
+    assert "Leader     none" in show(leaderless)
+    assert list_runbook_sections(leaderless) == ["the-operator"]
+    assert list_runbook_sections(report_on(build_store(), pods=[build_pod(LEADER)])) == ["the-operator"]
+
+
+def test_parts_that_could_not_be_read_are_named_and_not_shown_as_empty() -> None:
+    screen = show(report_on(build_store(), pods=None, statuses={}, events=None, gaps=["Replicas: forbidden"]))
+    assert re.findall(r"\n\n(.*)", screen) == ["Conditions", "Not shown", "What to do next"]
+    assert f"Leader     {LEADER}, term 6" in screen
+
+
+def test_the_last_five_events_are_shown_in_order_and_escaped() -> None:
+    events = [build_event(f"\x1b[2J{minute}", f"2026-01-01T14:0{minute}:00Z") for minute in (3, 6, 1, 5, 0, 4, 2)]
+    screen = show(report_on(build_store(Ready=("True", "Serving", "\x1b[2J")), events=events))
+    assert re.findall(r"\\x1b\[2J(\d)", screen) == list("23456")
+    assert "\x1b" not in screen
+
+
+def test_every_problem_that_the_operator_reports_has_a_step_and_a_section_in_the_runbook() -> None:
+    assert set(STEPS) == {reason.value for reason in Reason} - {reason for _, reason, _ in HEALTHY.values()}
+    runbook = (Path(__file__).parents[3] / "docs/operations.md").read_text()
+    anchors = {re.sub(r",? ", "-", title.lower()) for title in re.findall(r"^#+ (.*)$", runbook, re.MULTILINE)}
+    for reason in STEPS:
+        [section] = list_runbook_sections(report_on(build_store(Ready=("False", reason, ""))))
+        assert section in anchors
