@@ -11,7 +11,8 @@ info:
     request and go on with that of the last answer, whatever its status. Every answer also says how far the replica is
     behind the log, in milliseconds. A refusal by access control has neither token nor lag.
 
-    Conditional writes and idempotency keys are of stores with `writeMode: Leader`; others refuse them with 501.
+    Conditional writes, idempotency keys, transactions and leases need `writeMode: Leader`. Other stores refuse them
+    with 501.
 
     Every error is a problem document (RFC 9457) whose `type` tells machines what happened. Beside the answers listed
     with each operation, a request with another method gets 405 with `Allow`, and another path 404.
@@ -30,6 +31,12 @@ tags:
     description: One key at a time.
   - name: listing
     description: Ranges of keys.
+  - name: transactions
+    description: Several keys in one step.
+  - name: watches
+    description: Streams of changes.
+  - name: leases
+    description: Keys that expire.
   - name: description
     description: The interface itself.
 
@@ -47,10 +54,14 @@ paths:
         - $ref: "#/components/parameters/timeout"
         - $ref: "#/components/parameters/token"
         - $ref: "#/components/parameters/ifNoneMatch"
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/revision"
+        - $ref: "#/components/parameters/format"
       responses:
         "200":
           description: The value.
           headers: &value-headers
+            SLKV-Lease: {$ref: "#/components/headers/Lease"}
             Date: {$ref: "#/components/headers/Date"}
             ETag: {$ref: "#/components/headers/ETag"}
             SLKV-Token: {$ref: "#/components/headers/ReadToken"}
@@ -60,15 +71,19 @@ paths:
             application/octet-stream:
               schema:
                 description: The bytes that were written.
+            application/json:
+              schema:
+                description: The same bytes, if the request asks for JSON.
         "304":
-          description: The client has this version already.
+          description: The client has this version already, also after `wait`.
           headers: *value-headers
         "400": {$ref: "#/components/responses/BadRead"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "404": {$ref: "#/components/responses/KeyNotFound"}
+        "406": {$ref: "#/components/responses/NotJson"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
-        "410": {$ref: "#/components/responses/TokenOfAnotherLog"}
+        "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/UriTooLong"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
@@ -88,6 +103,9 @@ paths:
         - $ref: "#/components/parameters/timeout"
         - $ref: "#/components/parameters/token"
         - $ref: "#/components/parameters/ifNoneMatch"
+        - $ref: "#/components/parameters/wait"
+        - $ref: "#/components/parameters/revision"
+        - $ref: "#/components/parameters/format"
       responses:
         "200":
           description: The value exists.
@@ -99,6 +117,7 @@ paths:
         "401": {$ref: "#/components/responses/HeadProblem"}
         "403": {$ref: "#/components/responses/HeadProblem"}
         "404": {$ref: "#/components/responses/HeadProblem"}
+        "406": {$ref: "#/components/responses/HeadProblem"}
         "408": {$ref: "#/components/responses/HeadProblem"}
         "410": {$ref: "#/components/responses/HeadProblem"}
         "413": {$ref: "#/components/responses/HeadProblem"}
@@ -116,7 +135,9 @@ paths:
       description: |
         Answered once the log has acknowledged the record. The content's type and encoding are not kept. A condition
         that the store does not know (`If-Unmodified-Since`; without a leader any) is refused, never passed over.
-      parameters: &write-parameters
+      parameters:
+        - $ref: "#/components/parameters/ttl"
+        - $ref: "#/components/parameters/lease"
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatchOfWrite"
         - $ref: "#/components/parameters/idempotencyKey"
@@ -136,9 +157,11 @@ paths:
             SLKV-Token: {$ref: "#/components/headers/WriteToken"}
             SLKV-Lag-Ms: {$ref: "#/components/headers/LagIfKnown"}
             Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
+            SLKV-Lease: {$ref: "#/components/headers/Lease"}
         "400": {$ref: "#/components/responses/BadWrite"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/WriteForbidden"}
+        "404": {$ref: "#/components/responses/LeaseNotFound"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
         "412": {$ref: "#/components/responses/PreconditionFailed"}
         "413": {$ref: "#/components/responses/TooLarge"}
@@ -156,7 +179,10 @@ paths:
       tags: [keys]
       summary: Delete a key.
       description: Without a condition it succeeds also if there is no such key.
-      parameters: *write-parameters
+      parameters:
+        - $ref: "#/components/parameters/ifMatch"
+        - $ref: "#/components/parameters/ifNoneMatchOfWrite"
+        - $ref: "#/components/parameters/idempotencyKey"
       responses: *write-responses
 
   /v1/kv:
@@ -165,8 +191,8 @@ paths:
       tags: [listing]
       summary: List keys and values in the byte order of the keys.
       description: |
-        One page; the next one is asked for with `cursor` and otherwise the same parameters. Pages are no snapshot: each
-        is read from the state of its moment. A key that exists from the first page to the last is listed exactly once.
+        One page; the next one is asked for with `cursor` and otherwise the same parameters. All pages show the
+        revision of the first page. Every replica accepts a cursor while its history has this revision.
         A page ends at `limit` items or at about 1 MiB of keys and values, but has at least one item if there is one.
         Keys that the caller may not read are left out.
       parameters: &listing-parameters
@@ -175,6 +201,7 @@ paths:
         - $ref: "#/components/parameters/end"
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/revision"
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/maxLag"
         - $ref: "#/components/parameters/timeout"
@@ -194,7 +221,7 @@ paths:
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
         "408": {$ref: "#/components/responses/RequestTimeout"}
-        "410": {$ref: "#/components/responses/TokenOfAnotherLog"}
+        "410": {$ref: "#/components/responses/Gone"}
         "413": {$ref: "#/components/responses/TooLarge"}
         "414": {$ref: "#/components/responses/UriTooLong"}
         "429": {$ref: "#/components/responses/TooManyRequests"}
@@ -225,6 +252,258 @@ paths:
         "501": {$ref: "#/components/responses/HeadProblem"}
         "503": {$ref: "#/components/responses/HeadProblem"}
         "504": {$ref: "#/components/responses/HeadProblem"}
+
+  /v1/txn:
+    post:
+      operationId: runTransaction
+      tags: [transactions]
+      summary: Check, read and change several keys in one step.
+      description: |
+        The conditions see the state before the transaction. The operations run in order, and all changes get one
+        revision. One list must not write a key twice, or put a key below a prefix that it deletes. The changes must
+        fit one batch of the log. All `get` operations together return at most 1,000 keys and 2 MiB.
+      parameters:
+        - $ref: "#/components/parameters/idempotencyKey"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema: {$ref: "#/components/schemas/Transaction"}
+      responses:
+        "200":
+          description: The operations of `then` or of `else` have run.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+            SLKV-Token: {$ref: "#/components/headers/WriteToken"}
+            SLKV-Lag-Ms: {$ref: "#/components/headers/LagIfKnown"}
+            Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/TransactionResult"}
+        "400": {$ref: "#/components/responses/BadWrite"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/WriteForbidden"}
+        "404": {$ref: "#/components/responses/LeaseNotFound"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "412": {$ref: "#/components/responses/PreconditionFailed"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "422": {$ref: "#/components/responses/IdempotencyKeyReused"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "501": {$ref: "#/components/responses/ConditionsUnsupported"}
+        "503": {$ref: "#/components/responses/WriteUnavailable"}
+        "504": {$ref: "#/components/responses/OutcomeUnknown"}
+        "507": {$ref: "#/components/responses/StoreFull"}
+
+  /v1/watch:
+    get:
+      operationId: watchKeys
+      tags: [watches]
+      summary: Follow the changes of a key or a range.
+      description: |
+        The answer does not end while the watch works. If it ends, resume at any replica, with the revision of the last
+        line as `from`. Keys that the caller may not read are left out.
+      parameters:
+        - $ref: "#/components/parameters/watchedKey"
+        - $ref: "#/components/parameters/prefix"
+        - $ref: "#/components/parameters/start"
+        - $ref: "#/components/parameters/end"
+        - $ref: "#/components/parameters/from"
+        - $ref: "#/components/parameters/previous"
+        - $ref: "#/components/parameters/progress"
+        - $ref: "#/components/parameters/lastEventId"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: A stream of lines.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+            SLKV-Token: {$ref: "#/components/headers/ReadToken"}
+            SLKV-Lag-Ms: {$ref: "#/components/headers/Lag"}
+          content:
+            application/x-ndjson:
+              schema: {$ref: "#/components/schemas/WatchLine"}
+            text/event-stream:
+              schema:
+                description: |
+                  Each line is the `data` of an event, and its revision is the `id`. Transactions are plain messages.
+                  The first line and progress lines have the type `progress`; the last line has the type `problem`.
+                type: string
+        "400": {$ref: "#/components/responses/BadRead"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "501": {$ref: "#/components/responses/ConditionsUnsupported"}
+        "503": {$ref: "#/components/responses/ReadUnavailable"}
+        "504": {$ref: "#/components/responses/ReadTimeout"}
+
+  /v1/leases:
+    post:
+      operationId: grantLease
+      tags: [leases]
+      summary: Create a lease.
+      parameters:
+        - name: ttl
+          in: query
+          required: true
+          description: The lease ends after so many seconds without a keepalive.
+          schema: {$ref: "#/components/schemas/Ttl"}
+        - $ref: "#/components/parameters/idempotencyKey"
+      responses:
+        "201":
+          description: The new lease.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+            SLKV-Token: {$ref: "#/components/headers/WriteToken"}
+            SLKV-Lag-Ms: {$ref: "#/components/headers/LagIfKnown"}
+            SLKV-Lease: {$ref: "#/components/headers/Lease"}
+            Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
+            Location:
+              description: The path of the lease.
+              required: true
+              schema:
+                type: string
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Lease"}
+        "400": {$ref: "#/components/responses/BadWrite"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/WriteForbidden"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "422": {$ref: "#/components/responses/IdempotencyKeyReused"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "501": {$ref: "#/components/responses/ConditionsUnsupported"}
+        "503": {$ref: "#/components/responses/WriteUnavailable"}
+        "504": {$ref: "#/components/responses/OutcomeUnknown"}
+        "507": {$ref: "#/components/responses/StoreFull"}
+    get:
+      operationId: listLeases
+      tags: [leases]
+      summary: List the caller's leases.
+      description: The default of `consistency` is `linearizable`. A user with `admin` on all keys sees all leases.
+      parameters:
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: One page.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/LeasePage"}
+        "400": {$ref: "#/components/responses/BadListing"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "501": {$ref: "#/components/responses/ConditionsUnsupported"}
+        "503": {$ref: "#/components/responses/ReadUnavailable"}
+        "504": {$ref: "#/components/responses/ReadTimeout"}
+
+  /v1/leases/{id}:
+    parameters:
+      - $ref: "#/components/parameters/leaseId"
+    get:
+      operationId: getLease
+      tags: [leases]
+      summary: Read the remaining time and the keys of a lease.
+      responses:
+        "200":
+          description: The lease, with the keys that the caller may read.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/LeaseState"}
+        "400": {$ref: "#/components/responses/BadWrite"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/WriteForbidden"}
+        "404": {$ref: "#/components/responses/LeaseNotFound"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "501": {$ref: "#/components/responses/ConditionsUnsupported"}
+        "503": {$ref: "#/components/responses/WriteUnavailable"}
+        "504": {$ref: "#/components/responses/OutcomeUnknown"}
+    delete:
+      operationId: revokeLease
+      tags: [leases]
+      summary: End a lease, and delete its keys at one revision.
+      parameters:
+        - $ref: "#/components/parameters/idempotencyKey"
+      responses:
+        "204":
+          description: The lease has ended.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+            SLKV-Token: {$ref: "#/components/headers/WriteToken"}
+            SLKV-Lag-Ms: {$ref: "#/components/headers/LagIfKnown"}
+            Idempotency-Replayed: {$ref: "#/components/headers/Idempotency-Replayed"}
+        "400": {$ref: "#/components/responses/BadWrite"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/WriteForbidden"}
+        "404": {$ref: "#/components/responses/LeaseNotFound"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "422": {$ref: "#/components/responses/IdempotencyKeyReused"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "501": {$ref: "#/components/responses/ConditionsUnsupported"}
+        "503": {$ref: "#/components/responses/WriteUnavailable"}
+        "504": {$ref: "#/components/responses/OutcomeUnknown"}
+
+  /v1/leases/{id}/keepalive:
+    parameters:
+      - $ref: "#/components/parameters/leaseId"
+    post:
+      operationId: keepLeaseAlive
+      tags: [leases]
+      summary: Give a lease its full time again.
+      responses:
+        "200":
+          description: The lease lasts for at least `ttl` seconds from the moment at which this request was sent.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Lease"}
+        "400": {$ref: "#/components/responses/BadWrite"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/WriteForbidden"}
+        "404": {$ref: "#/components/responses/LeaseNotFound"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "501": {$ref: "#/components/responses/ConditionsUnsupported"}
+        "503": {$ref: "#/components/responses/WriteUnavailable"}
+        "504": {$ref: "#/components/responses/OutcomeUnknown"}
 
   /v1/openapi.yaml:
     get:
@@ -400,9 +679,79 @@ components:
       schema:
         type: string
         minLength: 1
-        pattern: "^[A-Za-z0-9_-]+$"
+        pattern: "^[A-Za-z0-9._-]+$"
+    revision:
+      name: revision
+      in: query
+      description: Read the state at this revision. The replica waits for a revision that it has not reached.
+      schema: {$ref: "#/components/schemas/Revision"}
+    wait:
+      name: wait
+      in: query
+      description: |
+        Wait at most this long, up to `5m`, until the key differs from `If-None-Match`. Needs that header, in which
+        `"0"` stands for a missing key. Not together with `revision`.
+      schema: {$ref: "#/components/schemas/Duration"}
+    format:
+      name: format
+      in: query
+      description: "Send the value as `application/json`, as `Accept: application/json` does."
+      schema:
+        type: string
+        enum: [json]
+    ttl:
+      name: ttl
+      in: query
+      description: Attach the key to a new lease of so many seconds, which ends with its last key. Not with `lease`.
+      schema: {$ref: "#/components/schemas/Ttl"}
+    lease:
+      name: lease
+      in: query
+      description: Attach the key to this lease. Without `lease` and `ttl`, the key becomes permanent.
+      schema: {$ref: "#/components/schemas/LeaseId"}
+    leaseId:
+      name: id
+      in: path
+      required: true
+      schema: {$ref: "#/components/schemas/LeaseId"}
+    watchedKey:
+      name: key
+      in: query
+      description: Only this key. Not together with `prefix`, `start` or `end`.
+      schema:
+        type: string
+        minLength: 1
+    from:
+      name: from
+      in: query
+      description: Send the changes after this revision. The default is the replica's current revision.
+      schema:
+        anyOf:
+          - $ref: "#/components/schemas/Revision"
+          - $ref: "#/components/schemas/Token"
+          - const: oldest
+    lastEventId:
+      name: Last-Event-ID
+      in: header
+      description: Overrides `from`. Browsers send it when they resume.
+      schema: {$ref: "#/components/schemas/Revision"}
+    previous:
+      name: previous
+      in: query
+      description: Add to each event the value and version that it replaced.
+      schema:
+        type: boolean
+        default: false
+    progress:
+      name: progress
+      in: query
+      description: Time between two progress lines, from `1s` to `60s`. The default is `5s`.
+      schema: {$ref: "#/components/schemas/Duration"}
 
   headers:
+    Lease:
+      description: The id of the lease. Absent if the key has none.
+      schema: {$ref: "#/components/schemas/LeaseId"}
     Date:
       description: When the answer was made (RFC 9110).
       required: true
@@ -438,10 +787,10 @@ components:
       description: As with a value. Absent while the replica has no map.
       schema: *milliseconds
     CurrentETag:
-      description: The key's version, in quotes. Absent if there is no such key.
+      description: The key's version, in quotes. Absent if there is no such key, for a transaction, and in a repetition.
       schema: {$ref: "#/components/schemas/EntityTag"}
     Idempotency-Replayed:
-      description: Given if an earlier request with the same `Idempotency-Key` had written already, and this one did not.
+      description: Given if this answer repeats the outcome of an earlier request with the same `Idempotency-Key`.
       schema:
         const: "true"
     Revalidate:
@@ -471,9 +820,10 @@ components:
       pattern: '^(W/)?"[0-9]+"$'
     Page:
       type: object
-      required: [items]
+      required: [revision, items]
       additionalProperties: false
       properties:
+        revision: {$ref: "#/components/schemas/Revision"}
         items:
           type: array
           maxItems: 1000
@@ -481,7 +831,7 @@ components:
         cursor:
           description: Given if there may be more.
           type: string
-          pattern: "^[A-Za-z0-9_-]+$"
+          pattern: "^[A-Za-z0-9._-]+$"
     Item:
       description: One key; `keyBase64` and `valueBase64` (RFC 4648 section 4) where the bytes are not UTF-8.
       type: object
@@ -502,6 +852,7 @@ components:
           description: The revision of the write that last changed the key; 0 while a foreign record waits for its revision.
           type: integer
           minimum: 0
+        lease: {$ref: "#/components/schemas/LeaseId"}
       allOf:
         - oneOf:
             - required: [key]
@@ -509,6 +860,197 @@ components:
         - oneOf:
             - required: [value]
             - required: [valueBase64]
+    Revision:
+      type: integer
+      minimum: 0
+    Duration:
+      type: string
+      pattern: "^[0-9]+(ms|s|m)$"
+    Base64:
+      description: Bytes that are not UTF-8 (RFC 4648 section 4).
+      type: string
+      contentEncoding: base64
+    Ttl:
+      description: Time to live in seconds.
+      type: integer
+      minimum: 2
+      maximum: 31536000
+    LeaseId:
+      type: string
+      pattern: "^[0-9a-f]{16}$"
+    Lease:
+      type: object
+      required: [id, ttl]
+      additionalProperties: false
+      properties:
+        id: {$ref: "#/components/schemas/LeaseId"}
+        ttl: {$ref: "#/components/schemas/Ttl"}
+    LeaseState:
+      type: object
+      required: [id, ttl, remainingSeconds, keys]
+      additionalProperties: false
+      properties:
+        id: {$ref: "#/components/schemas/LeaseId"}
+        ttl: {$ref: "#/components/schemas/Ttl"}
+        remainingSeconds: {type: number, minimum: 0}
+        keys:
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            properties:
+              key: {type: string}
+              keyBase64: {$ref: "#/components/schemas/Base64"}
+    LeasePage:
+      type: object
+      required: [leases]
+      additionalProperties: false
+      properties:
+        leases:
+          type: array
+          items: {$ref: "#/components/schemas/Lease"}
+        cursor:
+          description: Given if there may be more.
+          type: string
+    Transaction:
+      type: object
+      additionalProperties: false
+      properties:
+        if:
+          type: array
+          maxItems: 128
+          items: {$ref: "#/components/schemas/Condition"}
+        then:
+          description: Runs if all conditions hold.
+          type: array
+          maxItems: 128
+          items: {$ref: "#/components/schemas/Operation"}
+        else:
+          description: Runs otherwise. Without this member, a failed condition is answered with 412.
+          type: array
+          maxItems: 128
+          items: {$ref: "#/components/schemas/Operation"}
+      examples:
+        - if: [{key: a, exists: false}]
+          then: [{put: a, value: "1", ttl: 60}, {delete: b/, prefix: true}, {get: a}]
+          else: [{get: a}]
+    Condition:
+      description: A key, and at least one fact about it. All facts must hold.
+      type: object
+      minProperties: 2
+      additionalProperties: false
+      properties:
+        key: {type: string}
+        keyBase64: {$ref: "#/components/schemas/Base64"}
+        version: {type: integer, minimum: 1}
+        exists: {type: boolean}
+        value: {type: string}
+        valueBase64: {$ref: "#/components/schemas/Base64"}
+        lease: {$ref: "#/components/schemas/LeaseId"}
+      oneOf:
+        - required: [key]
+        - required: [keyBase64]
+    Operation:
+      description: |
+        One of `put`, `delete` and `get` names the key. `put` needs a value, and takes `lease` or `ttl`. `delete` and
+        `get` take `prefix`.
+      type: object
+      additionalProperties: false
+      properties:
+        put: {type: string}
+        putBase64: {$ref: "#/components/schemas/Base64"}
+        delete: {type: string}
+        deleteBase64: {$ref: "#/components/schemas/Base64"}
+        get: {type: string}
+        getBase64: {$ref: "#/components/schemas/Base64"}
+        value: {type: string}
+        valueBase64: {$ref: "#/components/schemas/Base64"}
+        lease: {$ref: "#/components/schemas/LeaseId"}
+        ttl: {$ref: "#/components/schemas/Ttl"}
+        prefix: {type: boolean}
+      oneOf:
+        - required: [put]
+        - required: [putBase64]
+        - required: [delete]
+        - required: [deleteBase64]
+        - required: [get]
+        - required: [getBase64]
+    TransactionResult:
+      type: object
+      required: [succeeded, revision, results]
+      additionalProperties: false
+      properties:
+        succeeded:
+          description: Whether all conditions held.
+          type: boolean
+        revision:
+          description: The revision of the transaction; the store's current revision if no key changed.
+          $ref: "#/components/schemas/Revision"
+        results:
+          description: One result for each operation that ran. Empty in a repeated answer.
+          type: array
+          items:
+            type: object
+            additionalProperties: false
+            properties:
+              version: {$ref: "#/components/schemas/Revision"}
+              lease: {$ref: "#/components/schemas/LeaseId"}
+              deleted:
+                description: The number of deleted keys. Absent if the caller may not read them.
+                type: integer
+                minimum: 0
+              items:
+                type: array
+                items: {$ref: "#/components/schemas/Item"}
+    WatchLine:
+      description: |
+        The first line has `complete`. A transaction has `events`. A progress line has only `revision` and
+        `stalenessMs`. A line with `error` is the last one.
+      type: object
+      additionalProperties: false
+      properties:
+        revision:
+          description: With this line, all events up to this revision were sent.
+          $ref: "#/components/schemas/Revision"
+        complete:
+          description: If false, a line may merge several revisions, and has the last change of each key.
+          type: boolean
+        stalenessMs:
+          description: The client has every write that was acknowledged more than this time ago. Null if unknown.
+          type: [integer, "null"]
+          minimum: 0
+        events:
+          type: array
+          minItems: 1
+          items: {$ref: "#/components/schemas/Event"}
+        error: {$ref: "#/components/schemas/Problem"}
+      oneOf:
+        - required: [revision]
+        - required: [error]
+    Event:
+      description: The change of one key. Only a `put` has a value, a version and a lease.
+      type: object
+      required: [type]
+      additionalProperties: false
+      properties:
+        type:
+          enum: [put, delete]
+        key: {type: string}
+        keyBase64: {$ref: "#/components/schemas/Base64"}
+        value: {type: string}
+        valueBase64: {$ref: "#/components/schemas/Base64"}
+        version: {$ref: "#/components/schemas/Revision"}
+        lease: {$ref: "#/components/schemas/LeaseId"}
+        previous:
+          description: Given with `previous=true`. Null if the key did not exist.
+          type: [object, "null"]
+          required: [version]
+          additionalProperties: false
+          properties:
+            value: {type: string}
+            valueBase64: {$ref: "#/components/schemas/Base64"}
+            version: {$ref: "#/components/schemas/Revision"}
+            lease: {$ref: "#/components/schemas/LeaseId"}
     Problem:
       description: A problem document (RFC 9457).
       type: object
@@ -524,16 +1066,19 @@ components:
             - https://sharedlog.dev/problems/consistency-unavailable
             - https://sharedlog.dev/problems/forbidden
             - https://sharedlog.dev/problems/headers-too-large
+            - https://sharedlog.dev/problems/history-gone
             - https://sharedlog.dev/problems/idempotency-key-reused
             - https://sharedlog.dev/problems/internal-error
             - https://sharedlog.dev/problems/key-invalid
             - https://sharedlog.dev/problems/key-not-found
             - https://sharedlog.dev/problems/key-reserved
+            - https://sharedlog.dev/problems/lease-not-found
             - https://sharedlog.dev/problems/log-unavailable
             - https://sharedlog.dev/problems/method-not-allowed
             - https://sharedlog.dev/problems/no-leader
             - https://sharedlog.dev/problems/no-such-path
             - https://sharedlog.dev/problems/no-such-standby
+            - https://sharedlog.dev/problems/not-json
             - https://sharedlog.dev/problems/not-leading
             - https://sharedlog.dev/problems/not-ready
             - https://sharedlog.dev/problems/outcome-unknown
@@ -547,6 +1092,7 @@ components:
             - https://sharedlog.dev/problems/token-invalid
             - https://sharedlog.dev/problems/token-of-another-log
             - https://sharedlog.dev/problems/too-many-requests
+            - https://sharedlog.dev/problems/transaction-too-large
             - https://sharedlog.dev/problems/unauthenticated
             - https://sharedlog.dev/problems/uri-too-long
             - https://sharedlog.dev/problems/value-too-large
@@ -561,6 +1107,9 @@ components:
         detail:
           description: Description of this occurrence, for people.
           type: string
+        oldestRevision:
+          description: Only with `history-gone`. The oldest revision that works at this replica.
+          $ref: "#/components/schemas/Revision"
 
   responses:
     BadRequest:
@@ -609,6 +1158,10 @@ components:
     KeyNotFound:
       description: "`key-not-found`: the state that the token stands for does not have the key."
       headers:
+        ETag:
+          description: Stands for a missing key in the `If-None-Match` of a long poll.
+          schema:
+            const: '"0"'
         Date: {$ref: "#/components/headers/Date"}
         Cache-Control: {$ref: "#/components/headers/NoStore"}
         SLKV-Token: {$ref: "#/components/headers/ReadToken"}
@@ -631,12 +1184,20 @@ components:
       description: "`request-timeout`: the request did not arrive in time. The connection ends."
       headers: *problem-headers
       content: *problem
-    TokenOfAnotherLog:
-      description: "`token-of-another-log`: the log that the token is of is not served here, and will never be again."
+    LeaseNotFound:
+      description: "`lease-not-found`: the lease has ended, never existed, or belongs to another user."
+      headers: *problem-headers
+      content: *problem
+    NotJson:
+      description: "`not-json`: the request asks for JSON, and the value is not valid JSON."
+      headers: *problem-headers
+      content: *problem
+    Gone:
+      description: "`history-gone`: the revision is older than the history. Or `token-of-another-log`."
       headers: *problem-headers
       content: *problem
     TooLarge:
-      description: "`value-too-large`: nothing was written. If the content was not read, the connection ends."
+      description: "`value-too-large` or `transaction-too-large`: nothing was written. The connection may end."
       headers: *problem-headers
       content: *problem
     UriTooLong:

@@ -31,6 +31,7 @@ def _ask(method: str, target: str, body: bytes | None = None, **headers: str) ->
 
 
 _GET, _PUT = _ask("GET", "/v1/kv/shop/a"), _ask("PUT", "/v1/kv/shop/b", b"blue")
+_LEASE = "/v1/leases/694d2f0c8a1b3e57"
 SEEDS = [
     _PACKET_END.join([_GET, _GET, _ask("GET", f"/v1/kv/{_HIDDEN_KEY}")]),
     _PACKET_END.join([_PUT, _PUT, _ask("PUT", f"/v1/kv/{_HIDDEN_KEY}", b"blue")]),
@@ -41,13 +42,22 @@ SEEDS = [
     _ask("GET", "/v1/kv/shop/a?consistency=bounded&max_lag_ms=5&timeout_ms=1", slkv_token="log:1", origin=_ORIGIN),
     _ask("GET", "/v1/kv?prefix=sho&limit=2"),
     _ask("GET", "/v1/kv?start=a&end=z&cursor=3.c2hvcC9h", connection="upgrade", upgrade="h2c"),
-    _ask("GET", "/v1/kv/shop/a?revision=3&format=json"),
-    _ask("GET", "/v1/kv/shop/a?wait=30s", if_none_match='"3"') + _PACKET_END + _GET,
-    _ask("GET", "/v1/watch?prefix=sho&from=oldest&previous=true&progress=1s") + _PACKET_END + _GET,
-    _ask("POST", "/v1/txn", b'{"if":[{"key":"shop/a","exists":true}],"then":[{"get":"shop/","prefix":true}]}'),
-    _ask("POST", "/v1/txn", b'{"else":[{"put":"shop/b","valueBase64":"AA==","ttl":60},{"delete":"shop/a"}]}'),
-    _ask("POST", "/v1/leases?ttl=60") + _ask("POST", "/v1/leases/694d77aa9e38260f/keepalive"),
     request("OPTIONS", "/v1/kv/shop/a", origin=_ORIGIN, access_control_request_method="PUT"),
+    _ask(
+        "POST",
+        "/v1/txn",
+        b'{"if":[{"key":"shop/a","version":3,"exists":true,"value":"red"}],"then":[{"put":"shop/t","value":"1","ttl":9},'
+        b'{"delete":"shop/b","prefix":true}],"else":[{"get":"shop/","prefix":true},{"getBase64":"c2hvcC8w"}]}',
+        idempotency_key="order-10",
+    ),
+    _ask("POST", "/v1/txn", b'{"then":[{"get":"shop","prefix":true},{"delete":"shop0"}]}'),
+    _ask("GET", "/v1/watch?prefix=sho&from=oldest&previous=true&progress=1s") + _GET,
+    _ask("GET", "/v1/watch?key=shop/a&from=2", accept="text/event-stream", last_event_id="1"),
+    _ask("GET", "/v1/kv/shop/w?wait=30s", if_none_match='"0"') + _PUT,
+    _ask("GET", "/v1/kv/shop/a?revision=3&format=json", accept="application/json, */*;q=0.1"),
+    _ask("GET", "/v1/kv?revision=2"),
+    _ask("POST", "/v1/leases?ttl=2") + _ask("PUT", "/v1/kv/shop/l?ttl=2", b"1") + _ask("GET", "/v1/leases?limit=1"),
+    _ask("POST", f"{_LEASE}/keepalive") + _ask("GET", _LEASE) + _ask("DELETE", _LEASE),
     _ask("POST", "/take-over?store=x"),
     b"GET /readyz HTTP/1.0\r\nConnection: keep-alive\r\n\r\n",
 ]

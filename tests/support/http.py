@@ -10,11 +10,13 @@ import struct
 import threading
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, field
+from typing import Any
 
 import orjson
 import uvloop
 
 from sharedlogkv_replica.core.access_policy import AccessPolicy
+from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
@@ -36,6 +38,7 @@ from tests.support.memory import Fault, FaultyLog, MemoryBroker
 from tests.support.tls_port import TlsPort
 
 LOOPBACK = "127.0.0.1"
+WATCH_TYPES = ("application/x-ndjson", "text/event-stream")
 
 
 @dataclass(slots=True)
@@ -63,22 +66,33 @@ class Reply:
         """The slug of the problem that this answer reports."""
         assert self.header("content-type") == "application/problem+json", self
         document = orjson.loads(self.body)
-        assert set(document) == {"type", "title", "status", "detail"}
         assert document["status"] == self.status
-        prefix, _, slug = document["type"].rpartition("/")
-        assert prefix == "https://sharedlog.dev/problems"
-        return str(slug)
+        return slug_of(document)
 
     @property
-    def json(self) -> dict[str, object]:
+    def revision(self) -> int:
+        """The revision in the token."""
+        return int(str(self.header("slkv-token")).rpartition(":")[2])
+
+    @property
+    def json(self) -> dict[str, Any]:
         """The content, parsed."""
         document = orjson.loads(self.body)
         assert isinstance(document, dict)
         return document
 
 
+def slug_of(document: dict[str, Any]) -> str:
+    """Check the members of a problem document, and return its slug."""
+    prefix, _, slug = document["type"].rpartition("/")
+    assert prefix == "https://sharedlog.dev/problems"
+    extensions = {"oldestRevision"} if slug == "history-gone" else set()
+    assert set(document) == {"type", "title", "status", "detail", *extensions}
+    return str(slug)
+
+
 async def read_reply(reader: asyncio.StreamReader, *, method: str = "GET") -> Reply:
-    """Reads one final answer to a request with `method`.
+    """Reads one final answer to a request with `method`. The content of a watch stays in `reader`.
 
     Raises:
         asyncio.IncompleteReadError: the connection ended first.
@@ -92,7 +106,7 @@ async def read_reply(reader: asyncio.StreamReader, *, method: str = "GET") -> Re
     length = reply.header("content-length")
     if reply.status in (204, 304) or reply.status < 200:
         assert length is None
-    elif method != "HEAD":
+    elif method != "HEAD" and reply.header("content-type") not in WATCH_TYPES:
         assert length is not None, "an answer that is not delimited"
         reply.body = await reader.readexactly(int(length))
     return reply
@@ -118,6 +132,23 @@ class Client:
         """Sends one request and reads its answer; a header `Some-Name` is given as `some_name`."""
         await self.send(request(method, target, body=body, **headers))
         return await self.reply(method=method)
+
+    async def transact(self, transaction: dict[str, Any], **headers: str) -> Reply:
+        """Send one transaction, and return its answer."""
+        return await self.ask("POST", "/v1/txn", body=orjson.dumps(transaction), **headers)
+
+    async def grant(self, ttl_seconds: int, **headers: str) -> str:
+        """Create a lease, and return its id."""
+        reply = await self.ask("POST", f"/v1/leases?ttl={ttl_seconds}", body=None, **headers)
+        assert reply.status == 201, reply
+        return str(reply.json["id"])
+
+    async def values(self, prefix: str = "", **headers: str) -> dict[str, str]:
+        """Return up to 1,000 keys with their values, by a linearizable list."""
+        target = f"/v1/kv?prefix={prefix}&limit=1000&consistency=linearizable"
+        return {
+            item["key"]: item["value"] for item in (await self.ask("GET", target, body=None, **headers)).json["items"]
+        }
 
     async def ended(self) -> bytes:
         """What comes until the server ends the connection."""
@@ -226,6 +257,8 @@ async def serving(
     read_timeout_seconds: float = 5.0,
     write_timeout_seconds: float = 5.0,
     value_limit_bytes: int = 1 << 20,
+    history_bytes: int = DEFAULT_LIMIT_BYTES,
+    compaction_lag_seconds: float = 600.0,
     handler: Handler | None = None,
     policy: AccessPolicy | None = None,
     ready: bool = True,
@@ -241,12 +274,14 @@ async def serving(
         read_timeout_seconds: the longest wait of a read.
         write_timeout_seconds: the longest wait of a write.
         value_limit_bytes: the largest value.
+        history_bytes: size limit of the history.
+        compaction_lag_seconds: of the log.
         handler: serve this on the data port instead of the replica.
         policy: content of the access file; None if there is no such file.
         ready: the log can be reached, and the replica is ready; False: neither.
         tls: encrypts both ports.
     """
-    broker = MemoryBroker(batch_limit_bytes=2 << 20)
+    broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
     if not ready:
         broker.fault = Fault.UNREACHABLE
     log = FaultyLog(broker)
@@ -259,6 +294,7 @@ async def serving(
         write_mode=write_mode,
         write_timeout_seconds=write_timeout_seconds,
         value_limit_bytes=value_limit_bytes,
+        history_bytes=history_bytes,
         leader=election if write_mode is WriteMode.LEADER else None,
     )
     clock, counters = CoarseClock(), HttpCounters()

@@ -101,7 +101,7 @@ async def test_a_read_that_has_waited_follows_the_new_rules() -> None:
         service.set_policy(build_policy(build_user("shop", "read", prefix="elsewhere/")))
         await service.put("shop/a", b"1")
         assert (await read.reply()).status == 403
-        assert (await listing.reply()).json == {"items": []}
+        assert (await listing.reply()).json["items"] == []
 
 
 async def test_a_write_is_refused_if_its_token_is_revoked_before_its_body_ends(service: Service) -> None:

@@ -1,7 +1,7 @@
 """Every endpoint, for every role and every kind of credentials, with and without TLS.
 
 The endpoints come from the routers. The expected results are written down here, so a new endpoint fails the tests
-until it has a row in `EXPECTED`.
+until it has a row in `EXPECTED`. test_hidden_keys.py has the rules within transactions, watches and leases.
 """
 
 import base64
@@ -47,6 +47,11 @@ EXPECTED = {
         ("data", "GET HEAD", "/v1/kv/{key}", READERS, 200),
         ("data", "PUT DELETE", "/v1/kv/{key}", WRITERS, 204),
         ("data", "GET HEAD", "/v1/kv", READERS | {"blog-admin"}, 200),
+        ("data", "GET", "/v1/watch", READERS | {"blog-admin"}, 200),
+        ("data", "POST", "/v1/txn", READERS | WRITERS | {"blog-admin"}, 501),  # this store has no leader
+        ("data", "GET HEAD POST", "/v1/leases", WRITERS | {"blog-admin"}, 501),
+        ("data", "GET HEAD DELETE", "/v1/leases/{id}", WRITERS | {"blog-admin"}, 501),
+        ("data", "POST", "/v1/leases/{id}/keepalive", WRITERS | {"blog-admin"}, 501),
         ("data", "GET HEAD", "/v1/openapi.yaml", READERS | {"blog-admin"}, 200),
         ("admin", "GET HEAD", "/livez", EVERYONE, 200),
         ("admin", "GET HEAD", "/readyz", EVERYONE, 200),
@@ -86,13 +91,14 @@ async def check(service: Service, endpoint: tuple[str, str, str], role: str, kin
     certificate = issue(service.tls.ca, role) if kind == "certificate" and service.tls else None
     headers = {"authorization": AUTHORIZATIONS[kind](role)} if kind in AUTHORIZATIONS else {}
     client = await service.connect(port=service.admin.port if port == "admin" else None, certificate=certificate)
+    query = "?ttl=60" if (method, path) == ("POST", "/v1/leases") else ""
     for _ in range(2):
         body = b"stored-value" if method == "PUT" else None
-        reply = await client.ask(method, path.format(key=KEY), body=body, **headers)
+        reply = await client.ask(method, path.format(key=KEY, id="694d2f0c8a1b3e57") + query, body=body, **headers)
         assert reply.status == status, (endpoint, role, reply)
         assert ("www-authenticate" in dict(reply.headers)) == (status == 401)
         assert b"stored-value" not in reply.body or role in READERS or kind == "none"
-        if reply.header("connection") == "close":
+        if reply.header("connection") == "close" or (path, status) == ("/v1/watch", 200):
             break
     await client.close()
     assert (service.broker.end > end) == (status == 204), (endpoint, role)

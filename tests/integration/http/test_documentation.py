@@ -1,36 +1,44 @@
-"""The examples of docs/http-api.md print what the page shows, and the page explains every problem."""
+"""The examples in the pages of the HTTP API print what the pages show, and every problem is explained."""
 
 import re
 import subprocess
 from pathlib import Path
+
+import pytest
 
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.problems import PROBLEMS
 from tests.support.http import LOOPBACK, serving_in_a_thread
 
-DOCUMENT = (Path(__file__).parents[3] / "docs" / "http-api.md").read_text()
-SESSIONS = re.findall(r"^```console\n(.*?)^```$", DOCUMENT, re.DOTALL | re.MULTILINE)
+DOCS = Path(__file__).parents[3] / "docs"
+PAGES = ["http-api.md", "transactions.md", "watches.md", "leases.md"]
+DOCUMENT = (DOCS / "http-api.md").read_text()
 MARK = "--- end of command ---"
 
 
 def comparable(output: str) -> list[str]:
-    """The lines of an output without what differs from run to run: the id of the log, the lag and the date."""
+    """The lines of an output without what differs from run to run: ids, times and the date."""
     text = re.sub(r"(SLKV-Token: )[\w-]{1,64}:", r"\1ID:", output.replace("\r", ""))
-    text = re.sub(r"(SLKV-Lag-Ms: )\d+", r"\1N", text)
+    text = re.sub(r"(SLKV-Lag-Ms: |stalenessMs.:|remainingSeconds.:)[\d.]+", r"\1N", text)
+    text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", text)
     lines = text.strip("\n").split("\n")
     return [line for line in lines if not line.startswith("Date: ")]
 
 
-def test_every_example_prints_what_the_document_says() -> None:
+@pytest.mark.parametrize("page", PAGES)
+def test_every_example_prints_what_the_document_says(page: str) -> None:
     commands = []
     expected = []
-    for session in SESSIONS:
+    for session in re.findall(r"^```console\n(.*?)^```$", (DOCS / page).read_text(), re.DOTALL | re.MULTILINE):
         for part in re.split(r"^\$ ", session, flags=re.MULTILINE)[1:]:
             command, _, output = part.partition("\n")
+            if output.endswith("^C\n"):  # the reader interrupts the command after these lines
+                output = output.removesuffix("^C\n")
+                command = f"head -n {len(output.splitlines())} <(exec {command} 2>&-); kill $! || true"
             commands.append(command)
             expected.append(comparable(output))
-    assert len(commands) > 15
+    assert len(commands) > 5
     script = "".join(f"{command}\nprintf '\\n%s\\n' '{MARK}'\n" for command in commands)
     with serving_in_a_thread(write_mode=WriteMode.LEADER) as service:
         run = subprocess.run(
@@ -54,9 +62,11 @@ def test_every_problem_is_explained_with_its_status() -> None:
     assert re.findall(r"^### ([a-z-]+)$", DOCUMENT, re.MULTILINE) == sorted(PROBLEMS)
 
 
-def test_every_link_within_the_document_leads_somewhere() -> None:
-    anchors = {heading.lower().replace(" ", "-") for heading in re.findall(r"^#+ (.*)$", DOCUMENT, re.MULTILINE)}
-    assert set(re.findall(r"\]\(#([a-z-]+)\)", DOCUMENT)) <= anchors
+@pytest.mark.parametrize("page", PAGES)
+def test_every_link_leads_to_a_heading(page: str) -> None:
+    for target, anchor in re.findall(r"\]\(([\w-]+\.md)?#([a-z-]+)\)", (DOCS / page).read_text()):
+        headings = re.findall(r"^#+ (.*)$", (DOCS / (target or page)).read_text(), re.MULTILINE)
+        assert anchor in {heading.lower().replace(" ", "-") for heading in headings}, (target, anchor)
 
 
 def test_the_limits_are_those_of_the_server() -> None:

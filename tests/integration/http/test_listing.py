@@ -108,8 +108,9 @@ async def test_a_listing_waits_for_its_token_as_a_read_does() -> None:
 
 @pytest.mark.parametrize(
     "query",
-    ["limit=0", "limit=1001", "limit=x", "limit=-1", "limit=", "cursor=", "cursor=%20", "cursor=YQ==", "cursor=Y",
-     "cursor=YR", "cursor=%ff", "cursor=YQ&start=b", "cursor=YQ&prefix=b", "prefix=a&prefix=b", "prefix=%z", "depth=1"],
+    ["limit=0", "limit=1001", "limit=x", "limit=-1", "limit=", "cursor=", "cursor=%20", "cursor=1.YQ==", "cursor=1.Y",
+     "cursor=1.YR", "cursor=%ff", "cursor=YQ", "cursor=01.YQ", "cursor=1.", "cursor=1.YQ&start=b",
+     "cursor=1.YQ&prefix=b", "cursor=1.YQ&revision=2", "prefix=a&prefix=b", "prefix=%z", "depth=1"],
 )  # fmt: skip
 async def test_an_odd_parameter_of_a_listing_is_refused(query: str) -> None:
     async with serving() as service:

@@ -22,6 +22,7 @@ from schemathesis.specs.openapi.checks import (
 
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.problems import PROBLEMS, TYPE_PREFIX
+from sharedlogkv_replica.http_api.routes import DataHandler
 from tests.support.http import LOOPBACK, Service, serving_in_a_thread
 
 DOCUMENT = files("sharedlogkv_replica").joinpath("openapi.yaml").read_text()
@@ -35,9 +36,24 @@ CHECKS: list[CheckFunction] = [
 ]
 
 CONFIG = SchemathesisConfig.from_dict(
-    {"checks": {"negative_data_rejection": {"expected-statuses": ["400", "405", "410", "412", "413", "414", "501"]}}}
+    {
+        "checks": {
+            "negative_data_rejection": {"expected-statuses": ["400", "404", "405", "410", "412", "413", "414", "501"]}
+        }
+    }
 )
-schema = schemathesis.openapi.from_dict(yaml.safe_load(DOCUMENT), config=CONFIG)
+
+
+def load_without_waits() -> dict[str, Any]:
+    """Return the document without watches and long polls. `WatchStream` checks each line of a watch against it."""
+    document: dict[str, Any] = yaml.safe_load(DOCUMENT)
+    del document["paths"]["/v1/watch"]
+    for method in ("get", "head"):
+        document["paths"]["/v1/kv/{key}"][method]["parameters"].remove({"$ref": "#/components/parameters/wait"})
+    return document
+
+
+schema = schemathesis.openapi.from_dict(load_without_waits(), config=CONFIG)
 
 
 @pytest.fixture(scope="module", params=[WriteMode.LEADERLESS, WriteMode.LEADER], ids=lambda mode: str(mode.value))
@@ -48,6 +64,12 @@ def service(request: pytest.FixtureRequest) -> Iterator[Service]:
 
 def test_the_document_is_valid() -> None:
     validate(yaml.safe_load(DOCUMENT))
+
+
+def test_the_document_has_every_path_of_the_router(service: Service) -> None:
+    handler = service.server.state.handler
+    assert isinstance(handler, DataHandler)
+    assert set(yaml.safe_load(DOCUMENT)["paths"]) == {endpoint.path for endpoint in handler.router.endpoints}
 
 
 def test_the_document_lists_every_problem_and_no_other() -> None:

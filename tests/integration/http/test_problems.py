@@ -9,6 +9,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from typing import Any, Final
 
+import orjson
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
@@ -27,6 +28,8 @@ ADMIN_ONLY: Final = {"no-such-standby", "not-leading", "take-over-refused"}
 """Of the admin port, whose answers are about the replica, and not about what the store holds."""
 ACCESS_DENIED: Final = {"forbidden", "too-many-requests", "unauthenticated"}
 """These problems reveal nothing about the store; see test_access.py."""
+AFTER_THE_WAIT: Final = {"history-gone", "internal-error", "key-not-found", "log-unavailable", "not-json"}
+"""A read gets these problems only after the map has reached its token."""
 
 Breaks = Callable[[Service, pytest.MonkeyPatch], Awaitable[None]]
 
@@ -66,6 +69,11 @@ async def crowded(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
 async def full(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
     """The store has reached its size limit."""
     service.replica.store.max_bytes = service.replica.store.size_bytes
+
+
+async def with_text(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The store has a value that is not JSON."""
+    await service.put("text", b"blue")
 
 
 async def buggy(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -120,18 +128,22 @@ CASES: Final = [
     Case("conditions-unsupported", "PUT", body=b"1", headers={"If-Match": "*"}),
     Case("consistency-unavailable", target=f"{KEY}?consistency=linearizable", mode=READ_ONLY),
     Case("headers-too-large", headers={"X": "x" * 9000, "Y": "y" * 9000}),
+    Case("history-gone", target=f"{KEY}?revision=1", mode=LEADER, settings={"history_bytes": 1}),
+    Case("history-gone", target="/v1/watch?from=1", mode=LEADER, settings={"history_bytes": 1}),
     Case("idempotency-key-reused", "PUT", body=b"2", headers=ONCE, mode=LEADER),
     Case("internal-error", target="/v1/kv", breaks=buggy),
     Case("key-invalid", target="/v1/kv/%zz"),
     Case("key-not-found", target="/v1/kv/missing"),
     Case("key-not-found", target="/v1/kv/missing?consistency=linearizable"),
     Case("key-reserved", "PUT", "/v1/kv/%00a", body=b"1"),
+    Case("lease-not-found", "DELETE", "/v1/leases/694d2f0c8a1b3e57", mode=LEADER),
     Case("log-unavailable", "PUT", body=b"1", breaks=failing(Fault.WRITE_REFUSED)),
     Case("log-unavailable", "DELETE", breaks=failing(Fault.WRITE_REFUSED)),
     Case("log-unavailable", target=f"{KEY}?consistency=linearizable", breaks=failing(Fault.WRITE_REFUSED)),
     Case("method-not-allowed", "POST", body=b"1"),
     Case("no-leader", "PUT", body=b"1", mode=LEADER, settings={"write_timeout_seconds": 0.2}, breaks=leaderless),
     Case("no-such-path", target="/v2"),
+    Case("not-json", target="/v1/kv/text?format=json", breaks=with_text),
     Case(
         "outcome-unknown",
         "PUT",
@@ -145,6 +157,7 @@ CASES: Final = [
     Case("overloaded", "PUT", body=b"x" * 600, settings={"limits": Limits(bodies_bytes=1000)}, breaks=crowded),
     Case("precondition-failed", "PUT", body=b"1", headers={"If-None-Match": "*"}, mode=LEADER),
     Case("precondition-failed", "DELETE", "/v1/kv/missing", headers={"If-Match": "*"}, mode=LEADER),
+    Case("precondition-failed", "POST", "/v1/txn", body=b'{"if":[{"key":"a","exists":false}]}', mode=LEADER),
     Case("read-only", "PUT", body=b"1", mode=READ_ONLY),
     Case("read-timeout", target=f"{KEY}?consistency=bounded&max_lag_ms=0", breaks=failing(Fault.UNREACHABLE)),
     Case("request-timeout", raw=(PUT, b"Content-Length: 5\r\n\r\nx"), settings={"limits": SOON}),
@@ -152,6 +165,7 @@ CASES: Final = [
     Case("store-full", "PUT", "/v1/kv/b", body=b"1", mode=LEADER, breaks=full),
     Case("token-invalid", headers={"SLKV-Token": "none"}),
     Case("token-of-another-log", headers={"SLKV-Token": "another:5"}),
+    Case("transaction-too-large", "POST", "/v1/txn", body=orjson.dumps({"then": [{"get": "a"}] * 129}), mode=LEADER),
     Case("uri-too-long", target="/v1/kv/" + "k" * 5000),
     Case("value-too-large", "PUT", body=b"x" * 2000, settings={"value_limit_bytes": 1000}),
 ]
@@ -215,8 +229,8 @@ async def test_the_token_of_a_problem_is_not_older_than_the_token_of_the_request
 ) -> None:
     async with serve(case) as service:
         sent = f"{service.log_id}:123456"
-        if case.method == "GET" and case.slug in ("key-not-found", "log-unavailable", "internal-error"):
-            case = Case("read-timeout", target=case.target)  # for it waits for its token first
+        if case.method == "GET" and case.slug in AFTER_THE_WAIT:
+            case = Case("read-timeout", target=case.target, mode=case.mode)  # for it waits for its token first
         reply = await provoke(case, service, monkeypatch, token=sent)
         assert reply.header("slkv-token") == sent
         assert reply.header("slkv-lag-ms") is not None
