@@ -5,7 +5,6 @@ replica, and errors of its reader.
 """
 
 import asyncio
-from collections.abc import AsyncGenerator
 from random import Random
 
 from hypothesis import given, settings
@@ -13,44 +12,15 @@ from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
-from sharedlogkv_replica.core.records import START, Batch, Entry, Position, Revision
+from sharedlogkv_replica.core.records import START, Entry, Position, Revision
 from sharedlogkv_replica.core.store import Versioned
-from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support import virtual_time
 from tests.support.memory import MemoryBroker
-from tests.support.slow_log import SlowLog
+from tests.support.slow_log import BreakingLog
 
 KEYS = (b"a", b"b", b"c", b"d")
 COMPACTION_LAG_SECONDS = 10.0
-
-
-class BreakingLog(SlowLog):
-    """Delivers records in small parts, and fails now and then.
-
-    Attributes:
-        breaks: set it to make the reader fail once.
-    """
-
-    def __init__(self, broker: MemoryBroker, random: Random) -> None:
-        super().__init__(broker)
-        self._random = random
-        self.breaks = False
-
-    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
-        async for batch in super().read(start):
-            rest = batch.records
-            while True:
-                if self.breaks:
-                    self.breaks = False
-                    raise LogUnavailable("the reader broke")
-                count = self._random.choice((1, 2, 5, 50))
-                part, rest = rest[:count], rest[count:]
-                if not rest:
-                    yield Batch(part, batch.position, batch.timestamp_ms)
-                    break
-                yield Batch(part, Position(part[-1][0] + 1), batch.timestamp_ms)
-                await asyncio.sleep(0)
 
 
 class World:

@@ -78,6 +78,24 @@ class MemoryBroker(MemoryPartition):
         self.end = Position(self.end + offsets)
         self.wake()
 
+    def compact_below(self, end: Position) -> None:
+        """Compact only the records below `end`, as Kafka's cleaner has done in the middle of its work.
+
+        Only a newer record that is older than the compaction lag replaces a record.
+        """
+        now_ms, stored = self._now_ms(), list(zip(self._records, self._timestamps_ms, strict=True))
+        young_ms, dead_ms = now_ms - self.compaction_lag_seconds * 1000, now_ms - self.tombstone_seconds * 1000
+        last = {record[1]: record[0] for record, timestamp_ms in stored if timestamp_ms <= young_ms}
+        kept = [
+            (record, timestamp_ms)
+            for record, timestamp_ms in stored
+            if record[0] >= end
+            or timestamp_ms > young_ms
+            or (last[record[1]] == record[0] and (record[2] is not None or timestamp_ms > dead_ms))
+        ]
+        self._records = [record for record, _ in kept]
+        self._timestamps_ms = [timestamp_ms for _, timestamp_ms in kept]
+
     def begin_transaction(self, entries: Sequence[Entry]) -> None:
         """Append the entries in a transaction of another program. Until it ends, readers stop before it."""
         self._transaction = self.end, len(entries)

@@ -2,6 +2,7 @@
 
 import asyncio
 from collections.abc import AsyncGenerator
+from random import Random
 
 from sharedlogkv_replica.core.records import Batch, Position
 from sharedlogkv_replica.errors import LogUnavailable
@@ -48,3 +49,31 @@ class SlowLog(FaultyLog):
     def _check_connected(self) -> None:
         if not self.is_connected.is_set():
             raise LogUnavailable("the brokers can't be reached")
+
+
+class BreakingLog(SlowLog):
+    """Delivers records in small parts, and fails now and then.
+
+    Attributes:
+        breaks: set it to make the reader fail once.
+    """
+
+    def __init__(self, broker: MemoryBroker, random: Random) -> None:
+        super().__init__(broker)
+        self._random = random
+        self.breaks = False
+
+    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
+        async for batch in super().read(start):
+            rest = batch.records
+            while True:
+                if self.breaks:
+                    self.breaks = False
+                    raise LogUnavailable("the reader broke")
+                count = self._random.choice((1, 2, 5, 50))
+                part, rest = rest[:count], rest[count:]
+                if not rest:
+                    yield Batch(part, batch.position, batch.timestamp_ms)
+                    break
+                yield Batch(part, Position(part[-1][0] + 1), batch.timestamp_ms)
+                await asyncio.sleep(0)

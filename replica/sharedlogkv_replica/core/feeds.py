@@ -19,7 +19,7 @@ from sharedlogkv_replica.core.authorization import KeyRange
 from sharedlogkv_replica.core.history import History, index_after, revision_of_event
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Event
-from sharedlogkv_replica.errors import HistoryGone, TooManyWatches
+from sharedlogkv_replica.errors import TooManyWatches
 
 FEED_EVENTS: Final = 256
 """A feed keeps between this number of events and twice as many."""
@@ -170,8 +170,8 @@ class Feeds:
         is_in_feed = after >= feed.oldest_revision
         if not is_in_feed:
             history.require_events(after, with_previous=with_previous)
-        elif with_previous and after < history.unverified_revision:
-            raise HistoryGone(after, history.oldest_exact_revision)
+        elif with_previous:
+            history.require_previous(after)
         events = feed.events if is_in_feed else history.events
         found: list[Changes] = []
         first, size_bytes, reached = index_after(events, after), 0, after

@@ -21,6 +21,8 @@ a running replica keeps its history. All records that it applies at once across 
 as one transaction. So they show the differences between consistent states, but not every change.
 
 **Foreign records** have no revision, and so no event (`core/foreign_records.py`). The leader's rewrite has one.
+If compaction has replaced an entry by a foreign record, a replica that reads the log later does not know this entry.
+Its past reads lack the key until the rewrite, and the event of the rewrite has no previous entry.
 """
 
 from bisect import bisect_left, bisect_right
@@ -92,20 +94,29 @@ class History:
     @property
     def oldest_exact_revision(self) -> Revision:
         """The oldest revision at which the state of the store is known."""
-        return max(self.oldest_revision, self.unverified_revision)
+        return self._next_exact_revision(self.oldest_revision)
 
     def require_events(self, revision: Revision, *, with_previous: bool) -> None:
         """Raise `HistoryGone` unless all events after `revision` are known, with their previous entries if needed."""
-        oldest = self.oldest_exact_revision if with_previous else self.oldest_revision
-        if revision < oldest:
-            raise HistoryGone(revision, oldest)
+        if revision < self.oldest_revision:
+            raise HistoryGone(revision, self.oldest_exact_revision if with_previous else self.oldest_revision)
+        if with_previous:
+            self.require_previous(revision)
 
     def require_state(self, revision: Revision) -> None:
         """Raise `HistoryGone` unless the state of the store at `revision` is known."""
         self.require_events(revision, with_previous=True)
-        step = self._find_step(revision)
-        if step is not None and step.may_lack_records and revision < step.last:
-            raise HistoryGone(revision, step.last)
+
+    def require_previous(self, revision: Revision) -> None:
+        """Raise `HistoryGone` unless the previous entries of the next events are the entries at `revision`."""
+        if self._next_exact_revision(revision) > revision:
+            raise HistoryGone(revision, self._next_exact_revision(max(revision, self.oldest_revision)))
+
+    def _next_exact_revision(self, revision: Revision) -> Revision:
+        """Return the first revision from `revision` on at which the map lacked no record."""
+        revision = max(revision, self.unverified_revision)
+        step = self._find_step(revision) if self._steps else None
+        return step.last if step is not None and step.may_lack_records else revision
 
     def visible_at(self, revision: Revision) -> Revision:
         """Return the revision at which the map first showed the changes of `revision`: the last one of their step."""

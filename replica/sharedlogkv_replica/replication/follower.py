@@ -35,7 +35,7 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from typing import Final, Literal
 
 from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness, Moment
-from sharedlogkv_replica.core.control_records import ControlRecord, Ownership
+from sharedlogkv_replica.core.control_records import ControlRecord, OffsetNumbering, Ownership
 from sharedlogkv_replica.core.foreign_records import find_foreign
 from sharedlogkv_replica.core.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.ownership import OwnershipTracker
@@ -505,8 +505,8 @@ class Follower:
             control_records, _ = self._apply_to_store(before)
             self.recorder.restart(self.revisions.revision)
         later_control_records, events = self._apply_to_store(rest)
-        self.recorder.record(events, later_control_records, self.revisions)
         control_records += later_control_records
+        self.recorder.record(events, control_records, self.revisions)
         for _, record in control_records:
             if isinstance(record, Ownership):
                 self.ownership.apply(record)
@@ -529,6 +529,8 @@ class Follower:
         control_records = revisions.apply(store.apply(batch.records, events), batch.position)
         if store.records_without_rev > records_without_rev or store.foreign.pending:
             leader_offset = revisions.leader_offset
+            if any(isinstance(record, OffsetNumbering) for _, record in control_records):
+                self.recorder.history.hidden_by_foreign.clear()  # the foreign records are ordinary keys now
             count = store.foreign.apply(batch.records, dict(control_records), leader_offset=leader_offset)
             if self.has_map:
                 self.foreign_records += count

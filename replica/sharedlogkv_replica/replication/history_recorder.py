@@ -70,12 +70,12 @@ class HistoryRecorder:
     def record(
         self, events: list[Event], control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker
     ) -> None:
-        """Add the events of records that the map has applied. `control` has the control records among them."""
-        history = self.history
+        """Add the events of records that the map has applied. `control` has all control records of the batch."""
+        history, earlier_revision = self.history, self.history.revision
         if revisions.revision < history.revision:  # the log has lost its end, and a new leader continues it
             self.restart(revisions.revision)
             self.watches.map_lost()
-            return
+            events = []
         history.add(events, revisions.revision)
         if self._may_lack_records and revisions.is_numbered_by_leader:
             history.verify_previous(events)
@@ -83,29 +83,31 @@ class HistoryRecorder:
             history.unverified_revision = revisions.revision
         self.watches.add(events)
         if control:
-            self._check_new_numbering(control, revisions)
+            self._check_new_numbering(control, revisions, earlier_revision)
         if history.size_bytes > history.limit_bytes:
             history.trim()
             self.past_views.forget_unreachable()
             self.watches.history_trimmed()
 
-    def _check_new_numbering(self, control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker) -> None:
+    def _check_new_numbering(
+        self, control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker, header_revision: Revision
+    ) -> None:
         """Drop the events before a take-over, and before offsets begin to number the changes.
 
         After a take-over, a client may know revisions that this copy of the log lacks. After a change of the numbering,
-        foreign records will never get their events.
+        foreign records will never get their events. `header_revision` is the revision before `control`.
         """
-        header_revision = begins_at = None
+        begins_at = None
         for offset, record in control:
             if isinstance(record, BatchHeader):
                 header_revision = record.revision
             elif isinstance(record, OffsetNumbering):
-                header_revision, begins_at = None, Revision(offset + 1)
-                self.history.hidden_by_foreign.clear()
+                header_revision = begins_at = Revision(offset + 1)
             elif isinstance(record, Ownership):
-                if self._store_id not in (None, record.store_id):
-                    is_led = revisions.is_numbered_by_leader
-                    begins_at = (header_revision or revisions.revision) if is_led else Revision(offset + 1)
+                had_owner = self._store_id is not None or self._may_lack_records  # compaction may have removed it
+                if had_owner and record.store_id != self._store_id:
+                    is_led = revisions.leader_offset is not None and offset > revisions.leader_offset
+                    begins_at = header_revision if is_led else Revision(offset + 1)
                 self._store_id = record.store_id
         if begins_at is not None:
             self.history.forget_through(min(begins_at, revisions.revision))
