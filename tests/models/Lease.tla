@@ -28,10 +28,10 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 | action                 | code |
 |------------------------|------|
-| Claim, BecomeLeader, StepDown | core/election.py |
+| Claim, BecomeLeader, StepDown | core/election.py, core/leases.py `restart_timers` |
 | PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry | core/batch_planner.py |
-| QueueExpiry            | the leader's timer |
-| ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/committer.py |
+| QueueExpiry            | replication/lease_expiry.py |
+| ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/write_queue.py `_plan`, replication/committer.py `_send` |
 | ReachLog               | Kafka appends a batch |
 
 Left out:

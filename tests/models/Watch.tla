@@ -9,8 +9,8 @@ TLC tries every order of events, and checks three promises:
 - The revisions of the lines never fall, also at a replica that lags and with a start in the future.
 - Trimming does not end a watch that has all events of its range. So a watch of a quiet range survives in a busy store.
 
-A replica keeps a *window*: all transactions after the revision `oldest`. Watches of equal ranges share a *feed*: the
-transactions of this range after `feed.oldest`. A watch is only a *cursor*: the revision up to which it has read.
+A replica keeps a *window* of the history: all transactions after the revision `oldest`. Watches of equal ranges share a
+*feed*: the transactions of this range after `feed.oldest`. A watch is only a *cursor*: the revision that it has reached.
 
 Five rules keep the promises:
 
@@ -25,13 +25,15 @@ The constant `Without` switches off the rule with this name. TLC must then find 
 
 The code of each action, below replica/sharedlogkv_replica/:
 
-| action               | code |
-|----------------------|------|
-| Apply, SkipGap       | replication/follower.py |
-| Trim                 | core/history.py |
-| OpenFeed, CloseFeed  | other watches of the same range begin and end |
-| Connect, ReadFeed, ReadWindow, SendProgress, SendHistoryGone | core/history.py and the handler of `GET /v1/watch` |
-| Disconnect, ChangeReplica | the client |
+| action              | code |
+|---------------------|------|
+| Apply, SkipGap      | replication/history_recorder.py `record` and `restart` |
+| Trim                | core/history.py `trim`, core/feeds.py `trim` |
+| OpenFeed, CloseFeed | core/feeds.py `open` and `close`, also for other watches of the same range |
+| Connect, Disconnect | replication/watches.py `open` and `close` |
+| ReadFeed, ReadWindow, SendHistoryGone | core/feeds.py `read` |
+| SendProgress        | http_api/watch.py `WatchStream.read` |
+| ChangeReplica       | the client |
 
 Only the replica that serves the client is modelled. The next replica begins empty, and may take any steps before the
 client connects. So it may be in every state that a replica can have.
