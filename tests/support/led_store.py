@@ -156,6 +156,7 @@ class LedStore:
     """Three replicas with a shared secret.
 
     Attributes:
+        log: address of the log.
         replicas: all replicas, also stopped ones.
     """
 
@@ -166,13 +167,13 @@ class LedStore:
     def __init__(self, log: str, folder: Path, *, owner: str = "") -> None:
         self._owner = owner
         self._number = next(self._numbers)
-        self._log = log
+        self.log = log
         self._folder = folder
         self.replicas = [self._replica(number, secret=self.SECRET) for number in (1, 2, 3)]
 
     def _replica(self, number: int, *, secret: str) -> LedReplica:
         return LedReplica(
-            number, store=self._number, log=self._log, folder=self._folder, secret=secret, owner=self._owner
+            number, store=self._number, log=self.log, folder=self._folder, secret=secret, owner=self._owner
         )
 
     def start(self) -> None:

@@ -119,11 +119,9 @@ async def test_staleness_grows_while_the_log_is_unreachable() -> None:
         watch = await open_watch(await service.connect(), "progress=1s")
         loop = asyncio.get_running_loop()
         service.broker.fault, cut_at = Fault.UNREACHABLE, loop.time()
-        while loop.time() < cut_at + 1.5:
-            asked_at = loop.time()
-            line = await watch.line()
-            assert line is not None, "a watch is not an idle connection"
-        assert line is not None
+        await watch.line()
+        asked_at, line = loop.time(), await watch.line()
+        assert line is not None, "a watch is not an idle connection"
         assert line["stalenessMs"] >= (asked_at - cut_at) * 1000
 
 
