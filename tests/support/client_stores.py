@@ -1,5 +1,6 @@
-"""Replica processes for the tests of the Python client, and ways to reach them."""
+"""Replica processes for the tests of the Python client, and ways to reach and watch them."""
 
+import asyncio
 import json
 import socket
 from collections.abc import AsyncIterator, Iterator
@@ -7,6 +8,7 @@ from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 from typing import Any
 
+from sharedlogkv.client import Change, Watch
 from tests.support.certificates import mount_secret
 from tests.support.replica_process import Running, running
 from tests.support.tcp_proxy import TcpProxy, tcp_proxy
@@ -50,3 +52,9 @@ def mount_access_file(folder: Path, *users: dict[str, Any]) -> str:
     """Write or replace the access file in `folder`, and return its path."""
     mount_secret(folder, {"access.json": json.dumps({"users": users})})
     return str(folder / "access.json")
+
+
+async def next_change(watch: Watch) -> Change:
+    """Return the next change of a watch, or raise TimeoutError after 30 seconds."""
+    async with asyncio.timeout(30):
+        return await anext(watch)

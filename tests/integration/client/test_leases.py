@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv.client import Lease, LeaseLost, LeaseNotFound, Store
-from tests.support.client_stores import proxied
+from tests.support.client_stores import next_change, proxied
 from tests.support.replica_process import Running
 
 pytestmark = pytest.mark.asyncio
@@ -33,7 +33,7 @@ async def test_a_held_lease_outlives_its_ttl_and_ends_with_the_block(store: Stor
     async with store.leases.hold(3) as lease, store.watch(key="held/timer") as timer:
         await store.put("held/key", "1", lease=lease.id)
         await store.put("held/timer", "1", ttl_seconds=3)
-        while (await anext(timer)).events[0].item is not None:
+        while (await next_change(timer)).events[0].item is not None:
             pass
         item = await store.get("held/key")
         assert item is not None

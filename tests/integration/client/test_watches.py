@@ -11,7 +11,7 @@ from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.client import Change, Delete, Event, HistoryGone, Item, LogChanged, Put, Store
 from tests.support.access import build_user, token_of
-from tests.support.client_stores import leading, mount_access_file, proxied, url_of
+from tests.support.client_stores import leading, mount_access_file, next_change, proxied, url_of
 from tests.support.eventually import eventually
 from tests.support.replica_process import Running, running
 
@@ -29,20 +29,20 @@ async def test_a_watch_delivers_whole_transactions_with_previous_items(store: St
     )
     for after in (old.revision, token):
         async with store.watch("whole/", after=after, previous=True, progress=True) as watch:
-            assert await anext(watch) == Change(result.revision, events)
-            assert await anext(watch) == Change(result.revision, ())
+            assert await next_change(watch) == Change(result.revision, events)
+            assert await next_change(watch) == Change(result.revision, ())
 
 
 async def test_a_watch_with_nothing_to_catch_up_reports_progress_at_once(store: Store) -> None:
-    async with store.watch("quiet/", progress=True, progress_seconds=60) as watch, asyncio.timeout(30):
-        assert await anext(watch) == Change(watch.revision, ())
+    async with store.watch("quiet/", progress=True, progress_seconds=60) as watch:
+        assert await next_change(watch) == Change(watch.revision, ())
 
 
 async def test_a_line_of_several_megabytes_arrives(store: Store) -> None:
     value = b"\x01" * 900_000  # JSON needs six bytes for each
     async with store.watch(key="long") as watch:
         written = await store.put("long", value)
-        assert (await anext(watch)).events[0].item == Item("long", value, written.revision)
+        assert (await next_change(watch)).events[0].item == Item("long", value, written.revision)
 
 
 async def test_a_watch_resumes_after_a_broken_and_a_silent_connection(replica: Running, store: Store) -> None:
@@ -54,8 +54,7 @@ async def test_a_watch_resumes_after_a_broken_and_a_silent_connection(replica: R
         for fault in (proxy.cut, proxy.freeze):
             fault()
             written = [(await store.put("resumed/k", "")).revision for _ in range(3)]
-            async with asyncio.timeout(30):
-                assert [(await anext(watch)).revision for _ in written] == written
+            assert [(await next_change(watch)).revision for _ in written] == written
 
 
 def serve_progress(token: str, revision: int, *, staleness_ms: int) -> RawTestServer:
@@ -80,9 +79,8 @@ async def test_a_watch_leaves_a_stale_replica(replica: Running, store: Store, mo
         serve_progress(store.token, written.revision - 1, staleness_ms=60_000) as stale,
         Store([str(stale.make_url("/")), url_of(replica)]) as distant,
         distant.watch("left/", progress_seconds=60) as watch,
-        asyncio.timeout(30),
     ):
-        assert (await anext(watch)).revision == written.revision
+        assert (await next_change(watch)).revision == written.revision
 
 
 async def test_a_progress_line_that_has_waited_counts_from_when_it_was_due() -> None:
@@ -91,9 +89,9 @@ async def test_a_progress_line_that_has_waited_counts_from_when_it_was_due() -> 
         Store(str(server.make_url("/"))) as store,
         store.watch(progress=True, progress_seconds=1) as watch,
     ):
-        await anext(watch)
+        await next_change(watch)
         await eventually(lambda: watch.staleness_seconds > 1.5)
-        await anext(watch)
+        await next_change(watch)
         assert watch.staleness_seconds > 0.39
 
 
@@ -102,7 +100,7 @@ async def test_a_timeout_of_the_caller_loses_no_change(store: Store) -> None:
         with pytest.raises(TimeoutError):
             await asyncio.wait_for(anext(watch), 0.01)
         written = await store.put("patient/k", "")
-        assert (await anext(watch)).revision == written.revision
+        assert (await next_change(watch)).revision == written.revision
 
 
 async def test_when_the_history_is_gone_a_watch_raises_and_a_mirror_loads_again() -> None:
@@ -123,7 +121,7 @@ async def test_when_the_history_is_gone_a_watch_raises_and_a_mirror_loads_again(
                 written = await store.put("gone/large", "small")
                 proxy.is_closing = False
                 with pytest.raises(HistoryGone) as raised:
-                    await anext(watch)
+                    await next_change(watch)
                 assert (raised.value.oldest_revision or 0) > watch.revision
                 await asyncio.wait_for(mirror.wait(written.revision), 30)
                 assert mirror == {"large": b"small"}
@@ -145,7 +143,7 @@ async def test_on_another_log_a_watch_raises_and_a_mirror_loads_again(replica: R
             proxy.cut()
             await eventually(lambda: mirror == {"new": b"2"}, timeout_seconds=30)
             with pytest.raises(LogChanged):
-                await anext(watch)
+                await next_change(watch)
             assert store.token is not None
             with pytest.raises(LogChanged):
                 await mirror.wait(store.token)
