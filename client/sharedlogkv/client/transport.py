@@ -20,7 +20,6 @@ from yarl import URL
 
 from sharedlogkv.client.errors import (
     ConditionFailed,
-    LogChanged,
     OutcomeUnknown,
     Refused,
     Unavailable,
@@ -258,7 +257,7 @@ class Transport:
     ) -> _T:
         if not self._sessions:
             raise RuntimeError("the store is not open; use it inside `async with Store(...) as store`")
-        url, sent_token = self._urls[attempt.endpoint], self.token
+        url = self._urls[attempt.endpoint]
         headers = self._build_headers(request)
         is_large = len(request.body or b"") > LARGE_BODY_BYTES
         try:
@@ -295,8 +294,6 @@ class Transport:
             raise OutcomeUnknown(f"no answer from {url}: {str(cause) or 'timeout'}") from cause
         if (retry_after := response.headers.get("Retry-After", "")).isdecimal():
             attempt.retry_after_seconds = float(retry_after)
-        if isinstance(error, LogChanged) and self.token == sent_token:
-            self.token = None
         raise error
 
     def _build_headers(self, request: Request) -> dict[str, str]:
