@@ -109,6 +109,12 @@ models: venv ## Check the TLA+ models of the election, compacted logs, watches a
 integration: venv ## Run the tests of the replica's servers, its processes, and its log on a real Kafka
 	$(BIN)/python -m tests.support.kafka_broker $(PYTEST) tests/integration $(ARGS)
 
+# The four recipes run at the same time, because they mostly wait.
+.PHONY: recipes
+recipes: venv ## Run docs/recipes.md with Prometheus, Chromium, curl and flagd's libraries (root installs Chromium)
+	$(BIN)/python -m tests.recipes.programs
+	$(PYTEST) tests/recipes -n 4 --dist loadfile $(ARGS)
+
 .PHONY: fuzz
 fuzz: venv ## Fuzz HTTP, the peers' protocol and the tokens for half an hour each, at the same time (SECONDS=)
 	$(BIN)/python -m tests.fuzz --seconds $(SECONDS) $(ARGS)

@@ -142,7 +142,10 @@ def groups_of(target: str, *, arguments: Sequence[str], own_cluster: bool) -> li
     )
     demo = StageGroup([make("demo"), Stage("demo-down", ("make", "demo-down"), cleans_up=("make", "demo"))], [])
     # `make test` tests the replica's sources, and `make test-all` the compiled replica, which users run.
-    compiled_tests = [Stage(target, ("make", target, f"PYTHONPATH={REPOSITORY}/build/compiled")) for target in TESTS]
+    # The recipes are not a part of `make test`, because the installation of Chromium needs root.
+    compiled_tests = [
+        Stage(target, ("make", target, f"PYTHONPATH={REPOSITORY}/build/compiled")) for target in (*TESTS, "recipes")
+    ]
     gitops = Stage("gitops", (PYTHON, "-m", "tests.support.gitops"))
     promtool = Stage("promtool", (PYTHON, "-m", "tests.support.promtool"))
     sslscan = Stage("sslscan", ("tests/support/install-debian-packages", "sslscan"))

@@ -21,21 +21,22 @@ def run_promtool(*arguments: str) -> str:
     return run(str(PROGRAM), *arguments)
 
 
-def fetch_promtool() -> None:
-    """Unpack promtool from its Debian package into the cache."""
+def unpack_prometheus_program(program: Path) -> None:
+    """Unpack `prometheus` or `promtool` from its Debian package to the path `program`, which ends in that name."""
+    name = program.name
     if shutil.which("apt-get") is None:
-        raise SystemExit("Please install promtool, which is a part of Prometheus.")
+        raise SystemExit(f"Please install {name}. It comes with Prometheus.")
     if os.geteuid() == 0:
         run("apt-get", "update", timeout_seconds=300)
-    # Newer releases of Debian have a separate package.
-    package = "promtool" if run("apt-cache", "search", "--names-only", "^promtool$") else "prometheus"
-    PROGRAM.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=PROGRAM.parent) as folder:
+    # Newer releases of Debian have a separate package for promtool.
+    package = name if run("apt-cache", "search", "--names-only", f"^{name}$") else "prometheus"
+    program.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=program.parent) as folder:
         run("env", "--chdir", folder, "apt-get", "download", package, timeout_seconds=300)
         (archive,) = Path(folder).glob("*.deb")
         run("dpkg-deb", "--extract", str(archive), folder)
-        Path(folder, "usr/bin/promtool").rename(PROGRAM)
+        Path(folder, "usr/bin", name).rename(program)
 
 
 if __name__ == "__main__" and not PROGRAM.exists():
-    fetch_promtool()
+    unpack_prometheus_program(PROGRAM)

@@ -47,6 +47,7 @@ def test_all_tests_run_quickest_first_and_the_testbeds_are_removed() -> None:
         "workflows",
         "compiled",
         *TESTS,
+        "recipes",
         *start,
         "system",
         "e2e",

@@ -1,0 +1,34 @@
+"""The store and the folder that "Before you begin" in docs/recipes.md describes."""
+
+import shutil
+from collections.abc import Iterator
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.recipes import programs
+from tests.recipes.secured_store import SecuredStore, url_of
+from tests.recipes.shell import Shell
+from tests.support.access import bearer, token_of
+from tests.support.cluster import REPOSITORY
+
+
+@pytest.fixture
+def store(tmp_path: Path) -> Iterator[SecuredStore]:
+    """A store that the test starts."""
+    store = SecuredStore(tmp_path)
+    yield store
+    store.stop()
+
+
+@pytest.fixture
+def shell(store: SecuredStore, tmp_path: Path) -> Iterator[Shell]:
+    """A shell in a copy of examples/recipes, with credentials for the store."""
+    assert (programs.FOLDER / "flagd").exists(), "the programs are missing: python -m tests.recipes.programs"
+    folder = shutil.copytree(REPOSITORY / "examples/recipes", tmp_path / "recipes")
+    (folder / "settings.ca.crt").write_text(store.ca.pem)
+    (folder / "settings.curlrc").write_text(f'cacert = settings.ca.crt\nheader = "Authorization: {bearer("admin")}"\n')
+    (folder / "token").write_text(f"{token_of('program')}\n")
+    with closing(Shell(folder, url_of(store.replicas[0]))) as shell:
+        yield shell
