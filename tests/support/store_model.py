@@ -227,7 +227,7 @@ def _draw_condition(random: Random, model: StoreModel) -> Condition:
     key = random.choice(KEYS)
     found = model.keys.get(key, ModelValue(b"", model.revision, model.revision, 1))
     current, other = Revision(found.revision), Revision(random.randint(1, model.revision))
-    versions = (None, None, None, None, frozenset(), frozenset({current}), frozenset({other, Revision(1)}))
+    versions = (None, None, None, None, frozenset[Revision](), frozenset({current}), frozenset({other, Revision(1)}))
     return Condition(
         key,
         match=random.choice(versions),
