@@ -53,6 +53,7 @@ COMPILED = (
     "http_api/server_state",
     "http_api/session",
     "http_api/state_headers",
+    "http_api/urls",
     "http_api/values",
     "http_api/watch",
     "http_api/writes",

@@ -408,7 +408,7 @@ paths:
           description: One page.
           content:
             application/json:
-              schema: {$ref: "#/components/schemas/LeasePage"}
+              schema: {$ref: "#/components/schemas/LeasePageQuery"}
         "400": {$ref: "#/components/responses/BadListing"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -901,7 +901,7 @@ components:
             properties:
               key: {type: string}
               keyBase64: {$ref: "#/components/schemas/Base64"}
-    LeasePage:
+    LeasePageQuery:
       type: object
       required: [leases]
       additionalProperties: false

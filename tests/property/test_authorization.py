@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.access_policy import ANONYMOUS
 from sharedlogkv_replica.core.authorization import Action, Caller, allowed_ranges, is_allowed, key_end
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.http_api.listing import Span, render_page
+from sharedlogkv_replica.http_api.listing import KeyPageQuery, render_page
 
 Rules = list[tuple[Action, bytes]]
 
@@ -58,6 +58,6 @@ def test_a_page_is_the_same_as_if_the_hidden_keys_did_not_exist(
     rules: Rules, keys: set[bytes], start: bytes, end: bytes | None, limit: int
 ) -> None:
     visible = build_store(key for key in keys if model(rules, Action.READ, key))
-    span = Span(start, end, limit)
+    span = KeyPageQuery(start, end, limit)
     page = render_page(build_store(keys), span, Caller("user", rules), revision=Revision(9))
     assert page == render_page(visible, span, ANONYMOUS, revision=Revision(9))

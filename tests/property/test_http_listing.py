@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.core.access_policy import ANONYMOUS
 from sharedlogkv_replica.core.records import LogRecord, Offset, Revision
 from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.http_api.listing import decode_cursor, encode_cursor, parse_span, render_page
+from sharedlogkv_replica.http_api.listing import decode_cursor, encode_cursor, parse_key_page_query, render_page
 
 KEYS = st.one_of(
     st.binary(min_size=1, max_size=6), st.binary(min_size=1, max_size=3).map(lambda key: b"\xff" + key)
@@ -38,7 +38,9 @@ def test_pages_are_a_sorted_scan(data: dict[bytes, bytes], bounds: dict[str, byt
     parameters = {**bounds, "limit": b"%d" % limit}
     listed: list[tuple[bytes, bytes, int]] = []
     for _ in range(len(data) + 1):
-        page = orjson.loads(render_page(store, parse_span(parameters), ANONYMOUS, revision=Revision(len(data))))
+        page = orjson.loads(
+            render_page(store, parse_key_page_query(parameters), ANONYMOUS, revision=Revision(len(data)))
+        )
         assert len(page["items"]) <= limit
         listed += [(read_back(item, "key"), read_back(item, "value"), item["version"]) for item in page["items"]]
         if "cursor" not in page:

@@ -74,7 +74,7 @@ class Leader:
     def run_timers(self) -> None:
         """Let time pass, and queue the expiries. Each overdue lease is returned, at once and then again and again."""
         self.now += self.random.choice((0.25, 1.0, 2.0))
-        expired = self.store.leases.timers.take_expired(self.now, limit=100)
+        expired = self.store.leases.timers.poll_expired(self.now, limit=100)
         overdue = self.model.overdue_leases(self.now)
         self.reported_at |= dict.fromkeys(expired, self.now)
         assert set(expired) <= overdue

@@ -59,7 +59,7 @@ class SentBatches:
         for write in writes:
             self.queue.submit(write)
         planner = BatchPlanner(Store(), revision=Revision(20), room_bytes=self.queue.batch_room_bytes, now=0.0)
-        self.queue.take_batch(planner, lease_holds=lambda: True)
+        self.queue.take_batch(planner, leader_lease_holds=lambda: True)
         batch = SentBatch(
             list(zip(writes, plan, strict=True)), BatchHeader(TERM, number, len(plan), Revision(20 + len(plan))), OURS
         )

@@ -56,7 +56,7 @@ class ModelLease(NamedTuple):
 
     ttl_seconds: int
     user: str
-    ends_with_keys: bool
+    ends_when_empty: bool
     deadline: float | None = None
 
 
@@ -95,7 +95,7 @@ class StoreModel:
         branch = transaction.then if succeeded else transaction.otherwise
         results = tuple(after._run(operation, transaction, now) for operation in branch)
         for lease_id, lease in list(after.leases.items()):
-            if lease.ends_with_keys and not after.keys_of(lease_id):
+            if lease.ends_when_empty and not after.keys_of(lease_id):
                 del after.leases[lease_id]
         has_new_lease = any(isinstance(each, GrantLease) or getattr(each, "ttl_seconds", 0) for each in branch)
         creates = has_new_lease or bool(after.keys.keys() - self.keys.keys())
@@ -128,7 +128,7 @@ class StoreModel:
                 found = [(each, *self.keys[each].stored) for each in self._select(key, is_prefix)]
                 return [(each, rev, b"" if keys_only else value) for each, rev, value in found]
             case GrantLease(lease_id, ttl_seconds):
-                self._grant(lease_id, ModelLease(ttl_seconds, transaction.user, ends_with_keys=False))
+                self._grant(lease_id, ModelLease(ttl_seconds, transaction.user, ends_when_empty=False))
             case KeepLeaseAlive(lease_id):
                 lease = self._find_lease(lease_id, transaction)
                 if lease.deadline is not None:
@@ -155,7 +155,7 @@ class StoreModel:
 
     def _put(self, put: Put, transaction: Transaction) -> None:
         if put.ttl_seconds:
-            self._grant(put.lease, ModelLease(put.ttl_seconds, transaction.user, ends_with_keys=True))
+            self._grant(put.lease, ModelLease(put.ttl_seconds, transaction.user, ends_when_empty=True))
         elif put.lease:
             self._find_lease(put.lease, transaction)
         revision, old = self.revision + 1, self.keys.get(put.key)

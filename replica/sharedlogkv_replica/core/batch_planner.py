@@ -150,14 +150,14 @@ class BatchPlanner:
         try:
             branch: tuple[Operation, ...] = transaction.then if succeeded else transaction.otherwise
             results = [self._run(operation, transaction) for operation in branch]
-            if draft.left_leases:
+            if draft.leases_that_lost_keys:
                 self._end_leases_without_keys()
             self._check_limits(size_before)
         except ReplicaError:
             draft.undo()
             raise
         if draft.entries_bytes + self._requests_bytes + request_bytes > self._room_bytes:
-            draft.undo()
+            draft.undo()  # it fits an empty batch, but not the rest of this one
             return None
         if draft.has_changed_keys:
             self.revision = Revision(self.revision + 1)
@@ -195,7 +195,7 @@ class BatchPlanner:
         elif isinstance(operation, Get):
             return self._get(operation)
         elif isinstance(operation, GrantLease):
-            self._grant(operation.lease, Lease(operation.ttl_seconds, transaction.user, ends_with_keys=False))
+            self._grant(operation.lease, Lease(operation.ttl_seconds, transaction.user, ends_when_empty=False))
         elif isinstance(operation, KeepLeaseAlive):
             return self._keep_alive(operation.lease, transaction)
         elif isinstance(operation, DescribeLease):
@@ -214,7 +214,7 @@ class BatchPlanner:
     def _put(self, put: Put, transaction: Transaction) -> None:
         lease_id = put.lease
         if lease_id and put.ttl_seconds:
-            self._grant(lease_id, Lease(put.ttl_seconds, transaction.user, ends_with_keys=True))
+            self._grant(lease_id, Lease(put.ttl_seconds, transaction.user, ends_when_empty=True))
         elif lease_id:
             self._require_lease(lease_id, transaction)
         self._write(put.key, put.value, lease_id)
@@ -245,7 +245,7 @@ class BatchPlanner:
             previous_rev = None if previous is None or previous[0] == FOREIGN_REV else previous[0]
             rev = build_rev(Revision(self.revision + 1), previous_rev, deletes=value is None, lease=lease_id)
         self._draft.write(key, value, rev, previous=previous)
-        self._check_room()
+        self._require_fits_empty_batch()
 
     def _get(self, get: Get) -> list[Item]:
         items: list[Item] = []
@@ -276,7 +276,7 @@ class BatchPlanner:
         self._draft.write_lease(lease_id, lease)
 
     def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
-        """Move the deadline. If the batch fails, the deadline stays, which only lets the lease last longer."""
+        """Extend the lease. This is not undone if the batch fails, because a lease may last longer than promised."""
         ttl_seconds = self._require_lease(lease_id, transaction).ttl_seconds
         if self._find_deadline(lease_id) is not None:
             self._store.leases.timers.extend(lease_id, self._now + ttl_seconds)
@@ -311,14 +311,14 @@ class BatchPlanner:
     def _end_leases_without_keys(self) -> None:
         if not self._has_leader:  # the lease expires when there is a leader again
             return
-        for lease_id in self._draft.left_leases:
+        for lease_id in self._draft.leases_that_lost_keys:
             lease = self._draft.get_lease(lease_id)
-            if lease is not None and lease.ends_with_keys and not self._draft.deletion_bytes(lease_id):
+            if lease is not None and lease.ends_when_empty and not self._draft.deletion_bytes(lease_id):
                 self._draft.write_lease(lease_id, None)
 
     # --- limits ---
 
-    def _check_room(self) -> None:
+    def _require_fits_empty_batch(self) -> None:
         if self._draft.entries_bytes > self._entries_limit_bytes:
             raise TransactionTooLarge(
                 f"the changes take more than the {self._room_bytes} bytes that the log accepts at once; change fewer "
@@ -326,11 +326,11 @@ class BatchPlanner:
             )
 
     def _check_limits(self, size_before: int) -> None:
-        self._check_room()
+        self._require_fits_empty_batch()
         size_bytes, max_bytes = self._draft.size_bytes, self._store.max_bytes
         if size_bytes <= size_before or size_bytes <= max_bytes:
             return
-        if not self._draft.has_new_key:
+        if not self._draft.creates_key_or_lease:
             max_bytes += max_bytes // 10
         if size_bytes > max_bytes:
             raise StoreFull(

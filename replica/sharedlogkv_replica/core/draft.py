@@ -19,24 +19,24 @@ class Draft:
         entries: the records to append.
         entries_bytes: upper bound of the size of these records.
         size_bytes: `Store.size_bytes` after the batch.
-        has_new_key: True if a change since `begin` has created a key or a lease.
-        left_leases: the leases that a key has left since `begin`.
+        creates_key_or_lease: True if a change since `begin` has created a key or a lease.
+        leases_that_lost_keys: the leases that a key has left since `begin`.
     """
 
     def __init__(self, store: Store) -> None:
         self.entries: Final[list[Entry]] = []
         self.entries_bytes = 0
         self.size_bytes = store.size_bytes
-        self.has_new_key = False
-        self.left_leases: Final[list[LeaseId]] = []
+        self.creates_key_or_lease = False
+        self.leases_that_lost_keys: Final[list[LeaseId]] = []
         self._store = store
         self._keys: dict[bytes, Versioned | None] = {}
         self._leases: dict[LeaseId, Lease | None] = {}
         self._deletion_bytes: dict[LeaseId, int] = {}  # differences to `Leases.deletion_bytes`
         # The state at `begin`:
-        self._earlier_entries = self._earlier_entries_bytes = 0
-        self._earlier_keys: list[tuple[bytes, Versioned | None]] = []
-        self._earlier_leases: list[tuple[LeaseId, Lease | None]] = []
+        self._entries_at_begin = self._entries_bytes_at_begin = 0
+        self._undo_keys: list[tuple[bytes, Versioned | None]] = []
+        self._undo_leases: list[tuple[LeaseId, Lease | None]] = []
 
     # --- reading ---
 
@@ -73,29 +73,29 @@ class Draft:
 
     def begin(self) -> None:
         """Begin a transaction. Earlier changes can no longer be undone."""
-        self._earlier_entries, self._earlier_entries_bytes = len(self.entries), self.entries_bytes
-        self._earlier_keys = []
-        self.has_new_key = False
-        if self._earlier_leases or self.left_leases:
-            self._earlier_leases.clear()
-            self.left_leases.clear()
+        self._entries_at_begin, self._entries_bytes_at_begin = len(self.entries), self.entries_bytes
+        self._undo_keys = []
+        self.creates_key_or_lease = False
+        if self._undo_leases or self.leases_that_lost_keys:
+            self._undo_leases.clear()
+            self.leases_that_lost_keys.clear()
 
     @property
     def has_changed_keys(self) -> bool:
         """True if a key was written or deleted since `begin`."""
-        return bool(self._earlier_keys)
+        return bool(self._undo_keys)
 
     def write(self, key: bytes, value: bytes | None, rev: bytes | None, *, previous: Versioned | None) -> None:
         """Add the record that writes a key, or deletes it if `value` is None. `previous` is the result of `get`."""
-        self._earlier_keys.append((key, previous))
-        self.has_new_key = self.has_new_key or previous is None
+        self._undo_keys.append((key, previous))
+        self.creates_key_or_lease = self.creates_key_or_lease or previous is None
         self._replace(key, previous, None if value is None else (rev or FOREIGN_REV, value))
         self.append(Entry(key, value, rev))
 
     def write_lease(self, lease_id: LeaseId, lease: Lease | None) -> None:
         """Add the record that grants a lease, or ends it if `lease` is None."""
-        self._earlier_leases.append((lease_id, self.get_lease(lease_id)))
-        self.has_new_key = self.has_new_key or lease is not None
+        self._undo_leases.append((lease_id, self.get_lease(lease_id)))
+        self.creates_key_or_lease = self.creates_key_or_lease or lease is not None
         self._replace_lease(lease_id, lease)
         self.append(encode_lease(lease_id, lease))
 
@@ -106,11 +106,11 @@ class Draft:
 
     def undo(self) -> None:
         """Undo all changes since `begin`."""
-        del self.entries[self._earlier_entries :]
-        self.entries_bytes = self._earlier_entries_bytes
-        for key, previous in reversed(self._earlier_keys):
+        del self.entries[self._entries_at_begin :]
+        self.entries_bytes = self._entries_bytes_at_begin
+        for key, previous in reversed(self._undo_keys):
             self._replace(key, self._keys[key], previous)
-        for lease_id, lease in reversed(self._earlier_leases):
+        for lease_id, lease in reversed(self._undo_leases):
             self._replace_lease(lease_id, lease)
         self.begin()
 
@@ -120,7 +120,7 @@ class Draft:
             self.size_bytes -= entry_size(key, old[1])
             if lease_id := lease_of(old[0]):
                 self._add_deletion_bytes(lease_id, -record_bound_bytes(key, None))
-                self.left_leases.append(lease_id)
+                self.leases_that_lost_keys.append(lease_id)
         if new is not None:
             self.size_bytes += entry_size(key, new[1])
             if lease_id := lease_of(new[0]):

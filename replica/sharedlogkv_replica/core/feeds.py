@@ -1,6 +1,6 @@
 """Feeds: the latest events of each watched range. All watches of the same ranges share one feed.
 
-A watch has no queue. It is a revision, and reads the events after it:
+A watch has no queue. It stores only the last revision that it has read, like a consumer offset:
 
 | revision of the watch | it reads |
 |---|---|
@@ -26,7 +26,7 @@ FEED_EVENTS: Final = 256
 
 READ_EVENTS: Final = 1000
 READ_BYTES: Final = 64 << 10
-"""One read ends with the transaction at which it has looked at this many events, or has this many bytes."""
+"""A read stops at the first end of a transaction after this many events or bytes."""
 
 MAX_INDEX_ENTRIES: Final = 1_000_000
 """Limit of the size of the index. Only very many different ranges that overlap each other reach it."""
@@ -35,10 +35,10 @@ Ranges: TypeAlias = tuple[KeyRange, ...]
 
 
 class Changes(NamedTuple):
-    """The events of one transaction, or of one step (`core/history.py`), in the ranges of a feed.
+    """The events of one transaction, or of merged revisions (`core/history.py`), in the ranges of a feed.
 
     Attributes:
-        first_revision: revision of the first event that was read. It differs from `revision` only in a step.
+        first_revision: revision of the first event that was read. It is lower only if revisions are merged.
         revision: revision of the store after these events.
         events: the events, one for each key.
     """
@@ -189,7 +189,7 @@ class Feeds:
                 size_bytes += _sent_bytes(event, with_previous)
         else:
             reached = max(after, history.revision)
-        return found if history.is_complete else [_merge_events(changes) for changes in found], reached
+        return found if history.has_every_change else [_merge_events(changes) for changes in found], reached
 
 
 def _sent_bytes(event: Event, with_previous: bool) -> int:
@@ -198,7 +198,10 @@ def _sent_bytes(event: Event, with_previous: bool) -> int:
 
 
 def _merge_events(changes: Changes) -> Changes:
-    """Return the changes of a step with one event for each key: its last value, and its first previous entry."""
+    """Return merged revisions with one event for each key: its last value, and its first previous value.
+
+    A key that was created and deleted keeps its deletion. Another replica may have shown the key to the client.
+    """
     merged: dict[bytes, Event] = {}
     for key, rev, value, previous in changes.events:
         merged[key] = (key, rev, value, merged[key][3] if key in merged else previous)

@@ -1,7 +1,9 @@
 """The history: the latest changes of the map, in memory. It serves watches, long polls and reads of past revisions.
 
-The history has every event after `oldest_revision`. Whoever needs an earlier one gets `HistoryGone`, never a part of
-the events. tests/models/Watch.tla checks this rule. `oldest_revision` rises in these cases:
+The history has every event after `oldest_revision`. A read from an earlier revision raises `HistoryGone`. It
+never returns a part of the events. tests/models/Watch.tla checks this rule.
+
+`oldest_revision` rises in these cases:
 
 | case | the history begins |
 |---|---|
@@ -12,17 +14,17 @@ the events. tests/models/Watch.tla checks this rule. `oldest_revision` rises in 
 A new replica fills the history during its replay. Compaction leaves no gap among young records. So a watch can move to
 a new replica if its last revision is younger than the topic's `min.compaction.lag.ms`.
 
-**Previous values.** An event also has the entry that it replaced. After a gap, the map may have lacked this entry until
-it was complete again. The headers `slkv-rev` show whether it was the right one. If they don't, `oldest_exact_revision`
-rises. Past reads and previous values reach only as far back as this revision.
+**Previous values.** An event also has the value that it replaced. After a gap, the map may have lacked this value until
+the follower had caught up. The headers `slkv-rev` show whether it was the right one. If they don't,
+`oldest_exact_revision` rises. Past reads and previous values reach only as far back as this revision.
 
-**Steps.** On a topic with a short compaction lag, every gap may hide records, and watches would end all the time. There
-a running replica keeps its history. All records that it applies at once across a gap form a *step*, which watches show
-as one transaction. So they show the differences between consistent states, but not every change.
+**Merged revisions.** On a topic with a short compaction lag, every gap may hide records, and watches would end all the
+time. There a running replica keeps its history. It merges all revisions that it applies at once across a gap, and
+watches show them as one transaction. So they show the differences between consistent states, but not every change.
 
 **Foreign records** have no revision, and so no event (`core/foreign_records.py`). The leader's rewrite has one.
-If compaction has replaced an entry by a foreign record, a replica that reads the log later does not know this entry.
-Its past reads lack the key until the rewrite, and the event of the rewrite has no previous entry.
+If compaction has replaced a value by a foreign record, a replica that reads the log later does not know this value.
+Its past reads lack the key until the rewrite, and the event of the rewrite has no previous value.
 """
 
 from bisect import bisect_left, bisect_right
@@ -44,10 +46,10 @@ next event of the key."""
 _TRIM_SHARE: Final = 64  # a full history drops this part of its limit at once, so that it does not drop for each batch
 
 
-class Step(NamedTuple):
+class MergedRevisions(NamedTuple):
     """The revisions above `after` and up to `last`, which the map applied at once.
 
-    `may_lack_records` is False if all gaps in the step were too young for compaction.
+    `may_lack_records` is False if all gaps among them were too young for compaction.
     """
 
     after: Revision
@@ -71,23 +73,25 @@ class History:
 
     Attributes:
         limit_bytes: limit of `size_bytes`.
-        is_complete: False if the topic has a short compaction lag, so that the history may have steps.
-        events: the events. Those up to `oldest_revision` don't count.
+        has_every_change: False if the topic has a short compaction lag, so that revisions may be merged.
+        events: the events. Readers ignore those at or below `oldest_revision`.
         size_bytes: approximate memory of the events.
         revision: revision of the map.
         oldest_revision: the history has all events after this revision.
-        unverified_revision: the events up to this revision may have a wrong previous entry.
-        hidden_by_foreign: for each key with a foreign record, the entry that the key had before.
+        previous_unreliable_through: the events up to this revision may have a wrong previous value.
+        restarts: number of calls of `restart`. After a restart, a revision may have other events than before.
+        hidden_by_foreign: for each key with a foreign record, the value that the key had before.
     """
 
     def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> None:
         self.limit_bytes = limit_bytes
-        self.is_complete = True
+        self.has_every_change = True
         self.events: Final[list[Event]] = []
         self.size_bytes = 0
-        self.revision = self.oldest_revision = self.unverified_revision = Revision(0)
+        self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
         self.hidden_by_foreign: Final[dict[bytes, Versioned | None]] = {}
-        self._steps: list[Step] = []
+        self.restarts = 0
+        self._merged: list[MergedRevisions] = []
 
     # --- reading ---
 
@@ -97,35 +101,31 @@ class History:
         return self._next_exact_revision(self.oldest_revision)
 
     def require_events(self, revision: Revision, *, with_previous: bool) -> None:
-        """Raise `HistoryGone` unless all events after `revision` are known, with their previous entries if needed."""
+        """Raise `HistoryGone` unless all events after `revision` are known, with their previous values if needed."""
         if revision < self.oldest_revision:
             raise HistoryGone(revision, self.oldest_exact_revision if with_previous else self.oldest_revision)
         if with_previous:
             self.require_previous(revision)
 
-    def require_state(self, revision: Revision) -> None:
-        """Raise `HistoryGone` unless the state of the store at `revision` is known."""
-        self.require_events(revision, with_previous=True)
-
     def require_previous(self, revision: Revision) -> None:
-        """Raise `HistoryGone` unless the previous entries of the next events are the entries at `revision`."""
+        """Raise `HistoryGone` unless the previous values of the next events are the values at `revision`."""
         if self._next_exact_revision(revision) > revision:
             raise HistoryGone(revision, self._next_exact_revision(max(revision, self.oldest_revision)))
 
     def _next_exact_revision(self, revision: Revision) -> Revision:
         """Return the first revision from `revision` on at which the map lacked no record."""
-        revision = max(revision, self.unverified_revision)
-        step = self._find_step(revision) if self._steps else None
-        return step.last if step is not None and step.may_lack_records else revision
+        revision = max(revision, self.previous_unreliable_through)
+        merged = self._find_merged(revision) if self._merged else None
+        return merged.last if merged is not None and merged.may_lack_records else revision
 
     def visible_at(self, revision: Revision) -> Revision:
-        """Return the revision at which the map first showed the changes of `revision`: the last one of their step."""
-        step = self._find_step(revision) if self._steps else None
-        return revision if step is None else step.last
+        """Return the revision at which the map first showed `revision`. It is higher if they were merged."""
+        merged = self._find_merged(revision) if self._merged else None
+        return revision if merged is None else merged.last
 
-    def _find_step(self, revision: Revision) -> Step | None:
-        at = bisect_left(self._steps, revision, key=itemgetter(1))
-        return self._steps[at] if at < len(self._steps) and self._steps[at].after < revision else None
+    def _find_merged(self, revision: Revision) -> MergedRevisions | None:
+        at = bisect_left(self._merged, revision, key=itemgetter(1))
+        return self._merged[at] if at < len(self._merged) and self._merged[at].after < revision else None
 
     # --- changing ---
 
@@ -138,19 +138,19 @@ class History:
         self.events.extend(events)
         self.revision = revision
 
-    def add_step(self, step: Step) -> None:
+    def add_merged(self, merged: MergedRevisions) -> None:
         """Note that the map has applied these revisions at once, across a gap."""
-        self._steps.append(step)
+        self._merged.append(merged)
 
     def verify_previous(self, events: list[Event]) -> None:
-        """Check the previous entries of a leader's events, applied while the map may have lacked records."""
+        """Check the previous values of a leader's events, applied while the map may have lacked records."""
         for _, rev, value, previous in reversed(events):
             if not is_successor(rev, None if previous is None else previous[0], deletes=value is None):
-                self.unverified_revision = max(self.unverified_revision, revision_of(rev))
+                self.previous_unreliable_through = max(self.previous_unreliable_through, revision_of(rev))
                 return
 
     def without_foreign(self, events: list[Event], is_foreign: Sequence[bool]) -> list[Event]:
-        """Return the events that have a revision. Their previous entries skip the foreign records."""
+        """Return the events that have a revision. Their previous values skip the foreign records."""
         numbered: list[Event] = []
         for (key, rev, value, previous), foreign in zip(events, is_foreign, strict=True):
             if foreign:
@@ -176,15 +176,16 @@ class History:
         for event in self.events[:count]:
             self.size_bytes -= _size_bytes(event)
         del self.events[:count]
-        del self._steps[: bisect_right(self._steps, revision, key=itemgetter(1))]
+        del self._merged[: bisect_right(self._merged, revision, key=itemgetter(1))]
         self.oldest_revision = max(self.oldest_revision, revision)
 
     def restart(self, revision: Revision) -> None:
         """Drop all events, and begin again at `revision`, which the map has now."""
+        self.restarts += 1
         self.events.clear()
-        self._steps.clear()
+        self._merged.clear()
         self.size_bytes = 0
-        self.revision = self.oldest_revision = self.unverified_revision = revision
+        self.revision = self.oldest_revision = self.previous_unreliable_through = revision
 
 
 def _size_bytes(event: Event) -> int:

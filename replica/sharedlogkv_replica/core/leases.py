@@ -27,7 +27,7 @@ MIN_TTL_SECONDS: Final = 2
 MAX_TTL_SECONDS: Final = 365 * 24 * 3600
 
 EXPIRY_RETRY_SECONDS: Final = 1.0
-"""If an expired lease still exists after this time, `LeaseTimers.take_expired` returns it again."""
+"""If an expired lease still exists after this time, `LeaseTimers.poll_expired` returns it again."""
 
 _STARTS_PER_CALL: Final = 10_000  # starting this many timers takes some milliseconds
 _REBUILD_FROM: Final = 1024  # a smaller heap is not worth a rebuild
@@ -40,19 +40,19 @@ class Lease(ValueObject):
     Attributes:
         ttl_seconds: time to live after the grant and after each keepalive.
         user: the user that has created the lease.
-        ends_with_keys: True if the lease ends when its last key is deleted or leaves it.
+        ends_when_empty: True if the lease ends when its last key is deleted or leaves it.
     """
 
-    __slots__ = ("ends_with_keys", "ttl_seconds", "user")
+    __slots__ = ("ends_when_empty", "ttl_seconds", "user")
 
-    def __init__(self, ttl_seconds: int, user: str, ends_with_keys: bool) -> None:
+    def __init__(self, ttl_seconds: int, user: str, ends_when_empty: bool) -> None:
         self.ttl_seconds: Final = ttl_seconds
         self.user: Final = user
-        self.ends_with_keys: Final = ends_with_keys
+        self.ends_when_empty: Final = ends_when_empty
 
     def parts(self) -> tuple[object, ...]:
         """See `ValueObject`."""
-        return self.ttl_seconds, self.user, self.ends_with_keys
+        return self.ttl_seconds, self.user, self.ends_when_empty
 
 
 def encode_lease(lease_id: LeaseId, lease: Lease | None) -> Entry:
@@ -60,7 +60,7 @@ def encode_lease(lease_id: LeaseId, lease: Lease | None) -> Entry:
     key = LEASE_KEY_PREFIX + lease_id.encode()
     if lease is None:
         return Entry(key, None)
-    fields = {"ttl": lease.ttl_seconds, "user": lease.user, "endsWithKeys": lease.ends_with_keys}
+    fields = {"ttl": lease.ttl_seconds, "user": lease.user, "endsWhenEmpty": lease.ends_when_empty}
     return Entry(key, orjson.dumps(fields))
 
 
@@ -68,7 +68,7 @@ def _decode_lease(value: bytes) -> Lease | None:
     """Return the lease in the value of a record; None if the value has an unknown form."""
     try:
         fields = orjson.loads(value)
-        return Lease(int(fields["ttl"]), str(fields["user"]), bool(fields["endsWithKeys"]))
+        return Lease(int(fields["ttl"]), str(fields["user"]), bool(fields["endsWhenEmpty"]))
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError
         return None
 
@@ -83,7 +83,7 @@ class LeaseTimers:
         self._checks: list[tuple[float, LeaseId]] = []  # a heap; a keepalive does not move the check of its lease
 
     def add(self, lease_id: LeaseId, ttl_seconds: int) -> None:
-        """Add a lease. Its timer starts in one of the next calls of `take_expired`."""
+        """Add a lease. Its timer starts in one of the next calls of `poll_expired`."""
         self._deadlines.pop(lease_id, None)
         self._unstarted[lease_id] = ttl_seconds
 
@@ -101,7 +101,7 @@ class LeaseTimers:
         """Return the deadline of a lease; None if its timer has not started."""
         return self._deadlines.get(lease_id)
 
-    def take_expired(self, now: float, *, limit: int) -> list[LeaseId]:
+    def poll_expired(self, now: float, *, limit: int) -> list[LeaseId]:
         """Start the timers of new leases, and return up to `limit` leases whose deadline has passed."""
         self._start_timers(now)
         expired: list[LeaseId] = []

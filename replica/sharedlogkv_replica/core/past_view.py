@@ -1,6 +1,6 @@
 """The store at a past revision: the present map, without the changes that the history has since then.
 
-A view only stores the old entries of the keys that have changed. The pages of a list use the same view, so each page
+A view only stores the old values of the keys that have changed. The pages of a list use the same view, so each page
 only processes the events since the previous page.
 """
 
@@ -27,7 +27,7 @@ class PastView:
         self._store = store
         self._history = history
         self._updated_at = revision
-        self._changed: dict[bytes, Versioned | None] = {}  # the old entries
+        self._changed: dict[bytes, Versioned | None] = {}  # the old values
         self._deleted: list[bytes] = []  # keys that the map may lack, in byte order
 
     def __len__(self) -> int:
@@ -51,7 +51,7 @@ class PastView:
         return hidden[key] if key in hidden else self._store.get(key)
 
     def scan_visible(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, Versioned]]:
-        """Yield the keys of a range with their entries, as `Store.scan_visible` does."""
+        """Yield the keys of a range with their values, as `Store.scan_visible` does."""
         present = (key for key, _ in self._store.scan(start, end))
         absent = [_slice(keys, start, end) for keys in (self._deleted, sorted(self._history.hidden_by_foreign))]
         for key, _ in itertools.groupby(heapq.merge(present, *absent)):
@@ -79,9 +79,9 @@ class PastViews:
         Raises:
             HistoryGone: the history does not reach back to this revision.
         """
-        if revision == self._history.revision:
+        if revision == self._history.revision:  # only here, pending foreign records are visible
             return self._store
-        self._history.require_state(revision)
+        self._history.require_events(revision, with_previous=True)
         view = self._views.pop(revision, None)
         if view is None:
             view = PastView(self._store, self._history, revision)

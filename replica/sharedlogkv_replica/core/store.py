@@ -18,7 +18,7 @@ Versioned: TypeAlias = tuple[bytes, bytes]
 """Header `slkv-rev` and value of a key (`core/revisions.py`). The version of a key is the revision in this header."""
 
 Event: TypeAlias = tuple[bytes, bytes, bytes | None, Versioned | None]
-"""One change of the map: key, header `slkv-rev`, new value or None for a deletion, and the previous entry."""
+"""One change of the map: key, header `slkv-rev`, value (None for a deletion), and the previous header and value."""
 
 KEY_OVERHEAD_BYTES: Final = 300
 """Approximate memory that the map takes for each key, beside the key and its value."""

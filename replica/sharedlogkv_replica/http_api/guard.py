@@ -8,12 +8,13 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.access_policy import NO_LIMITS, AccessPolicy
 from sharedlogkv_replica.core.authentication import Authenticated, Credentials, authenticate
-from sharedlogkv_replica.core.authorization import Action, Caller, is_allowed, key_end
+from sharedlogkv_replica.core.authorization import Action, Caller, KeyRange, is_allowed, key_end
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from sharedlogkv_replica.http_api.audit import AuditLog
 from sharedlogkv_replica.http_api.clock import CoarseClock
 from sharedlogkv_replica.http_api.messages import Request
 from sharedlogkv_replica.http_api.session import Session, Usage
+from sharedlogkv_replica.http_api.urls import printable
 
 MAX_CACHED_CREDENTIALS: Final = 4096
 
@@ -107,6 +108,19 @@ class Guard:
                 raise AccessDenied(DenialReason.REQUEST_LIMIT, detail, user=caller.name)
             request.is_counted = True
         return caller
+
+    def require(self, request: Request, action: Action, key_range: KeyRange, *, endpoint: str) -> None:
+        """Check keys that are not in the path of `request`, so that the router could not check them.
+
+        Raises:
+            AccessDenied: the caller may not perform `action` on all keys of the range.
+        """
+        caller, (start, end) = request.require_caller(), key_range
+        if not is_allowed(caller, action, start, end):
+            detail = f"the user {caller.name!r} lacks a rule that allows {action.value} on {printable(start)!r}"
+            denial = AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
+            self.audit.record_refusal(request, denial, endpoint=endpoint, key=start)
+            raise denial
 
     def is_still_admitted(self, request: Request) -> bool:
         """Return whether the caller of an open request certainly still has the same rules and valid credentials."""

@@ -47,7 +47,7 @@ def parse_lease_id(text: bytes) -> LeaseId:
 def create_lease_id(request: Request, place: str = "") -> LeaseId:
     """Return the id of a lease that `request` creates. `place` tells several leases of one request apart.
 
-    With an `Idempotency-Key`, every replica computes the same id. So the answer to a repetition names the same lease.
+    With an `Idempotency-Key`, every replica computes the same id. So a repetition is the same transaction.
     """
     idempotency_key = preconditions.parse_idempotency_key(request.headers)
     if idempotency_key is None:

@@ -70,7 +70,7 @@ class LeaseEndpoints:
 
     def _finish(self, operation: _LeaseOperation, request: Request, pending: PendingResponse) -> Response:
         result = self._writes.take_result(request, pending)
-        headers, lease_id = self._writes.describe_result(request, result), operation.lease
+        headers, lease_id = self._writes.result_headers(request, result), operation.lease
         if isinstance(operation, RevokeLease):
             return Response(204, headers)
         headers = NO_STORE + JSON_TYPE + headers
@@ -88,20 +88,20 @@ class LeaseEndpoints:
 
 
 @dataclass(frozen=True, slots=True)
-class LeasePage:
+class LeasePageQuery:
     """One page of `GET /v1/leases`: up to `limit` leases whose ids are above `after`."""
 
     after: LeaseId
     limit: int
 
 
-def parse_lease_page(parameters: Mapping[str, bytes]) -> LeasePage:
+def parse_lease_page_query(parameters: Mapping[str, bytes]) -> LeasePageQuery:
     """Return the page that a query asks for. Raises `RequestRefused` if a parameter is not valid."""
     after = parse_lease_id(parameters["cursor"]) if "cursor" in parameters else NO_LEASE
-    return LeasePage(after, listing.parse_limit(parameters))
+    return LeasePageQuery(after, listing.parse_limit(parameters))
 
 
-def render_lease_page(leases: Leases, page: LeasePage, caller: Caller) -> bytes:
+def render_lease_page(leases: Leases, page: LeasePageQuery, caller: Caller) -> bytes:
     """Return one page of the caller's leases as JSON: `leases`, and `cursor` if there are more."""
     granted, is_admin = leases.granted, is_allowed(caller, Action.ADMIN, b"", None)
     own = (each for each, lease in granted.items() if each > page.after and (is_admin or lease.user == caller.name))

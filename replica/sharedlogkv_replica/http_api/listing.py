@@ -2,6 +2,9 @@
 
 A cursor contains the revision of the first page, and the last key of its own page. So all pages show the same revision,
 and every replica accepts the cursor as long as its history reaches back to this revision.
+
+Foreign records have no revision (`core/foreign_records.py`). A page shows them only while its revision is the present
+one.
 """
 
 import base64
@@ -30,7 +33,7 @@ PAGE_BYTES: Final = 1 << 20  # limit for keys and values; a page has at least on
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
+class KeyPageQuery:
     """Range of keys that one page lists.
 
     Attributes:
@@ -53,7 +56,7 @@ def parse_range(parameters: Mapping[str, bytes]) -> KeyRange:
     return max(prefix, parameters.get("start", b"")), min(ends, default=None)
 
 
-def parse_span(parameters: Mapping[str, bytes]) -> Span:
+def parse_key_page_query(parameters: Mapping[str, bytes]) -> KeyPageQuery:
     """Return the keys that satisfy all of `prefix`, `start`, `end` and `cursor`.
 
     Raises:
@@ -62,13 +65,13 @@ def parse_span(parameters: Mapping[str, bytes]) -> Span:
     start, end = parse_range(parameters)
     limit, revision = parse_limit(parameters), parse_revision(parameters)
     if "cursor" not in parameters:
-        return Span(start, end, limit, revision)
+        return KeyPageQuery(start, end, limit, revision)
     first_revision, last = decode_cursor(parameters["cursor"])
     if last < start or revision not in (None, first_revision):
         raise RequestRefused(
             "bad-request", "the cursor belongs to another listing: repeat all other parameters with it"
         )
-    return Span(key_end(last), end, limit, first_revision)
+    return KeyPageQuery(key_end(last), end, limit, first_revision)
 
 
 def parse_limit(parameters: Mapping[str, bytes]) -> int:
@@ -98,19 +101,19 @@ def decode_cursor(cursor: bytes) -> tuple[Revision, bytes]:
     return revision, last
 
 
-def render_page(store: Store | PastView, span: Span, caller: Caller, *, revision: Revision) -> bytes:
+def render_page(store: Store | PastView, page: KeyPageQuery, caller: Caller, *, revision: Revision) -> bytes:
     """Return one page of the store at `revision` as JSON: `revision`, `items`, and `cursor` if there may be more.
 
     Keys that `caller` may not read are not scanned, so they affect neither the items nor the cursor.
     """
-    scans = (store.scan_visible(start, end) for start, end in allowed_ranges(caller, Action.READ, span.start, span.end))
+    scans = (store.scan_visible(start, end) for start, end in allowed_ranges(caller, Action.READ, page.start, page.end))
     items: list[JsonObject] = []
     size = 0
     last = b""
     document: dict[str, object] = {"revision": revision, "items": items}
     for key, (rev, value) in itertools.chain.from_iterable(scans):
         size += len(key) + len(value)
-        if len(items) == span.limit or (items and size > PAGE_BYTES):
+        if len(items) == page.limit or (items and size > PAGE_BYTES):
             document["cursor"] = encode_cursor(revision, last)
             break
         items.append(describe_item(key, rev, value))

@@ -1,7 +1,6 @@
 """Long polls: `GET /v1/kv/{key}?wait=30s` waits until the key differs from the version in `If-None-Match`."""
 
 import asyncio
-import re
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -14,8 +13,6 @@ from sharedlogkv_replica.http_api.urls import parse_duration
 from sharedlogkv_replica.replication.watches import Watches
 
 MAX_WAIT_SECONDS: Final = 300
-
-_STRONG_TAG: Final = re.compile(rb'(?<!W/)"([0-9]{1,18})"')
 
 
 def parse_wait(request: Request, parameters: Mapping[str, bytes]) -> float | None:
@@ -30,14 +27,6 @@ def parse_wait(request: Request, parameters: Mapping[str, bytes]) -> float | Non
     if wait_seconds is not None and b"if-none-match" not in request.headers:
         raise RequestRefused("bad-request", 'wait needs If-None-Match with the last ETag, or "0" for a missing key')
     return wait_seconds
-
-
-def newest_known_version(request: Request) -> Revision:
-    """Return the highest version in `If-None-Match`.
-
-    The map must have reached it first. Otherwise a replica that lags would report an older value as a change.
-    """
-    return Revision(max(map(int, _STRONG_TAG.findall(request.headers[b"if-none-match"])), default=0))
 
 
 class LongPoll:

@@ -51,14 +51,20 @@ def _parse_versions(field: str, text: bytes, *, weak_comparison: bool) -> frozen
     versions = []
     for tag in text.split(b","):
         spelled = tag.strip(b" \t")
-        found = _VERSION.fullmatch(spelled.removeprefix(b"W/"))
-        if found is None:
+        version = parse_version(spelled.removeprefix(b"W/"))
+        if version is None:
             raise RequestRefused(
                 "bad-request",
                 f"{field} holds {printable(tag)!r}; it must be * or a list of versions as an ETag gave them, in quotes",
             )
-        versions.append(Revision(int(found[1])) if weak_comparison or not spelled.startswith(b"W/") else NO_VERSION)
+        versions.append(version if weak_comparison or not spelled.startswith(b"W/") else NO_VERSION)
     return frozenset(versions)
+
+
+def parse_version(tag: bytes) -> Revision | None:
+    """Return the version in a strong entity tag; None if `tag` is anything else."""
+    found = _VERSION.fullmatch(tag)
+    return None if found is None else Revision(int(found[1]))
 
 
 def parse_idempotency_key(headers: Mapping[bytes, bytes]) -> str | None:

@@ -155,7 +155,8 @@ class DataHandler:
         wait_seconds = long_poll.parse_wait(request, parameters)
         if wait_seconds is not None:
             poll = functools.partial(self._poll_value, request, key, formats, wait_seconds)
-            return self._admit_read(request, parameters, poll, long_poll.newest_known_version(request))
+            # A replica that has not reached the client's version would report an older value as a change.
+            return self._admit_read(request, parameters, poll, values.newest_known_version(request))
         render = functools.partial(self._render_value, request, key, formats, revision)
         return self._admit_read(request, parameters, render, revision)
 
@@ -168,8 +169,8 @@ class DataHandler:
     def _route_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
         parameters = parse_query(query, _LISTING_PARAMETERS)
-        span = listing.parse_span(parameters)
-        return self._admit_read(request, parameters, functools.partial(self._render_page, request, span), span.revision)
+        page = listing.parse_key_page_query(parameters)
+        return self._admit_read(request, parameters, functools.partial(self._render_page, request, page), page.revision)
 
     def _route_lease_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
@@ -178,11 +179,11 @@ class DataHandler:
             "consistency": b"linearizable",
             **parse_query(query, read_options.PARAMETERS | leases.PAGE_PARAMETERS),
         }
-        page = leases.parse_lease_page(parameters)
+        page = leases.parse_lease_page_query(parameters)
         self._writes.require_leader("leases")
         return self._admit_read(request, parameters, functools.partial(self._render_lease_page, request, page))
 
-    def _render_lease_page(self, request: Request, page: leases.LeasePage) -> Response:
+    def _render_lease_page(self, request: Request, page: leases.LeasePageQuery) -> Response:
         body = leases.render_lease_page(self._replica.store.leases, page, request.require_caller())
         return Response(200, FRESHNESS + JSON_TYPE + state_headers(self._replica), body)
 
@@ -269,10 +270,10 @@ class DataHandler:
         )
         return PendingResponse(poll.ended, finish, abandonable=True, interrupt=poll.end)
 
-    def _render_page(self, request: Request, span: listing.Span) -> Response:
+    def _render_page(self, request: Request, page: listing.KeyPageQuery) -> Response:
         replica = self._replica
-        revision = replica.revision if span.revision is None else span.revision
-        body = listing.render_page(replica.past_views.at(revision), span, request.require_caller(), revision=revision)
+        revision = replica.revision if page.revision is None else page.revision
+        body = listing.render_page(replica.past_views.at(revision), page, request.require_caller(), revision=revision)
         return Response(200, FRESHNESS + JSON_TYPE + state_headers(replica), body)
 
     # --- fast path ---

@@ -8,7 +8,7 @@ import msgspec
 import orjson
 from msgspec import UNSET, UnsetType
 
-from sharedlogkv_replica.core.authorization import Action, Caller, is_allowed, key_end
+from sharedlogkv_replica.core.authorization import Action, Caller, KeyRange, is_allowed, key_end
 from sharedlogkv_replica.core.leases import MAX_TTL_SECONDS, MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import prefix_end
@@ -22,13 +22,12 @@ from sharedlogkv_replica.core.transactions import (
     Transaction,
     check_transaction,
 )
-from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from sharedlogkv_replica.http_api.guard import Guard
 from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, describe_item
 from sharedlogkv_replica.http_api.lease_options import create_lease_id, parse_lease_id
 from sharedlogkv_replica.http_api.messages import NO_STORE, Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.http_api.problems import RequestRefused, problem, refuse_fields
-from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, check_key, parse_query, printable
+from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, check_key, parse_query
 from sharedlogkv_replica.http_api.writes import Writes
 
 PATH: Final = "/v1/txn"
@@ -88,46 +87,38 @@ class TransactionEndpoint:
         transaction, has_else = parse_transaction(request)
         check_transaction(transaction)
         for condition in transaction.conditions:
-            self._require(request, Action.READ, Get(condition.key))
+            self._guard.require(request, Action.READ, (condition.key, key_end(condition.key)), endpoint=PATH)
         for operation in transaction.then + transaction.otherwise:
-            assert isinstance(operation, (Put, Delete, Get)), "the document has no other operations"
-            self._require(request, Action.READ if isinstance(operation, Get) else Action.WRITE, operation)
+            action = Action.READ if isinstance(operation, Get) else Action.WRITE
+            self._guard.require(request, action, _range_of(operation), endpoint=PATH)
         return self._writes.send(request, transaction, functools.partial(self._finish, transaction, has_else))
-
-    def _require(self, request: Request, action: Action, operation: Put | Delete | Get) -> None:
-        """Refuse the transaction unless the caller may perform `action` on all keys of `operation`."""
-        caller = request.require_caller()
-        if not _is_allowed_on(caller, action, operation):
-            detail = f"the user {caller.name!r} lacks a rule that allows {action.value} on {printable(operation.key)!r}"
-            denial = AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
-            self._guard.audit.record_refusal(request, denial, endpoint=PATH, key=operation.key)
-            raise denial
 
     def _finish(self, transaction: Transaction, has_else: bool, request: Request, pending: PendingResponse) -> Response:
         result = self._writes.take_result(request, pending)
-        state = self._writes.describe_result(request, result)
+        state = self._writes.result_headers(request, result)
         if not result.succeeded and not has_else:
             detail = f"a condition does not hold at revision {result.revision}; nothing was written"
             return problem("precondition-failed", detail, state=state)
         branch, caller = transaction.then if result.succeeded else transaction.otherwise, request.require_caller()
         results = [
-            _describe_result(operation, each, result.revision, caller)
+            _result_json(operation, each, result.revision, caller)
             for operation, each in zip(branch, result.results, strict=False)  # a repetition has no results
         ]
         document = {"succeeded": result.succeeded, "revision": result.revision, "results": results}
         return Response(200, NO_STORE + JSON_TYPE + state, orjson.dumps(document))
 
 
-def _is_allowed_on(caller: Caller, action: Action, operation: Put | Delete | Get) -> bool:
+def _range_of(operation: Operation) -> KeyRange:
+    assert isinstance(operation, (Put, Delete, Get)), "the document has no other operations"
     is_prefix = not isinstance(operation, Put) and operation.is_prefix
-    return is_allowed(caller, action, operation.key, prefix_end(operation.key) if is_prefix else key_end(operation.key))
+    return operation.key, prefix_end(operation.key) if is_prefix else key_end(operation.key)
 
 
-def _describe_result(operation: Operation, result: OperationResult, revision: Revision, caller: Caller) -> JsonObject:
+def _result_json(operation: Operation, result: OperationResult, revision: Revision, caller: Caller) -> JsonObject:
     if isinstance(operation, Put):
         return {"version": revision, "lease": operation.lease} if operation.lease else {"version": revision}
     if isinstance(operation, Delete):
-        return {"deleted": result} if _is_allowed_on(caller, Action.READ, operation) else {}
+        return {"deleted": result} if is_allowed(caller, Action.READ, *_range_of(operation)) else {}
     assert isinstance(result, list), "the operation is a `Get`"
     return {"items": [describe_item(key, rev, value) for key, rev, value in result]}
 
@@ -155,7 +146,7 @@ def _parse_condition(document: _ConditionJson, place: str) -> Condition:
     if key is None or (version is UNSET and exists is UNSET and value is None and lease is UNSET):
         raise _invalid(place, 'a condition needs "key", and one of "version", "exists", "value" and "lease"')
     if version == 0:
-        raise _invalid(place, 'no key has the version 0; for a key that does not exist, use "exists": false')
+        raise _invalid(place, 'the version 0 never matches; for a key that does not exist, use "exists": false')
     match = _ANY_VERSION if exists is True else None
     return Condition(
         check_key(key),

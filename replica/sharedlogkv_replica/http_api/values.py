@@ -11,6 +11,7 @@ from sharedlogkv_replica.core.revisions import lease_of, revision_of
 from sharedlogkv_replica.core.store import Versioned
 from sharedlogkv_replica.http_api.items import JSON_TYPE
 from sharedlogkv_replica.http_api.messages import Request, Response
+from sharedlogkv_replica.http_api.preconditions import parse_version
 from sharedlogkv_replica.http_api.problems import RequestRefused, problem
 from sharedlogkv_replica.http_api.state_headers import etag_header, lease_header
 from sharedlogkv_replica.http_api.urls import printable
@@ -57,10 +58,21 @@ def parse_formats(request: Request, parameters: Mapping[str, bytes]) -> Formats:
 
 def is_known_version(request: Request, found: Versioned | None) -> bool:
     """Return whether `If-None-Match` names the version of a key, by the weak comparison (RFC 9110 section 13.1.2)."""
-    tags = [tag.strip().removeprefix(b"W/") for tag in request.headers.get(b"if-none-match", b"").split(b",")]
+    tags = [tag.removeprefix(b"W/") for tag in _known_tags(request)]
     if found is None:
         return b'"%d"' % MISSING_VERSION in tags
     return b"*" in tags or b'"%d"' % revision_of(found[0]) in tags
+
+
+def newest_known_version(request: Request) -> Revision:
+    """Return the highest version in `If-None-Match`. Weak tags are left out, because they are not revisions."""
+    versions = [parse_version(tag) for tag in _known_tags(request)]
+    return max([version for version in versions if version is not None], default=MISSING_VERSION)
+
+
+def _known_tags(request: Request) -> list[bytes]:
+    """Return the entity tags in `If-None-Match`. Unlike a write, a read ignores tags that are not ours."""
+    return [tag.strip() for tag in request.headers.get(b"if-none-match", b"").split(b",")]
 
 
 def render_value(request: Request, found: Versioned, formats: Formats, *, is_foreign: bool, state: bytes) -> Response:

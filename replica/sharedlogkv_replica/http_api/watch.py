@@ -7,7 +7,7 @@
 | `{"revision":9,"stalenessMs":730}` | when the watch has first caught up with the map, and then at regular intervals |
 | `{"error":{...}}` | last, if the watch can't continue |
 
-A progress line is made in the same step as the events before it, so it never overtakes an event.
+A progress line is made in the same call as the events before it, so it never overtakes an event.
 """
 
 import asyncio
@@ -54,7 +54,7 @@ class WatchEndpoint:
         self.replica = replica
         self.handler = handler
         self.counters = counters
-        self._lines: dict[tuple[Feed, Revision, bool, bool], bytes] = {}
+        self._lines: dict[tuple[Feed, int, Revision, bool, bool], bytes] = {}
         self._lines_bytes = 0
 
     def respond(self, request: Request, options: WatchOptions) -> Response:
@@ -66,13 +66,9 @@ class WatchEndpoint:
             TokenOfAnotherLog: the watch starts at a token of another log.
             TooManyWatches: there is no room for another range.
         """
+        if options.key is not None:
+            self.handler.guard.require(request, Action.READ, options.key_range, endpoint=PATH)
         ranges = _readable_ranges(request, options)
-        if options.key is not None and not ranges:
-            name = request.require_caller().name
-            detail = f"the user {name!r} lacks a rule that allows read on this key"
-            denial = AccessDenied(DenialReason.FORBIDDEN, detail, user=name)
-            self.handler.guard.audit.record_refusal(request, denial, endpoint=PATH, key=options.key)
-            raise denial
         stream = WatchStream(self, request, options, ranges, after=self._find_start(options))
         content_type = _EVENT_STREAM_TYPE if options.is_event_stream else _JSON_LINES_TYPE
         return Response(200, _NO_BUFFERING + content_type + state_headers(self.replica), stream=stream)
@@ -91,7 +87,8 @@ class WatchEndpoint:
 
     def encode(self, feed: Feed, changes: Changes, options: WatchOptions) -> bytes:
         """Return the line of a transaction."""
-        key = (feed, changes.first_revision, options.with_previous, options.is_event_stream)
+        restarts = self.replica.history.restarts
+        key = (feed, restarts, changes.first_revision, options.with_previous, options.is_event_stream)
         line = self._lines.get(key)
         if line is None:
             events = [_describe_event(event, with_previous=options.with_previous) for event in changes.events]
@@ -152,7 +149,10 @@ class WatchStream:
 
     def _make_first_line(self) -> bytes:
         self._is_first_line_due = False
-        line: JsonObject = {"revision": self._watch.revision, "complete": self._endpoint.replica.history.is_complete}
+        line: JsonObject = {
+            "revision": self._watch.revision,
+            "complete": self._endpoint.replica.history.has_every_change,
+        }
         if self._watches.is_current(self._watch) and not self._watch.has_lost_map:
             line |= self._take_progress()
         return _encode_line(line, self._options)

@@ -28,7 +28,7 @@ class WatchOptions:
         key_range: the keys, including those that the caller may not read.
         key: the key, if the client watches a single one.
         after: the watch shows the events after this revision.
-        with_previous: True if each event shows the entry that it has replaced.
+        with_previous: True if each event shows the value that it has replaced.
         progress_seconds: interval of the progress lines.
         is_event_stream: True for server-sent events, False for JSON lines.
     """
@@ -54,18 +54,19 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
     previous = parameters.get("previous", b"false")
     if previous not in (b"true", b"false"):
         raise RequestRefused("bad-request", f"previous is {printable(previous)!r}; it must be true or false")
+    last_event_id = request.headers.get(b"last-event-id")
     return WatchOptions(
         listing.parse_range(parameters) if key is None else (key, key_end(key)),
         key,
         # A browser repeats the original URL when it reconnects, and adds the id of the last event.
-        _parse_start(request.headers.get(b"last-event-id") or parameters.get("from")),
+        _parse_start("Last-Event-ID", last_event_id) if last_event_id else _parse_start("from", parameters.get("from")),
         previous == b"true",
         parse_duration(parameters, "progress", minimum_seconds=1, maximum_seconds=60) or DEFAULT_PROGRESS_SECONDS,
         b"text/event-stream" in accepted_types(request),
     )
 
 
-def _parse_start(text: bytes | None) -> Revision | Token | Literal["now", "oldest"]:
+def _parse_start(name: str, text: bytes | None) -> Revision | Token | Literal["now", "oldest"]:
     if text is None:
         return "now"
     if text == b"oldest":
@@ -73,5 +74,5 @@ def _parse_start(text: bytes | None) -> Revision | Token | Literal["now", "oldes
     if b":" in text:
         return parse_token(text.decode("latin-1"))
     if not text.isdigit() or len(text) > 18:
-        raise RequestRefused("bad-request", f"from is {printable(text)!r}; it must be a revision, a token or oldest")
+        raise RequestRefused("bad-request", f"{name} is {printable(text)!r}; it must be a revision, a token or oldest")
     return Revision(int(text))

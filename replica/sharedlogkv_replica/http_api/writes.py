@@ -105,7 +105,7 @@ class Writes:
             )
         return result
 
-    def describe_result(self, request: Request, result: TransactionResult) -> bytes:
+    def result_headers(self, request: Request, result: TransactionResult) -> bytes:
         """Return the header lines of a result: token, lag, and whether it repeats an earlier one."""
         log_id = self._replica.log_id
         state = token_header(log_id, later(result.revision, request.token, log_id)) + lag_header(self._replica)
@@ -147,7 +147,7 @@ class Writes:
         return functools.partial(self._begin, request, key, condition, lease_id, ttl_seconds)
 
     def _begin_plain(self, request: Request, key: bytes) -> PendingResponse:
-        """Start a write without options. It needs neither the caller nor a request id, which saves their cost."""
+        """Start a write without options. This is a short cut for `_begin`: it needs neither user nor request id."""
         operation = Put(key, request.body) if request.method == b"PUT" else Delete(key)
         return PendingResponse(self._replica.write(Transaction((operation,))), self._finish, abandonable=False)
 
@@ -169,7 +169,7 @@ class Writes:
             if self._written_headers_tick != self._clock.now:
                 self._build_written_headers()
             return Response(204, self._written_headers % (revision, revision))
-        state = self.describe_result(request, result)
+        state = self.result_headers(request, result)
         if not result.succeeded:
             return _report_failed_condition(result, state)
         return Response(204, state + etag_header(revision) + lease_header(lease_id))

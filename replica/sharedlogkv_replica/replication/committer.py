@@ -454,7 +454,7 @@ class Committer:
             self._is_clients_turn = True
             return planner, []
         self._is_clients_turn = False
-        return planner, self.queue.take_batch(planner, lease_holds=self._lease_holds)
+        return planner, self.queue.take_batch(planner, leader_lease_holds=self._lease_holds)
 
     def _may_rewrite(self) -> bool:
         is_due = self.term is not None and self._clock() >= self._next_rewrite_at

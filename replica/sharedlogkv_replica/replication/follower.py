@@ -321,7 +321,7 @@ class Follower:
             tombstone_seconds=description.tombstone_seconds,
             has_log_clock=description.has_clock,
         )
-        self.recorder.history.is_complete = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
+        self.recorder.history.has_every_change = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
         self._skipped_at_start = self._log.counters.undecodable_records
         await self.ask_end()
         target = self._required_end
@@ -488,8 +488,8 @@ class Follower:
         position, revision, completeness = self.position, self.revisions.revision, self.completeness
         self._apply(batch)
         self.recorder.map_complete()
-        if not self.recorder.history.is_complete and completeness.gapless_from > position:
-            self.recorder.record_step(revision, may_lack_records=completeness.intact_from > position)
+        if not self.recorder.history.has_every_change and completeness.gapless_from > position:
+            self.recorder.record_merged(revision, may_lack_records=completeness.intact_from > position)
 
     def _apply(self, batch: Batch) -> None:
         self._on_applied(self._apply_to_map(batch))
@@ -499,7 +499,7 @@ class Follower:
         self.load.begin_batch()
         control_records: list[tuple[Offset, ControlRecord]] = []
         rest, may_merge = batch, self.has_map and not self.revisions.is_numbered_by_leader
-        restart = self.recorder.find_restart(batch, self.position, self.completeness, may_merge=may_merge)
+        restart = self.recorder.note_gap_and_find_restart(batch, self.position, self.completeness, may_merge=may_merge)
         if restart is not None:
             before, rest = batch.split(restart)
             control_records, _ = self._apply_to_store(before)

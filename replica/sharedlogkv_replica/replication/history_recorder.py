@@ -1,7 +1,12 @@
 """Keeps the history in step with the map, and tells the watches. `core/history.py` has the rules.
 
-For each batch, the follower calls `find_restart`. If there is one, it applies the records before it, and calls
-`restart`. Then it applies the other records, and calls `record`.
+The follower makes these calls for each batch:
+
+1. `note_gap_and_find_restart`. If it returns a position, the follower applies the records before it, and calls
+   `restart`.
+2. `record`, after it has applied the other records.
+3. `map_complete`, unless it still replays the log.
+4. `record_merged`, if the batch has crossed a gap on a topic with a short compaction lag.
 """
 
 from collections.abc import Sequence
@@ -14,7 +19,7 @@ from sharedlogkv_replica.core.control_records import (
     OffsetNumbering,
     Ownership,
 )
-from sharedlogkv_replica.core.history import History, Step
+from sharedlogkv_replica.core.history import History, MergedRevisions
 from sharedlogkv_replica.core.past_view import PastViews
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
@@ -39,19 +44,19 @@ class HistoryRecorder:
         self._awaits_header = False  # no batch header has followed this gap yet
         self._store_id: str | None = None
 
-    def find_restart(
+    def note_gap_and_find_restart(
         self, batch: Batch, position: Position, completeness: Completeness, *, may_merge: bool
     ) -> Position | None:
-        """Return the position in `batch` at which the history must begin again; None if it continues.
+        """Note a gap in `batch`, and return the position at which the history begins again; None if it continues.
 
         Args:
             batch: the records that the map applies next.
             position: position of the map.
             completeness: knows the gaps.
-            may_merge: True if the records across a gap may become a step.
+            may_merge: True if the records across a gap may be merged.
         """
         restart = None
-        if position < completeness.intact_from <= batch.position and (self.history.is_complete or not may_merge):
+        if position < completeness.intact_from <= batch.position and (self.history.has_every_change or not may_merge):
             restart = completeness.intact_from
             self._may_lack_records = self._awaits_header = True
         if self._awaits_header:  # the gap may be inside a transaction, and only a header tells the next revision
@@ -80,7 +85,7 @@ class HistoryRecorder:
         if self._may_lack_records and revisions.is_numbered_by_leader:
             history.verify_previous(events)
         elif self._may_lack_records:  # records without a header do not tell what they replace
-            history.unverified_revision = revisions.revision
+            history.previous_unreliable_through = revisions.revision
         self.watches.add(events)
         if control:
             self._check_new_numbering(control, revisions, earlier_revision)
@@ -97,27 +102,27 @@ class HistoryRecorder:
         After a take-over, a client may know revisions that this copy of the log lacks. After a change of the numbering,
         foreign records will never get their events. `header_revision` is the revision before `control`.
         """
-        begins_at = None
+        new_oldest_revision = None
         for offset, record in control:
             if isinstance(record, BatchHeader):
                 header_revision = record.revision
             elif isinstance(record, OffsetNumbering):
-                header_revision = begins_at = Revision(offset + 1)
+                header_revision = new_oldest_revision = Revision(offset + 1)
             elif isinstance(record, Ownership):
                 had_owner = self._store_id is not None or self._may_lack_records  # compaction may have removed it
                 if had_owner and record.store_id != self._store_id:
-                    is_led = revisions.leader_offset is not None and offset > revisions.leader_offset
-                    begins_at = header_revision if is_led else Revision(offset + 1)
+                    is_numbered_by_leader = revisions.leader_offset is not None and offset > revisions.leader_offset
+                    new_oldest_revision = header_revision if is_numbered_by_leader else Revision(offset + 1)
                 self._store_id = record.store_id
-        if begins_at is not None:
-            self.history.forget_through(min(begins_at, revisions.revision))
+        if new_oldest_revision is not None:
+            self.history.forget_through(min(new_oldest_revision, revisions.revision))
             self.past_views.forget_unreachable()
             self.watches.history_restarted()
 
-    def record_step(self, after: Revision, *, may_lack_records: bool) -> None:
+    def record_merged(self, after: Revision, *, may_lack_records: bool) -> None:
         """Note that the map has applied everything since the revision `after` at once, across a gap."""
         if after < self.history.revision:
-            self.history.add_step(Step(after, self.history.revision, may_lack_records))
+            self.history.add_merged(MergedRevisions(after, self.history.revision, may_lack_records))
 
     def map_complete(self) -> None:
         """Note that the map lacks no record any more."""

@@ -29,16 +29,17 @@ async def expire_leases(leases: Leases, committer: Committer, *, clock: Callable
     """End expired leases whenever this replica leads, until cancelled. `clock` is the clock of the committer."""
     completions, loop = CompletionQueue(), asyncio.get_running_loop()
     while True:
-        expired = [] if committer.term is None else leases.timers.take_expired(clock(), limit=EXPIRIES_AT_ONCE)
+        expired = [] if committer.term is None else leases.timers.poll_expired(clock(), limit=EXPIRIES_AT_ONCE)
         deadline = loop.time() + APPEND_TIMEOUT_SECONDS
         writes = [PendingWrite(Transaction((ExpireLease(lease_id),)), deadline, completions) for lease_id in expired]
         for pending in writes:
             committer.queue.submit(pending)
-        for pending in writes:
+        for lease_id, pending in zip(expired, writes, strict=True):
             try:
                 await pending
-            except TransactionTooLarge as error:  # the topic's max.message.bytes was lowered
-                logger.warning("an expired lease can't be ended", extra={"detail": str(error)})
+            except TransactionTooLarge:
+                remedy = "raise max.message.bytes of the topic, or delete some keys of the lease"
+                logger.warning("an expired lease is too large to be ended", extra={"lease": lease_id, "detail": remedy})
             except ReplicaError:
                 continue  # the timers return this lease again
         await asyncio.sleep(0 if len(expired) == EXPIRIES_AT_ONCE else CHECK_SECONDS)

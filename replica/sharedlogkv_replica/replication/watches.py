@@ -28,7 +28,7 @@ class Watch:
     Attributes:
         feed: the latest events of its ranges.
         revision: the watch has read all events up to this revision.
-        with_previous: True if it needs the previous entries of the events.
+        with_previous: True if it needs the previous values of the events.
         on_ready: called in a round when `Watches.read` may return something new. It must not raise.
         has_lost_map: True if the map was dropped while the watch was open.
     """

@@ -11,9 +11,9 @@ The planner knows the result of a write before the batch is appended, but the an
 | adds nothing to a batch that is still empty | at once if the leader's lease holds, otherwise with the batch |
 | any other | when the batch is acknowledged |
 
-Without a lease, another leader may have changed the map. The acknowledgement of the batch rules this out.
+Without the leader's lease, another leader may have changed the map. The acknowledgement of the batch rules this out.
 
-The functions here run for each write, and `replication/committer.py` works for each batch.
+This module handles single writes, and `replication/committer.py` handles batches.
 """
 
 import collections
@@ -191,7 +191,7 @@ class WriteQueue:
             return LogUnavailable(f"the log can't be written at the moment: {self.outage}")
         if request is not None and self._window.is_full and self._window.find(request) is None:
             return LogUnavailable(
-                f"{len(self._window)} requests with an Idempotency-Key are remembered, which is the most; send it later"
+                f"{len(self._window)} requests with an Idempotency-Key are remembered, which is the limit; retry later"
             )
         if self._waiting_writes >= limits.writes or self._waiting_bytes + size > limits.size_bytes:
             return LogUnavailable(
@@ -199,7 +199,7 @@ class WriteQueue:
             )
         return None
 
-    def take_batch(self, planner: BatchPlanner, *, lease_holds: Callable[[], bool]) -> list[PlannedWrite]:
+    def take_batch(self, planner: BatchPlanner, *, leader_lease_holds: Callable[[], bool]) -> list[PlannedWrite]:
         """Take the writes of the next batch from the queue, and plan them. Return those that wait for the batch."""
         planned: list[PlannedWrite] = []
         for _ in range(self.batch_records):
@@ -210,7 +210,7 @@ class WriteQueue:
             pending = self._waiting[0]
             if pending.done():  # the caller has cancelled it
                 self._unanswered.discard(pending)
-            elif not self._plan(pending, planner, planned, lease_holds):
+            elif not self._plan(pending, planner, planned, leader_lease_holds):
                 break
             self._waiting.popleft()
             self._waiting_writes -= 1
@@ -218,7 +218,11 @@ class WriteQueue:
         return planned
 
     def _plan(
-        self, pending: PendingWrite, planner: BatchPlanner, planned: list[PlannedWrite], lease_holds: Callable[[], bool]
+        self,
+        pending: PendingWrite,
+        planner: BatchPlanner,
+        planned: list[PlannedWrite],
+        leader_lease_holds: Callable[[], bool],
     ) -> bool:
         """Plan a write, and answer it or add it to `planned`. Return False if the batch has no room for it."""
         request = pending.transaction.request
@@ -236,7 +240,7 @@ class WriteQueue:
             return True
         if result is None:
             return False
-        if planner.is_empty and lease_holds():
+        if planner.is_empty and leader_lease_holds():
             self._answer(pending, result)
         else:
             pending.is_in_batch = True

@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv_replica.core import feeds
 from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, READ_EVENTS, Changes, Feed, Feeds, Ranges
-from sharedlogkv_replica.core.history import History, Step
+from sharedlogkv_replica.core.history import History, MergedRevisions
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import HistoryGone, TooManyWatches
 from tests.support.recorded_store import RecordedStore
@@ -83,10 +83,10 @@ def test_a_read_that_exceeds_a_limit_ends_after_a_whole_transaction(keys: int, v
 
 def test_a_step_is_one_change_with_the_last_value_and_the_first_previous_entry_of_each_key() -> None:
     made = RecordedStore()
-    made.history.is_complete = False
+    made.history.has_every_change = False
     for value in (b"1", b"2", b"3"):
         made.commit({b"a": value})
-    made.history.add_step(Step(Revision(1), Revision(3), may_lack_records=True))
+    made.history.add_merged(MergedRevisions(Revision(1), Revision(3), may_lack_records=True))
     merged = Changes(Revision(2), Revision(3), [(b"a", b"3 1 3", b"3", (b"1", b"1"))])
     assert made.feeds.read(made.feeds.open(A_KEYS), Revision(1), with_previous=True) == ([merged], 3)
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from sharedlogkv_replica.core.history import EVENT_OVERHEAD_BYTES, Step, revision_of_event
+from sharedlogkv_replica.core.history import EVENT_OVERHEAD_BYTES, MergedRevisions, revision_of_event
 from sharedlogkv_replica.core.past_view import MAX_VIEWS, PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.store import Event
@@ -97,7 +97,7 @@ def test_no_state_is_known_before_the_history_or_inside_a_step_that_may_lack_rec
     for number in range(1, 6):
         made.commit({b"k": b"%d" % number})
     made.history.forget_through(Revision(1))
-    made.history.add_step(Step(Revision(2), Revision(4), may_lack_records=True))
+    made.history.add_merged(MergedRevisions(Revision(2), Revision(4), may_lack_records=True))
     assert [content_at(views, revision) for revision in (1, 2, 4)] == [[b"k=1"], [b"k=2"], [b"k=4"]]
     for revision in (0, 3):
         with pytest.raises(HistoryGone):

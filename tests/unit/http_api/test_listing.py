@@ -5,27 +5,34 @@ import pytest
 from sharedlogkv_replica.core.access_policy import ANONYMOUS
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.http_api.listing import PAGE_BYTES, Span, decode_cursor, encode_cursor, parse_span, render_page
+from sharedlogkv_replica.http_api.listing import (
+    PAGE_BYTES,
+    KeyPageQuery,
+    decode_cursor,
+    encode_cursor,
+    parse_key_page_query,
+    render_page,
+)
 from sharedlogkv_replica.http_api.problems import RequestRefused
 
 
 @pytest.mark.parametrize(
     ("parameters", "span"),
     [
-        ({}, Span(b"", None, 100)),
-        ({"limit": b"7"}, Span(b"", None, 7)),
-        ({"prefix": b"a"}, Span(b"a", b"b", 100)),
-        ({"prefix": b"\xff"}, Span(b"\xff", None, 100)),
-        ({"prefix": b"a", "start": b"ab", "end": b"ac"}, Span(b"ab", b"ac", 100)),
-        ({"prefix": b"b", "start": b"a", "end": b"z"}, Span(b"b", b"c", 100)),
-        ({"cursor": b"9.YQ"}, Span(b"a\x00", None, 100, Revision(9))),
-        ({"cursor": b"9.YQ", "prefix": b"a", "start": b"a"}, Span(b"a\x00", b"b", 100, Revision(9))),
-        ({"revision": b"9"}, Span(b"", None, 100, Revision(9))),
-        ({"cursor": b"9.YQ", "revision": b"9"}, Span(b"a\x00", None, 100, Revision(9))),
+        ({}, KeyPageQuery(b"", None, 100)),
+        ({"limit": b"7"}, KeyPageQuery(b"", None, 7)),
+        ({"prefix": b"a"}, KeyPageQuery(b"a", b"b", 100)),
+        ({"prefix": b"\xff"}, KeyPageQuery(b"\xff", None, 100)),
+        ({"prefix": b"a", "start": b"ab", "end": b"ac"}, KeyPageQuery(b"ab", b"ac", 100)),
+        ({"prefix": b"b", "start": b"a", "end": b"z"}, KeyPageQuery(b"b", b"c", 100)),
+        ({"cursor": b"9.YQ"}, KeyPageQuery(b"a\x00", None, 100, Revision(9))),
+        ({"cursor": b"9.YQ", "prefix": b"a", "start": b"a"}, KeyPageQuery(b"a\x00", b"b", 100, Revision(9))),
+        ({"revision": b"9"}, KeyPageQuery(b"", None, 100, Revision(9))),
+        ({"cursor": b"9.YQ", "revision": b"9"}, KeyPageQuery(b"a\x00", None, 100, Revision(9))),
     ],
 )
-def test_all_parameters_narrow_the_span(parameters: dict[str, bytes], span: Span) -> None:
-    assert parse_span(parameters) == span
+def test_all_parameters_narrow_the_span(parameters: dict[str, bytes], span: KeyPageQuery) -> None:
+    assert parse_key_page_query(parameters) == span
 
 
 @pytest.mark.parametrize(
@@ -44,18 +51,18 @@ def test_a_cursor_that_no_listing_returned_is_refused(cursor: bytes) -> None:
 
 def test_a_cursor_of_another_revision_is_refused() -> None:
     with pytest.raises(RequestRefused, match="another listing"):
-        parse_span({"cursor": b"9.YQ", "revision": b"8"})
+        parse_key_page_query({"cursor": b"9.YQ", "revision": b"8"})
 
 
 def test_a_page_has_an_item_however_large() -> None:
     store = Store()
     store.apply([(Offset(0), b"a", b"x" * (PAGE_BYTES + 1), b"7 3 2"), (Offset(1), b"b", b"", b"8")])
-    page = render_page(store, Span(b"", None, 10), ANONYMOUS, revision=Revision(9))
+    page = render_page(store, KeyPageQuery(b"", None, 10), ANONYMOUS, revision=Revision(9))
     assert page.endswith(b'"version":7}],"cursor":"9.YQ"}')
 
 
 def test_the_last_page_has_no_cursor_even_if_it_is_full() -> None:
     store = Store()
     store.apply([(Offset(0), b"a", b"1", None), (Offset(1), b"b", b"2", None)])
-    assert b"cursor" not in render_page(store, Span(b"", None, 2), ANONYMOUS, revision=Revision(9))
-    assert b"cursor" in render_page(store, Span(b"", None, 1), ANONYMOUS, revision=Revision(9))
+    assert b"cursor" not in render_page(store, KeyPageQuery(b"", None, 2), ANONYMOUS, revision=Revision(9))
+    assert b"cursor" in render_page(store, KeyPageQuery(b"", None, 1), ANONYMOUS, revision=Revision(9))

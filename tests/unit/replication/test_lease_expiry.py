@@ -113,9 +113,9 @@ def test_a_keepalive_ahead_of_the_expiry_in_the_queue_saves_the_lease() -> None:
             await made.take_over()
             await made.write(GRANT)
             timers = made.follower.store.leases.timers
-            timers.take_expired(now(), limit=1)
+            timers.poll_expired(now(), limit=1)
             await asyncio.sleep(TTL_SECONDS + 1)
-            assert timers.take_expired(now(), limit=1) == [LEASE]
+            assert timers.poll_expired(now(), limit=1) == [LEASE]
             await asyncio.gather(made.write(KEEPALIVE), made.write(Transaction((ExpireLease(LEASE),))))
             assert len(made.follower.store) == 2
 

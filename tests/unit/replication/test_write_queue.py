@@ -61,7 +61,7 @@ class PlannedBatch:
         for write in self.writes:
             self.queue.submit(write)
         planner = BatchPlanner(store, revision=Revision(9), room_bytes=self.queue.batch_room_bytes, now=0.0)
-        self.planned = self.queue.take_batch(planner, lease_holds=lambda: lease_holds)
+        self.planned = self.queue.take_batch(planner, leader_lease_holds=lambda: lease_holds)
 
     def outcomes(self) -> list[object]:
         """Return the result of each write, or the class of its error; None if it has no answer yet."""
