@@ -69,6 +69,13 @@ READ_LIMIT_KEYS: Final = 1000
 READ_LIMIT_BYTES: Final = 2 << 20
 """Limits of the keys and values that all reads of one transaction return."""
 
+SCAN_LIMIT_KEYS: Final = 50_000
+"""Limit of the keys that the prefixes of one transaction visit. Planning blocks the leader's event loop, and
+overlapping prefixes could visit the same keys a hundred times."""
+
+BATCH_SCAN_KEYS: Final = 10_000
+"""A batch takes no further transaction once its planning has visited this many keys."""
+
 LEASE_LIMIT_BYTES: Final = 512 << 10
 """Limit of `Draft.deletion_bytes`. The keys of a lease disappear at one revision, so they must fit one batch."""
 
@@ -119,6 +126,7 @@ class BatchPlanner:
         self._requests: dict[str, RecordedRequest] = {}  # by id
         self._requests_bytes = 0
         self._read_keys = self._read_bytes = 0  # of the current transaction
+        self._scanned_keys_limit = 0  # above this `Draft.scanned_keys`, the current transaction visits too many
         self._entries_limit_bytes = 0  # above this `Draft.entries_bytes`, the current transaction fits no batch
 
     @property
@@ -136,16 +144,19 @@ class BatchPlanner:
             LeaseNotFound: it uses a lease that does not exist, or that belongs to another user.
             RecordTooLarge: one of its records fits no batch.
             StoreFull: the store has no room for it.
-            TransactionTooLarge: its records fit no batch, it reads too much, or a lease gets too many keys.
+            TransactionTooLarge: its records fit no batch, it reads or visits too much, or a lease gets too many keys.
         """
         draft, request = self._draft, transaction.request
         if request is not None and request.id in self._requests:
             return self._repeat(request)
+        if draft.scanned_keys >= BATCH_SCAN_KEYS:
+            return None
         request_bytes = 0 if request is None else request_bound_bytes(request)
         records_before, size_before = len(draft.entries), draft.size_bytes
         draft.begin()
         self._read_keys = self._read_bytes = 0
         self._entries_limit_bytes = draft.entries_bytes + self._room_bytes - request_bytes
+        self._scanned_keys_limit = draft.scanned_keys + SCAN_LIMIT_KEYS
         succeeded = self._all_hold(transaction.conditions)
         try:
             branch: tuple[Operation, ...] = transaction.then if succeeded else transaction.otherwise
@@ -228,7 +239,7 @@ class BatchPlanner:
 
     def _delete(self, delete: Delete) -> int:
         if delete.is_prefix:
-            keys = self._draft.find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(b"", None))
+            keys = self._find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(b"", None))
         else:
             keys = [] if self._has_leader and self._draft.get(delete.key) is None else [delete.key]
         for key in keys:
@@ -249,7 +260,7 @@ class BatchPlanner:
 
     def _get(self, get: Get) -> list[Item]:
         items: list[Item] = []
-        for key in self._draft.find_keys(get.key, limit=READ_LIMIT_KEYS) if get.is_prefix else [get.key]:
+        for key in self._find_keys(get.key, limit=READ_LIMIT_KEYS) if get.is_prefix else [get.key]:
             found = self._draft.get(key)
             if found is not None:
                 value = b"" if get.keys_only else found[1]
@@ -261,6 +272,14 @@ class BatchPlanner:
                 f"the transaction reads more than {READ_LIMIT_KEYS} keys or {READ_LIMIT_BYTES} bytes; use a list"
             )
         return items
+
+    def _find_keys(self, prefix: bytes, *, limit: int) -> list[bytes]:
+        keys = self._draft.find_keys(prefix, limit=limit)
+        if self._draft.scanned_keys > self._scanned_keys_limit:
+            raise TransactionTooLarge(
+                f"the prefixes of the transaction cover more than {SCAN_LIMIT_KEYS} keys together"
+            )
+        return keys
 
     # --- leases ---
 

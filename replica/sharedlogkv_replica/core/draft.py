@@ -18,6 +18,7 @@ class Draft:
     Attributes:
         entries: the records to append.
         entries_bytes: upper bound of the size of these records.
+        scanned_keys: number of keys of the map that `find_keys` and `keys_of_lease` have visited. It never falls.
         size_bytes: `Store.size_bytes` after the batch.
         creates_key_or_lease: True if a change since `begin` has created a key or a lease.
         leases_that_lost_keys: the leases that a key has left since `begin`.
@@ -26,6 +27,7 @@ class Draft:
     def __init__(self, store: Store) -> None:
         self.entries: Final[list[Entry]] = []
         self.entries_bytes = 0
+        self.scanned_keys = 0
         self.size_bytes = store.size_bytes
         self.creates_key_or_lease = False
         self.leases_that_lost_keys: Final[list[LeaseId]] = []
@@ -50,6 +52,7 @@ class Draft:
         for key, _ in self._store.scan(prefix, prefix_end(prefix)):
             if len(keys) > limit:
                 break
+            self.scanned_keys += 1
             if key not in self._keys:
                 keys.append(key)
         return sorted(keys)
@@ -61,6 +64,7 @@ class Draft:
     def keys_of_lease(self, lease_id: LeaseId) -> list[bytes]:
         """Return the keys of a lease in byte order."""
         keys = [key for key in self._store.leases.keys.get(lease_id, ()) if key not in self._keys]
+        self.scanned_keys += len(keys)
         if lease_id in self._deletion_bytes:  # otherwise no change of this batch concerns the lease
             keys += [key for key, found in self._keys.items() if found is not None and lease_of(found[0]) == lease_id]
         return sorted(keys)

@@ -2,12 +2,13 @@
 
 import pytest
 
-from sharedlogkv_replica.core.batch_planner import BatchPlanner, holds
+from sharedlogkv_replica.core.batch_planner import BATCH_SCAN_KEYS, SCAN_LIMIT_KEYS, BatchPlanner, holds
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.core.transactions import (
     Condition,
+    Delete,
     Get,
     Put,
     RequestId,
@@ -15,6 +16,7 @@ from sharedlogkv_replica.core.transactions import (
     Transaction,
     TransactionResult,
 )
+from sharedlogkv_replica.errors import TransactionTooLarge
 from tests.support.transactions import (
     condition_failed,
     delete,
@@ -152,3 +154,21 @@ def test_a_request_whose_condition_failed_fails_again_when_it_is_repeated() -> N
     assert batch.add(delete(b"old")) == deleted(10)
     assert batch.add(creation) == repeated(9, succeeded=False)
     assert batch.batch_header(Term(3), batch=2).requests == (RecordedRequest(Revision(9), "id", "print", False),)
+
+
+def plan_with_keys(count: int) -> BatchPlanner:
+    store = Store()
+    store.apply([(Offset(at), b"k/%d" % at, b"", None) for at in range(count)])
+    return BatchPlanner(store, revision=Revision(count), room_bytes=1 << 20, now=0.0)
+
+
+def test_a_transaction_may_not_visit_the_same_keys_again_and_again() -> None:
+    planner = plan_with_keys(SCAN_LIMIT_KEYS // 100)
+    with pytest.raises(TransactionTooLarge, match="prefixes"):
+        planner.add(Transaction((Delete(b"k/", is_prefix=True),) * 101))
+    assert planner.is_empty
+
+
+def test_a_batch_takes_no_more_transactions_after_it_has_visited_many_keys() -> None:
+    planner, read = plan_with_keys(BATCH_SCAN_KEYS // 10), Transaction((Get(b"k/", is_prefix=True),))
+    assert [planner.add(read) is None for _ in range(11)] == [False] * 10 + [True]
