@@ -5,7 +5,7 @@ There are three families, because the caller must act differently:
       `RecordTooLarge`, `InvalidTransaction`, `TransactionTooLarge`, `LeaseNotFound`, `StoreFull`, `HistoryGone`,
       `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`.
     - Temporary failures: `NotReady`, `LogUnavailable`, `NoLeader`, `Fenced`, `OutcomeUnknown`, `WaitTimeout`,
-      `TooManyWatches`, `PeerRefused`.
+      `Overloaded`, `PeerRefused`.
     - The followed log was replaced or lost records: `LogReplaced`, `LogTruncated`.
 """
 
@@ -66,8 +66,8 @@ class HistoryGone(ReplicaError):
         self.oldest_revision = oldest_revision
 
 
-class TooManyWatches(ReplicaError):
-    """This replica has no room for another watch. Another replica may have."""
+class Overloaded(ReplicaError):
+    """This replica has no room for another watch, or no time for another past read. Another replica may have."""
 
 
 class StoreFull(ReplicaError):

@@ -271,7 +271,7 @@ class World:
             self._check_read(replica, gone.oldest_revision, start, end)
 
     def _check_read(self, replica: Replica, revision: int, start: bytes, end: bytes | None) -> None:
-        view, state = replica.follower.recorder.past_views.at(Revision(revision)), self.log.state_at(revision)
+        view, state = replica.follower.recorder.past_views.at(Revision(revision), now=0.0), self.log.state_at(revision)
         is_present = revision == replica.history.revision
         skipped = set(replica.follower.store.foreign.pending) if is_present else self.uncertain_keys
         keys = [key for key in KEYS if key not in skipped]

@@ -19,7 +19,7 @@ from sharedlogkv_replica.core.authorization import KeyRange
 from sharedlogkv_replica.core.history import History, index_after, revision_of_event
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Event
-from sharedlogkv_replica.errors import TooManyWatches
+from sharedlogkv_replica.errors import Overloaded
 
 FEED_EVENTS: Final = 256
 """A feed keeps between this number of events and twice as many."""
@@ -93,13 +93,13 @@ class Feeds:
         """Return the feed of these ranges. Create it if there is none.
 
         Raises:
-            TooManyWatches: the index has no room for another feed.
+            Overloaded: the index has no room for another feed.
         """
         feed = self._feeds.get(ranges)
         if feed is not None:
             return feed
         if self._index_entries > MAX_INDEX_ENTRIES:
-            raise TooManyWatches("too many overlapping ranges are watched at this replica; retry on another one")
+            raise Overloaded("too many overlapping ranges are watched at this replica; retry on another one")
         feed = self._feeds[ranges] = Feed(ranges, self._history.revision)
         for start, end in ranges:
             first = self._split_at(start)

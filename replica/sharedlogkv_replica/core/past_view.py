@@ -13,10 +13,16 @@ from typing import Final, final
 from sharedlogkv_replica.core.history import History, index_after
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Store, Versioned
+from sharedlogkv_replica.errors import Overloaded
 
 MAX_VIEWS: Final = 64
 MAX_VIEW_KEYS: Final = 1_000_000
 """Limit of the changed keys in all cached views together. Each takes about 50 bytes."""
+
+UNDO_EVENTS_PER_SECOND: Final = 1_000_000
+"""Limit of the events that all views undo. Undoing blocks the event loop, and each request may ask for another
+revision. Without a limit, a few requests could hold up the leader's heartbeats."""
+_FREE_EVENTS: Final = 1000  # this many take no longer than a page of a list
 
 
 @final
@@ -32,6 +38,10 @@ class PastView:
 
     def __len__(self) -> int:
         return len(self._changed)
+
+    def count_new_events(self) -> int:
+        """Return the number of events that `update` would undo."""
+        return len(self._history.events) - index_after(self._history.events, self._updated_at)
 
     def update(self) -> None:
         """Undo the events since the last call."""
@@ -72,26 +82,39 @@ class PastViews:
         self._store = store
         self._history = history
         self._views: dict[Revision, PastView] = {}  # the least recently used one first
+        self._busy_until = 0.0
 
-    def at(self, revision: Revision) -> Store | PastView:
+    def at(self, revision: Revision, *, now: float) -> Store | PastView:
         """Return the store at `revision`, which the map must have reached. Use it before the map changes.
+
+        `now` is the time by the monotonic clock.
 
         Raises:
             HistoryGone: the history does not reach back to this revision.
+            Overloaded: other reads have used up `UNDO_EVENTS_PER_SECOND`.
         """
         if revision == self._history.revision:  # only here, pending foreign records are visible
             return self._store
         self._history.require_events(revision, with_previous=True)
-        view = self._views.pop(revision, None)
+        view = self._views.get(revision)
         if view is None:
             view = PastView(self._store, self._history, revision)
+        self._limit_rate(view.count_new_events(), now)
         view.update()
+        self._views.pop(revision, None)
         while self._views and (
             len(self._views) >= MAX_VIEWS or len(view) + sum(map(len, self._views.values())) > MAX_VIEW_KEYS
         ):
             del self._views[next(iter(self._views))]
         self._views[revision] = view
         return view
+
+    def _limit_rate(self, events: int, now: float) -> None:
+        if events <= _FREE_EVENTS:
+            return
+        if self._busy_until > now + 1:  # the limit of one second is used up
+            raise Overloaded("too many reads reach far into the past; retry later, or on another replica")
+        self._busy_until = max(self._busy_until, now) + events / UNDO_EVENTS_PER_SECOND
 
     def forget_unreachable(self) -> None:
         """Drop the views that the history no longer reaches, because they keep old values in memory."""

@@ -92,7 +92,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.StoreFull: "store-full",
     errors.TakeOverRefused: "take-over-refused",
     errors.TokenOfAnotherLog: "token-of-another-log",
-    errors.TooManyWatches: "overloaded",
+    errors.Overloaded: "overloaded",
     errors.TransactionTooLarge: "transaction-too-large",
     errors.WaitTimeout: "read-timeout",
 }

@@ -11,9 +11,11 @@ from collections.abc import Callable, Mapping
 from typing import Final
 
 from sharedlogkv_replica.core.authorization import Action
+from sharedlogkv_replica.core.past_view import PastView
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.revisions import lease_of
+from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import WaitTimeout
 from sharedlogkv_replica.http_api import (
@@ -244,10 +246,13 @@ class DataHandler:
     ) -> Response:
         replica, state = self._replica, state_headers(self._replica)
         is_present = revision is None or revision == replica.revision
-        found = self._get(key) if revision is None or is_present else replica.past_views.at(revision).get_visible(key)
+        found = self._get(key) if revision is None or is_present else self._store_at(revision).get_visible(key)
         if found is None:
             return values.render_missing(is_unchanged=False, state=state)
         return values.render_value(request, found, formats, is_foreign=is_present and key in self._foreign, state=state)
+
+    def _store_at(self, revision: Revision) -> Store | PastView:
+        return self._replica.past_views.at(revision, now=time.monotonic())
 
     def _poll_value(self, request: Request, key: bytes, formats: values.Formats, wait_seconds: float) -> Answer:
         """Return the value of a key as soon as it differs from the version that the client knows."""
@@ -273,7 +278,7 @@ class DataHandler:
     def _render_page(self, request: Request, page: listing.KeyPageQuery) -> Response:
         replica = self._replica
         revision = replica.revision if page.revision is None else page.revision
-        body = listing.render_page(replica.past_views.at(revision), page, request.require_caller(), revision=revision)
+        body = listing.render_page(self._store_at(revision), page, request.require_caller(), revision=revision)
         return Response(200, FRESHNESS + JSON_TYPE + state_headers(replica), body)
 
     # --- fast path ---

@@ -64,7 +64,7 @@ class WatchEndpoint:
             AccessDenied: the caller watches a single key that it may not read.
             HistoryGone: the history does not reach back to the start of the watch.
             TokenOfAnotherLog: the watch starts at a token of another log.
-            TooManyWatches: there is no room for another range.
+            Overloaded: there is no room for another range.
         """
         if options.key is not None:
             self.handler.guard.require(request, Action.READ, options.key_range, endpoint=PATH)

@@ -66,7 +66,7 @@ class Watches:
 
         Raises:
             HistoryGone: the history does not reach back to this revision.
-            TooManyWatches: there is no room for another range.
+            Overloaded: there is no room for another range.
         """
         self._history.require_events(after, with_previous=with_previous)
         watch = Watch(self._feeds.open(ranges), after, with_previous, on_ready)

@@ -8,7 +8,7 @@ from sharedlogkv_replica.core import feeds
 from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, READ_EVENTS, Changes, Feed, Feeds, Ranges
 from sharedlogkv_replica.core.history import History, MergedRevisions
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.errors import HistoryGone, TooManyWatches
+from sharedlogkv_replica.errors import HistoryGone, Overloaded
 from tests.support.recorded_store import RecordedStore
 
 A_KEYS: Ranges = ((b"a", b"b"),)
@@ -114,5 +114,5 @@ def test_a_full_index_refuses_only_new_ranges(monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setattr(feeds, "MAX_INDEX_ENTRIES", 0)
     index = Feeds(History())
     assert index.open(A_KEYS) is index.open(A_KEYS)
-    with pytest.raises(TooManyWatches):
+    with pytest.raises(Overloaded):
         index.open(((b"b", None),))
