@@ -21,7 +21,7 @@ CONNECTIONS: Final = 64
 PAIRS: Final = 9
 SECONDS: Final = 2
 TARGET: Final = Target("ratio", "at most", 1.05)
-_FILL_DEPTH: Final = 10
+_WARM_UP_DEPTH: Final = 10
 _FILL_SECONDS: Final = 300.0
 
 
@@ -38,22 +38,26 @@ def measure(site: Site) -> Iterator[Figure]:
     with store("cpu-baseline", site.baseline) as baseline_store, store("cpu-ours", site.program) as our_store:
         baseline, ours = baseline_store.await_ready(), our_store.await_ready()
         site.say("writing until the history is full")
-        _fill_history(baseline, ours)
+        _fill_history(ours)
+        _warm_up(baseline)
         for method, drive in (("PUT", _put), ("GET", _get)):
             site.say(f"one pair of {method} to warm up, then {PAIRS} pairs, {SECONDS} s each")
             _, *pairs = [_measure_pair(baseline, ours, drive, number) for number in range(1 + PAIRS)]
             yield _figure(method, pairs)
 
 
-def _fill_history(baseline: Replica, ours: Replica) -> None:
-    """Write to both stores until ours drops old events, as a replica does for each write after some time of service."""
+def _warm_up(replica: Replica) -> None:
+    load.drive(replica.url, "put", connections=CONNECTIONS, depth=_WARM_UP_DEPTH, seconds=SECONDS, keys=KEYS)
+
+
+def _fill_history(replica: Replica) -> None:
+    """Write until the replica drops old events. A replica in service has a full history most of the time."""
 
     def write() -> int:
-        for replica in (baseline, ours):
-            load.drive(replica.url, "put", connections=CONNECTIONS, depth=_FILL_DEPTH, seconds=1.0, keys=KEYS)
-        return int(ours.status()["store"]["oldestRevision"])
+        _warm_up(replica)
+        return int(replica.status()["store"]["oldestRevision"])
 
-    oldest = write()
+    oldest = replica.status()["store"]["oldestRevision"]
     wait_until(lambda: write() > oldest, what="the history to be full", timeout_seconds=_FILL_SECONDS)
 
 

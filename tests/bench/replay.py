@@ -1,5 +1,7 @@
 """Replay of a million records with deletions and headers, compared with a loop that discards them.
 
+The replica also adds every record to its history, and drops old events when the history is full.
+
 Each side is pinned to one processor; the broker is not pinned. A run of the loop and a run of ours make a pair.
 """
 

@@ -29,9 +29,9 @@ LATENCY_SECONDS: Final = 3.0
 FAN_OUT_SECONDS: Final = 5.0
 LATENCY_TARGET: Final = Target("value", "at most", 3.0)
 FAN_OUT_TARGET: Final = Target("value", "at most", 200.0)
+RATE_TARGET: Final = Target("value", "at least", 0.95 * WRITES_PER_SECOND)  # fewer writes are an easier load
 _WARM_UP_SECONDS: Final = 5.0
 _WARM_UP_CONNECTIONS: Final = 4
-_STEADY_SHARE: Final = 0.95  # of WRITES_PER_SECOND; a run with fewer writes had an easier load
 
 
 def measure_latency(site: Site) -> list[Figure]:
@@ -91,20 +91,12 @@ def latency_figures(pairs: Sequence[Pair]) -> list[Figure]:
 
 
 def fan_out_figures(pairs: Sequence[Pair]) -> list[Figure]:
-    """Return the figures of runs with many watchers: missing events, latency, and the follower's processor time.
-
-    Raises:
-        BenchError: Our store did not get the steady rate of writes, so the latencies are invalid.
-    """
+    """Return the figures of runs with many watchers: missing events, latency, processor time, and rate of writes."""
     peers, ours = zip(*pairs, strict=True)
-    slowest = min(run.writes_per_second for run in ours)
-    if slowest < _STEADY_SHARE * WRITES_PER_SECOND:
-        raise BenchError(f"the store took only {slowest:.1f} of {WRITES_PER_SECOND} writes/s")
 
     def note(runs: Sequence[Delivery]) -> str:
         p50_ms, sent_ms = _median(runs, lambda run: run.p50_ms), _median(runs, lambda run: run.sent_p99_ms)
-        rate = _median(runs, lambda run: run.writes_per_second)
-        return f"p50 {p50_ms:.1f}; p99 from sending the write {sent_ms:.1f}; {rate:.0f} writes/s"
+        return f"p50 {p50_ms:.1f}; p99 from sending the write {sent_ms:.1f}"
 
     missing = Figure(
         name="watch-fan-out-missing",
@@ -120,7 +112,16 @@ def fan_out_figures(pairs: Sequence[Pair]) -> list[Figure]:
     latency = _compare(pairs, lambda run: run.p99_ms, name="watch-fan-out", title=title, unit="ms", note=note)
     title = "the same: processor time of the follower"
     cpu = _compare(pairs, lambda run: run.cpu_percent, name="watch-fan-out-cpu", title=title, unit="% of one core")
-    return [missing, dataclasses.replace(latency, target=FAN_OUT_TARGET, details=_details(pairs)), cpu]
+    rate = Figure(
+        name="watch-fan-out-writes",
+        title="the same: writes in the slowest run",
+        unit="/s",
+        ours=min(run.writes_per_second for run in ours),
+        peer="etcd",
+        peers=min(run.writes_per_second for run in peers),
+        target=RATE_TARGET,
+    )
+    return [missing, dataclasses.replace(latency, target=FAN_OUT_TARGET, details=_details(pairs)), cpu, rate]
 
 
 def _compare(

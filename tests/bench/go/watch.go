@@ -16,6 +16,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
+const arrivalTimeout = 10 * time.Second // after the last write; later events count as missing
+
 // A watcher follows all keys with the prefix keyPrefix, on its own connection.
 type watcher interface {
 	// next waits for a message, and returns the keys of its events. A message may have no events.
@@ -164,7 +166,7 @@ func measureDelivery(s settings, output io.Writer) (delivery, error) {
 	if err := writes.send(s, func() { _, _ = fmt.Fprintln(output, "begun") }); err != nil {
 		return delivery{}, err
 	}
-	time.AfterFunc(patience, cancel)
+	time.AfterFunc(arrivalTimeout, cancel)
 	receivers.Wait()
 	if _, err := fmt.Fprintln(output, "ended"); err != nil {
 		return delivery{}, err
@@ -173,6 +175,9 @@ func measureDelivery(s settings, output io.Writer) (delivery, error) {
 	for _, failure := range failures {
 		if failure != nil {
 			d.FirstError = failure.Error()
+			if ctx.Err() != nil {
+				d.FirstError += fmt.Sprintf(" (the watches were ended %s after the last write)", arrivalTimeout)
+			}
 			break
 		}
 	}

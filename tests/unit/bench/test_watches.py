@@ -31,9 +31,9 @@ def test_a_slow_etcd_misses_no_target() -> None:
     assert unmet(fan_out_figures([(replace(GOOD, missing=1, p99_ms=900.0, writes_per_second=30.0), GOOD)])) == []
 
 
-def test_a_run_with_too_few_writes_is_invalid() -> None:
-    with pytest.raises(BenchError, match=r"only 30\.0 of 50 writes/s"):
-        fan_out_figures([(GOOD, replace(GOOD, writes_per_second=30.0))])
+def test_a_run_with_too_few_writes_misses_the_target() -> None:
+    pairs = [(GOOD, GOOD), (GOOD, replace(GOOD, writes_per_second=30.0)), (GOOD, GOOD)]
+    assert [figure.name for figure in unmet(fan_out_figures(pairs))] == ["watch-fan-out-writes"]
 
 
 def test_the_latency_of_one_watcher_is_invalid_if_an_event_is_missing() -> None:
