@@ -66,7 +66,7 @@ class LeaseNotFound(Refused):
 
 
 class LogChanged(Refused):
-    """The store now has another log. All revisions, versions and tokens from before are meaningless."""
+    """The store's topic was replaced. All earlier revisions, versions and consistency tokens are invalid."""
 
 
 class HistoryGone(Refused):

@@ -11,10 +11,10 @@ from sharedlogkv.client.model import parse_key
 from sharedlogkv.client.transport import Request, Transport, backoff_seconds, logger, percent_encode
 
 KEEPALIVE_FRACTION: Final = 1 / 3
-"""Part of the TTL between two keepalives, as in etcd's client."""
+"""Fraction of the TTL between two keepalives, as in etcd's client."""
 
 TRUSTED_FRACTION: Final = 0.9
-"""Part of the TTL for which the holder relies on a keepalive. The rest is the holder's time to stop."""
+"""Fraction of the TTL for which the holder relies on a keepalive. The rest is a margin in which the holder stops."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,13 +44,13 @@ class HeldLease:
     def __init__(self, lease: Lease, granted_at: float) -> None:
         self.id = lease.id
         self.ttl_seconds = lease.ttl_seconds
-        self._confirmed_at = granted_at  # the loop's time before the last confirmed request was sent
+        self._confirmed_at = granted_at  # loop time at which the last confirmed grant or keepalive was sent
         self._error: StoreError | None = None
         self._has_ended = False
 
     @property
     def remaining_seconds(self) -> float:
-        """The lease does not expire within this time. 0 means that it may be lost."""
+        """Lower bound of the time until the lease expires. 0 means that the lease may be lost."""
         if self._has_ended:
             return 0.0
         return max(0.0, self._trusted_until - asyncio.get_running_loop().time())
@@ -77,7 +77,7 @@ class Leases:
         granted_at = asyncio.get_running_loop().time()
         lease = HeldLease(await self.grant(ttl_seconds), granted_at)
         timeout = asyncio.timeout_at(lease._trusted_until)
-        keepalives = asyncio.create_task(self._keep_held(lease, timeout))
+        keepalives = asyncio.create_task(self._send_keepalives(lease, timeout))
         try:
             async with timeout:
                 yield lease
@@ -88,12 +88,14 @@ class Leases:
             raise LeaseLost(f"the lease {lease.id} may be lost: {reason}") from lease._error
         finally:
             keepalives.cancel()
-            remaining_seconds, lease._has_ended = lease.remaining_seconds, True
+            remaining_seconds = lease.remaining_seconds  # Read it first: it is 0 once the lease has ended.
+            lease._has_ended = True
             await asyncio.wait([keepalives])
             if remaining_seconds > 0:
-                await self._release(lease, remaining_seconds)
+                await self._try_revoke(lease, remaining_seconds)
 
-    async def _keep_held(self, lease: HeldLease, timeout: asyncio.Timeout) -> None:
+    async def _send_keepalives(self, lease: HeldLease, timeout: asyncio.Timeout) -> None:
+        """Postpone `timeout` after each confirmed keepalive. Trigger it at once if the lease has ended."""
         loop = asyncio.get_running_loop()
         pauses = backoff_seconds()
         while True:
@@ -115,11 +117,11 @@ class Leases:
             lease._confirmed_at, lease._error, pauses = sent_at, None, backoff_seconds()
             timeout.reschedule(lease._trusted_until)
 
-    async def _release(self, lease: HeldLease, remaining_seconds: float) -> None:
+    async def _try_revoke(self, lease: HeldLease, remaining_seconds: float) -> None:
         """Revoke a lease. A failure is only logged, because the lease then expires."""
-        request = Request("DELETE", _path(lease.id))
+        request = Request("DELETE", _lease_path(lease.id))
         try:
-            await self._transport.call_now(request, min(remaining_seconds, self._transport.timeout_seconds))
+            await self._transport.call_unqueued(request, min(remaining_seconds, self._transport.timeout_seconds))
         except LeaseNotFound:
             pass
         except StoreError as error:
@@ -136,21 +138,22 @@ class Leases:
         return await self._keep_alive(lease_id, self._transport.timeout_seconds)
 
     async def _keep_alive(self, lease_id: str, timeout_seconds: float) -> Lease:
-        request = Request("POST", f"{_path(lease_id)}/keepalive")
-        document = (await self._transport.call_now(request, timeout_seconds)).json()
+        request = Request("POST", f"{_lease_path(lease_id)}/keepalive")
+        document = (await self._transport.call_unqueued(request, timeout_seconds)).json()
         return Lease(document["id"], document["ttl"])
 
     async def revoke(self, lease_id: str) -> None:
         """End a lease, and delete its keys at one revision."""
         try:
-            await self._transport.call(Request("DELETE", _path(lease_id)).with_idempotency_key())
+            await self._transport.call(Request("DELETE", _lease_path(lease_id)).with_idempotency_key())
         except OutcomeUnknown as error:
+            # If a retry did not find the lease, the lease has ended, whichever attempt ended it.
             if not isinstance(error.__cause__, LeaseNotFound):
                 raise
 
     async def get(self, lease_id: str) -> LeaseStatus:
         """Return the remaining time and the keys of a lease."""
-        document = (await self._transport.call(Request("GET", _path(lease_id)))).json()
+        document = (await self._transport.call(Request("GET", _lease_path(lease_id)))).json()
         keys = tuple(map(parse_key, document["keys"]))
         return LeaseStatus(document["id"], document["ttl"], document["remainingSeconds"], keys)
 
@@ -165,5 +168,5 @@ class Leases:
                 return tuple(leases)
 
 
-def _path(lease_id: str) -> str:
+def _lease_path(lease_id: str) -> str:
     return f"/v1/leases/{percent_encode(lease_id)}"

@@ -33,7 +33,7 @@ class Mirror(Mapping[str, bytes]):
         self._fresh_at = -math.inf
         self._updated = asyncio.Event()
         self._task: asyncio.Task[None] | None = None
-        self._open_watch = contextlib.AsyncExitStack()
+        self._watch_stack = contextlib.AsyncExitStack()
         self.revision = 0
         self.error: StoreError | None = None
 
@@ -51,11 +51,11 @@ class Mirror(Mapping[str, bytes]):
 
     @property
     def staleness_seconds(self) -> float:
-        """The mirror has every write that was acknowledged longer ago than this. Infinite while unknown."""
+        """Upper bound of the lag: the mirror has all writes acknowledged longer ago. Infinite while unknown."""
         return time.monotonic() - self._fresh_at
 
     async def wait(self, state: str | int) -> None:
-        """Return when the mirror includes a token or a revision. Use `asyncio.timeout` to limit the time.
+        """Return when the mirror includes a consistency token or a revision. Use `asyncio.timeout` to limit the time.
 
         Raises:
             LogChanged: the token belongs to another log than the mirror's content.
@@ -74,7 +74,7 @@ class Mirror(Mapping[str, bytes]):
         try:
             watch = await self._load()
         except BaseException:
-            await self._open_watch.aclose()
+            await self._watch_stack.aclose()
             raise
         self._task = asyncio.create_task(self._follow(watch))
         self._task.add_done_callback(lambda _: self._notify())
@@ -86,16 +86,16 @@ class Mirror(Mapping[str, bytes]):
         try:
             await asyncio.wait([self._task])
         finally:
-            await self._open_watch.aclose()
+            await self._watch_stack.aclose()
         if not self._task.cancelled():
             self._task.result()
 
     async def _load(self) -> Watch:
         """Replace the content, and return the watch that continues it.
 
-        The watch starts before the list, so it reports a change of permissions that comes between the two.
+        The watch starts before the list, so that it also reports permissions that change during the list.
         """
-        watch = await self._open_watch.enter_async_context(self._create_watch())
+        watch = await self._watch_stack.enter_async_context(self._create_watch())
         snapshot = await self._load_snapshot()
         self._values = {self._strip_prefix(item.key): item.value for item in snapshot}
         self._log_id, _ = parse_token(watch.token)
@@ -117,7 +117,7 @@ class Mirror(Mapping[str, bytes]):
             except StoreError as error:
                 logger.warning("loading a mirror again: %s", error)
                 self.error = error
-                await self._open_watch.aclose()
+                await self._watch_stack.aclose()
                 await asyncio.sleep(next(pauses))
 
     def _apply(self, change: Change) -> None:

@@ -74,7 +74,7 @@ def to_bytes(data: str | bytes) -> bytes:
 
 
 def to_key(data: str | bytes) -> str:
-    """Return a key in the form that results have."""
+    """Return a key as `str`, with surrogates for bytes that are not UTF-8."""
     return to_bytes(data).decode("utf-8", "surrogateescape")
 
 
@@ -113,10 +113,10 @@ def parse_event(document: Json) -> Event:
 
 
 def parse_token(token: str) -> tuple[str, int]:
-    """Return the log id and the revision of a token.
+    """Return the log id and the revision of a consistency token, which has the form `LOG_ID:REVISION`.
 
     Raises:
-        ValueError: the text is no token.
+        ValueError: the text is not a token.
     """
     log_id, _, revision = token.partition(":")
     if not log_id or not revision.isdecimal():

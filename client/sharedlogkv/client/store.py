@@ -26,13 +26,13 @@ PAGE_ITEMS: Final = 1000
 """The largest page that a replica serves."""
 
 LIST_ATTEMPTS: Final = 3
-"""A list begins again if its revision leaves the history between two pages."""
+"""A list restarts if the replica drops its revision from the history between two pages."""
 
 
 class Store:
     """A client of one store. Open it with `async with`, and share it between the tasks of one event loop.
 
-    Every read includes all that this object has written or seen before, at any replica.
+    Every read reflects all earlier reads and writes of this object, at any replica (session consistency).
 
     Args:
         urls: the URL of the store's Service, or the URLs of several replicas.
@@ -87,16 +87,19 @@ class Store:
 
     @property
     def token(self) -> str | None:
-        """Names the newest state that this client has written or seen. None before the first answer."""
+        """The consistency token of the newest state that this client has written or seen; not a credential.
+
+        None before the first answer.
+        """
         return self._transport.token
 
     @property
     def lag_seconds(self) -> float | None:
-        """The lag that a replica has reported last, for display. None before the first answer."""
+        """The replica's lag in the last answer, for display. None before the first answer."""
         return self._transport.lag_seconds
 
     def observe(self, token: str | None) -> None:
-        """Make all later reads include the state that another client's `token` names."""
+        """Make all later reads include the state named by another client's consistency token, `Store.token`."""
         if token is not None:
             self._transport.observe(token)
 
@@ -118,7 +121,7 @@ class Store:
         """
         query = _build_read_query(consistency, max_lag_seconds) | {"revision": revision}
         try:
-            answer = await self._transport.call(Request("GET", _path(key), query))
+            answer = await self._transport.call(Request("GET", _key_path(key), query))
         except Refused as error:
             if error.code == "key-not-found":
                 return None
@@ -144,14 +147,16 @@ class Store:
             ttl_seconds: delete the key after this time, by a new lease.
         """
         query = {"lease": lease, "ttl": ttl_seconds}
-        request = Request("PUT", _path(key), query, _build_condition(if_version), to_bytes(value))
+        request = Request("PUT", _key_path(key), query, _build_condition_headers(if_version), to_bytes(value))
         return await self._write(request)
 
     async def delete(self, key: str | bytes, *, if_version: int | None = None) -> Written:
         """Delete a key if it exists. With `if_version`, raise `ConditionFailed` unless the key has this version."""
-        return await self._write(Request("DELETE", _path(key), headers=_build_condition(if_version)))
+        return await self._write(Request("DELETE", _key_path(key), headers=_build_condition_headers(if_version)))
 
     async def _write(self, request: Request) -> Written:
+        """Send a put or a delete with an idempotency key, or without it if the store has no leader and refuses it."""
+        # The only headers here are conditions, and the only parameters are `lease` and `ttl`.
         needs_leader = bool(request.headers) or any(value is not None for value in request.query.values())
         answer = None
         if needs_leader or self._accepts_idempotency_keys:
@@ -262,7 +267,7 @@ class Store:
             previous: fill in `Event.previous`.
             progress: also deliver a change without events when the watch has caught up, and then at each interval.
             progress_seconds: that interval, 1 to 60. After two intervals and a second of silence, the watch reconnects.
-            consistency: how new "now" must be, as for `get`.
+            consistency: which writes the replica must have before the watch begins, as for `get`.
         """
         query = {
             "prefix": prefix or None,
@@ -287,11 +292,11 @@ class Store:
         )
 
 
-def _path(key: str | bytes) -> str:
+def _key_path(key: str | bytes) -> str:
     return f"/v1/kv/{percent_encode(key)}"
 
 
-def _build_condition(version: int | None) -> dict[str, str]:
+def _build_condition_headers(version: int | None) -> dict[str, str]:
     if version is None:
         return {}
     return {"If-None-Match": "*"} if version == 0 else {"If-Match": f'"{version}"'}

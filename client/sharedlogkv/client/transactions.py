@@ -108,13 +108,13 @@ def has_writes(operations: Sequence[Operation] | None) -> bool:
 
 def build_transaction(if_: Sequence[Compare], then: Sequence[Operation], else_: Sequence[Operation] | None) -> Json:
     """Return the body of the request."""
-    body = {"if": [_build_condition(compare) for compare in if_], "then": [_build_operation(op) for op in then]}
+    body = {"if": [_build_compare(compare) for compare in if_], "then": [_build_operation(op) for op in then]}
     if else_ is not None:
         body["else"] = [_build_operation(op) for op in else_]
     return body
 
 
-def _build_condition(compare: Compare) -> Json:
+def _build_compare(compare: Compare) -> Json:
     members: dict[str, Any] = {
         "version": compare.version or None,
         "exists": False if compare.version == 0 else compare.exists,

@@ -1,4 +1,4 @@
-"""Sends requests to a store: endpoints, credentials, the token, idempotency keys and retries."""
+"""Sends requests to a store: endpoints, credentials, the consistency token, idempotency keys and retries."""
 
 import asyncio
 import contextlib
@@ -30,16 +30,16 @@ from sharedlogkv.client.model import Json, parse_token, to_bytes
 logger: Final = logging.getLogger("sharedlogkv.client")
 
 CONCURRENT_REQUESTS: Final = 100
-"""Further calls wait for their turn. Watches and keepalives do not count."""
+"""Limit of concurrent calls. Further calls wait in a queue. Watches and keepalives bypass the queue."""
 
 ATTEMPTS_PER_TIMEOUT: Final = 3
-"""An attempt that can be repeated gets a third of a call's time, so a silent replica leaves time for another."""
+"""An attempt of a repeatable request gets a third of the timeout. If a replica hangs, time remains to try another."""
 
 RESERVED_FRACTION: Final = 0.05
-"""No retry begins in this last part of a call's time."""
+"""No retry begins in this last fraction of a call's timeout."""
 
 LARGE_BODY_BYTES: Final = 1 << 20
-"""A larger body is sent in pieces, and only after `100 Continue`, so a refusal is not lost in a broken connection."""
+"""A larger body is streamed after `100 Continue`. Otherwise a refusal could break the upload, and be lost with it."""
 
 _T = TypeVar("_T")
 
@@ -77,7 +77,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """A complete answer with a status of success."""
+    """A successful HTTP response whose body has been read."""
 
     headers: Mapping[str, str]
     body: bytes
@@ -110,8 +110,8 @@ class Transport:
     """The connections to one store. Requests go to one endpoint until it fails, and then to the next.
 
     Attributes:
-        token: the newest token that any answer had. Every request sends it.
-        lag_seconds: the last `SLKV-Lag-Ms`.
+        token: the newest consistency token (`SLKV-Token`) of any answer. Every request sends it.
+        lag_seconds: the last `SLKV-Lag-Ms`, converted to seconds.
         timeout_seconds: the time for one call with all its attempts.
     """
 
@@ -130,12 +130,12 @@ class Transport:
         if any(url.user or url.password or url.query_string for url in parsed):
             raise ValueError("the URL of a store has no credentials and no query; use bearer_token")
         self._urls = [str(url).rstrip("/") for url in parsed]
-        self._current = 0
+        self._endpoint = 0
         self._bearer_token = bearer_token
         self._tls = tls
         self._server_name = server_name
         self._sessions: dict[bool, aiohttp.ClientSession] = {}
-        self._turns = asyncio.Semaphore(CONCURRENT_REQUESTS)
+        self._request_slots = asyncio.Semaphore(CONCURRENT_REQUESTS)
         self.token: str | None = None
         self.lag_seconds: float | None = None
         self.timeout_seconds = timeout_seconds
@@ -147,7 +147,7 @@ class Transport:
                 connector=aiohttp.TCPConnector(limit=0, force_close=not is_pooled, ssl=self._tls or True),
                 timeout=aiohttp.ClientTimeout(),
                 cookie_jar=aiohttp.DummyCookieJar(),
-                response_class=_Response,
+                response_class=_EvictingResponse,
             )
             for is_pooled in (True, False)
         }
@@ -167,26 +167,26 @@ class Transport:
                 return
         self.token = token
 
-    def leave(self, endpoint: int) -> None:
-        """Move to the next endpoint, unless another request has already left `endpoint`."""
-        if self._current == endpoint:
-            self._current = (endpoint + 1) % len(self._urls)
+    def fail_over(self, endpoint: int) -> None:
+        """Switch from the failed `endpoint` to the next URL, unless another request has already switched."""
+        if self._endpoint == endpoint:
+            self._endpoint = (endpoint + 1) % len(self._urls)
 
     async def call(self, request: Request) -> Answer:
         """Send a request until it succeeds, is refused, or `timeout_seconds` have passed."""
         deadline = time.monotonic() + self.timeout_seconds
         try:
             async with asyncio.timeout(self.timeout_seconds):
-                await self._turns.acquire()
+                await self._request_slots.acquire()
         except TimeoutError:
             raise Unavailable(f"the request was not sent: {CONCURRENT_REQUESTS} others took all its time") from None
         try:
-            return await self.call_now(request, deadline - time.monotonic())
+            return await self.call_unqueued(request, deadline - time.monotonic())
         finally:
-            self._turns.release()
+            self._request_slots.release()
 
-    async def call_now(self, request: Request, timeout_seconds: float) -> Answer:
-        """Like `call`, but do not wait for a turn."""
+    async def call_unqueued(self, request: Request, timeout_seconds: float) -> Answer:
+        """Like `call`, but bypass the limit of `CONCURRENT_REQUESTS`."""
 
         async def read(response: aiohttp.ClientResponse, _endpoint: int, _sent_at: float) -> Answer:
             return Answer(response.headers, await response.read())
@@ -203,8 +203,8 @@ class Transport:
     ) -> _T:
         """Send a request with retries, and return `read(response, endpoint, sent_at)` of the successful attempt.
 
-        Each endpoint is tried once before a pause. A retry uses a new connection, which a Service may lead to another
-        replica.
+        `endpoint` is the index of the URL, and `sent_at` is a monotonic time. Each endpoint is tried once before a
+        pause. A retry uses a new connection, which a Service may route to another replica.
 
         Raises:
             NotDone: no attempt has changed anything.
@@ -214,27 +214,29 @@ class Transport:
         pauses = backoff_seconds()
         attempts, retry_after_seconds, is_in_doubt = 0, 0.0, False
         while True:
-            attempt = _Attempt(self._current, time.monotonic())
+            attempt = _Attempt(self._endpoint, time.monotonic())
             seconds = deadline - time.monotonic()
             if request.is_repeatable:
                 seconds = min(seconds, timeout_seconds / ATTEMPTS_PER_TIMEOUT)
             try:
                 return await self._attempt(request, attempt, read, seconds, is_pooled=is_pooled and attempts == 0)
             except Refused as error:
-                # The store looks up the idempotency key before the conditions. Other refusals can come before that.
+                # The store looks up the idempotency key before it checks conditions, so `ConditionFailed` is final.
+                # Any other refusal may precede the lookup, and says nothing about the earlier attempt.
                 if is_in_doubt and not isinstance(error, ConditionFailed):
                     message = f"the write may have happened, and its retry was refused: {error}"
                     raise OutcomeUnknown(message, error.problem) from error
                 raise
             except (Unavailable, OutcomeUnknown) as error:
-                self.leave(attempt.endpoint)
+                self.fail_over(attempt.endpoint)
                 attempts += 1
                 is_in_doubt |= request.is_write and isinstance(error, OutcomeUnknown)
                 retry_after_seconds = max(retry_after_seconds, attempt.retry_after_seconds)
                 pause = 0.0
                 if attempts % len(self._urls) == 0:
                     pause, retry_after_seconds = retry_after_seconds + next(pauses), 0.0
-                # A write that the deadline cuts short has an unknown outcome. So it begins only with time to finish.
+                # A write that the deadline interrupts has an unknown outcome. So retry a write only if the remaining
+                # time exceeds the duration of its last attempt.
                 now = time.monotonic()
                 needed_seconds = timeout_seconds * RESERVED_FRACTION
                 if request.is_write and not is_in_doubt:
@@ -270,7 +272,7 @@ class Transport:
                     expect100=is_large,
                     allow_redirects=False,
                     server_hostname=self._server_name if url.startswith("https:") else None,
-                    middlewares=(_forbid_hidden_retry,),
+                    middlewares=(_prevent_aiohttp_retry,),
                     # Shorter than the attempt, so that a write to an unreachable host is known not to be sent.
                     timeout=aiohttp.ClientTimeout(connect=timeout_seconds / 2),
                 )
@@ -315,8 +317,8 @@ class _Attempt:
     retry_after_seconds: float = 0.0
 
 
-class _Response(aiohttp.ClientResponse):
-    """A response that takes its connection out of the pool if the replica is in trouble."""
+class _EvictingResponse(aiohttp.ClientResponse):
+    """A response that takes its connection out of the pool after status 503 or 504."""
 
     async def start(self, connection: Connection) -> aiohttp.ClientResponse:
         protocol = connection.protocol
@@ -329,7 +331,7 @@ class _Response(aiohttp.ClientResponse):
         return self
 
 
-async def _forbid_hidden_retry(
+async def _prevent_aiohttp_retry(
     request: aiohttp.ClientRequest, handler: aiohttp.ClientHandlerType
 ) -> aiohttp.ClientResponse:
     """Keep aiohttp from repeating a PUT or a DELETE on a broken connection, which might write twice."""

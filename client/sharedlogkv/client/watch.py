@@ -14,7 +14,7 @@ from sharedlogkv.client.model import Change, Json, parse_event, parse_token
 from sharedlogkv.client.transport import Request, Transport, backoff_seconds, logger
 
 STALE_REPLICA_SECONDS: Final = 10.0
-"""A watch leaves a replica that reports a greater staleness, but at most once in this time."""
+"""A watch reconnects if its replica is staler than this, and its connection is also older than this."""
 
 PROGRESS_TOLERANCE: Final = 1.1
 """Factor by which the replica's interval between progress lines may exceed the requested one."""
@@ -28,9 +28,9 @@ class _Stream:
         self.endpoint = endpoint
         self.sent_at = sent_at
         self._progress_seconds = progress_seconds
-        self._progress_made_at = sent_at - progress_seconds * PROGRESS_TOLERANCE
+        self._last_progress_at = sent_at - progress_seconds * PROGRESS_TOLERANCE
         self._buffer = bytearray()
-        self.unread_line: Json | None = None
+        self.pending_line: Json | None = None
 
     async def read_line(self) -> Json:
         """Return the next line, of any length. A cancellation loses no data.
@@ -39,9 +39,9 @@ class _Stream:
             Unavailable: the connection has ended, or two progress lines are missing.
             StoreError: the line is the replica's last line, with an error.
         """
-        if self.unread_line is not None:
-            unread, self.unread_line = self.unread_line, None
-            return unread
+        if self.pending_line is not None:
+            pending, self.pending_line = self.pending_line, None
+            return pending
         searched = 0
         while (end := self._buffer.find(b"\n", searched)) < 0:
             searched = len(self._buffer)
@@ -59,20 +59,20 @@ class _Stream:
             raise build_error(line["error"].get("status", 500), line["error"])
         return line
 
-    def date_progress(self) -> float:
-        """Return the monotonic time at which the replica made the progress line that was just read.
+    def estimate_progress_time(self) -> float:
+        """Return the estimated monotonic time at which the replica sent the progress line that was just read.
 
-        A line that arrives late may have waited in a buffer. So it is dated to the time at which it was due.
+        Call it once for each progress line. A late line may have waited in a buffer, so it counts from its due time.
         """
-        due_at = self._progress_made_at + self._progress_seconds * PROGRESS_TOLERANCE
-        self._progress_made_at = min(time.monotonic(), due_at)
-        return self._progress_made_at
+        due_at = self._last_progress_at + self._progress_seconds * PROGRESS_TOLERANCE
+        self._last_progress_at = min(time.monotonic(), due_at)
+        return self._last_progress_at
 
 
 class Watch:
     """An asynchronous iterator of `Change`s, for one task. `Store.watch` creates it, and `async with` starts it.
 
-    Once started, it resumes after every passing fault, for any length of time, without a gap or a repetition.
+    Once started, it resumes after every transient fault, and never gives up. It skips and repeats no change.
 
     Attributes:
         revision: all changes up to this revision have been delivered. A new watch can continue `after` it.
@@ -101,12 +101,12 @@ class Watch:
 
     @property
     def staleness_seconds(self) -> float:
-        """Every write that was acknowledged longer ago than this has been delivered. Infinite while unknown."""
+        """Upper bound of the lag: all writes acknowledged longer ago have been delivered. Infinite while unknown."""
         return time.monotonic() - self._fresh_at
 
     @property
     def token(self) -> str:
-        """The token of `revision`."""
+        """The consistency token of `revision`."""
         return f"{self._log_id}:{self.revision}"
 
     async def __aenter__(self) -> Self:
@@ -138,11 +138,12 @@ class Watch:
                 stream = self._stream or await self._connect({**self._query, "from": self.token})
                 line = await stream.read_line()
             except (Unavailable, OutcomeUnknown, Unauthenticated) as error:
-                # Credentials that expire during a watch may have been renewed. A new request finds that out.
+                # If the credentials expire on an open stream, reconnect: they may have been renewed meanwhile.
+                # If a new connection is refused too, give up.
                 if isinstance(error, Unauthenticated) and self._stream is None:
                     raise
                 logger.warning("resuming a watch: %s", error)
-                self._leave_replica()
+                self._fail_over()
                 await asyncio.sleep(next(self._pauses))
                 continue
             except Exception:
@@ -150,22 +151,22 @@ class Watch:
                 self._disconnect()
                 raise
             if "events" not in line:
-                self._note_progress(stream, line)
+                self._handle_progress(stream, line)
             return line
         raise RuntimeError("the watch is not running; use it inside `async with store.watch(...) as watch`")
 
-    def _note_progress(self, stream: _Stream, line: Json) -> None:
-        self._note_staleness(line, stream.date_progress())
+    def _handle_progress(self, stream: _Stream, line: Json) -> None:
+        self._record_staleness(line, stream.estimate_progress_time())
         age_seconds = time.monotonic() - stream.sent_at
         if age_seconds > self._progress_seconds:
             self._pauses = backoff_seconds()
         if min(age_seconds, (line.get("stalenessMs") or 0) / 1000) > STALE_REPLICA_SECONDS:
             logger.warning("resuming a watch: the replica is %s ms behind", line["stalenessMs"])
-            self._leave_replica()
+            self._fail_over()
 
-    def _note_staleness(self, line: Json, made_at: float) -> None:
+    def _record_staleness(self, line: Json, reported_at: float) -> None:
         if line.get("stalenessMs") is not None:
-            self._fresh_at = max(self._fresh_at, made_at - line["stalenessMs"] / 1000)
+            self._fresh_at = max(self._fresh_at, reported_at - line["stalenessMs"] / 1000)
 
     async def _connect(self, query: Mapping[str, str | bytes | int | None]) -> _Stream:
         async def read(response: aiohttp.ClientResponse, endpoint: int, sent_at: float) -> tuple[_Stream, Json]:
@@ -179,13 +180,13 @@ class Watch:
         self.revision = first["revision"]
         self.complete = self.complete and first["complete"]
         if "stalenessMs" in first:  # There is nothing to catch up, so the first line is also a progress line.
-            self._note_staleness(first, stream.sent_at)
-            stream.unread_line = first
+            self._record_staleness(first, stream.sent_at)
+            stream.pending_line = first
         return stream
 
-    def _leave_replica(self) -> None:
+    def _fail_over(self) -> None:
         if self._stream is not None:
-            self._transport.leave(self._stream.endpoint)
+            self._transport.fail_over(self._stream.endpoint)
         self._disconnect()
 
     def _disconnect(self) -> None:
