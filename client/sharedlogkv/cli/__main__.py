@@ -13,7 +13,10 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 
 
 class _Signalled(KeyboardInterrupt):
-    """A signal asks the program to end. asyncio passes only this base class and SystemExit through its loop."""
+    """A signal asks the program to end.
+
+    The base class matters: only KeyboardInterrupt and SystemExit propagate out of asyncio's event loop.
+    """
 
     def __init__(self, number: int) -> None:
         self.number = number
@@ -64,7 +67,7 @@ def _end_by_signal(number: int) -> NoReturn:
     """End as if the signal had no handler. Only then does Ctrl-C also stop the shell's loop around the command."""
     signal.signal(number, signal.SIG_DFL)
     signal.raise_signal(number)
-    sys.exit(128 + number)  # The first process of a container ignores the signal.
+    sys.exit(128 + number)  # Reached as PID 1 of a container, which ignores signals without a handler.
 
 
 if __name__ == "__main__":

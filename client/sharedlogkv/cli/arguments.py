@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final
 
 DEFAULT_TIMEOUT_SECONDS: Final = 20.0
-"""One attempt gets a third of this. That exceeds a replica's write timeout, so its error arrives."""
+"""One attempt gets a third of this. A replica's write timeout is shorter, so the replica's error arrives in time."""
 
 STATUS_TIMEOUT_SECONDS: Final = 5.0
 
@@ -35,7 +35,7 @@ _EXIT_STATUSES: Final = (
 def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool) -> argparse.Namespace:
     """Return the arguments. `command` is the name of the command, such as `get` or `lease grant`.
 
-    `kubectl slkv` ignores the variables, because they may hold the credentials of another store.
+    `kubectl slkv` ignores the environment variables, because they may hold the credentials of another store.
     """
     defaults: dict[str, object] = {"output": "text", "timeout_seconds": None}
     for option, (variable, _) in _CREDENTIAL_FILES.items():
@@ -94,9 +94,9 @@ class _Parser(argparse.ArgumentParser):
         super().__init__(allow_abbrev=False, **settings)
 
     def _match_arguments_partial(self, actions: Sequence[argparse.Action], arg_strings_pattern: str) -> list[int]:
-        """Keep optional arguments for the words after an option, as in `put KEY --ttl 5 VALUE`.
+        """Let an optional positional argument follow an option, as in `put KEY --ttl 5 VALUE`.
 
-        Before Python 3.12.7, argparse takes them as missing at the first option (CPython issue 59317).
+        Before Python 3.12.7, argparse treats it as missing at the first option (CPython issue 59317).
         """
         counts = super()._match_arguments_partial(actions, arg_strings_pattern)
         if arg_strings_pattern[sum(counts) :].startswith("O"):
@@ -114,7 +114,10 @@ class _ShowVersion(argparse.Action):
 
 
 def _build_common_options(*, is_plugin: bool) -> _Parser:
-    """Return the options that may stand before or after a command. A default here would overwrite the former."""
+    """Return the options that may stand before or after a command.
+
+    They have no defaults, because the command's parser would overwrite an option given before the command.
+    """
     parser = _Parser(add_help=False, argument_default=argparse.SUPPRESS)
     add = parser.add_argument_group("options of all commands").add_argument
     add("-o", "--output", choices=("text", "json"), help="format of the output (default: text)")

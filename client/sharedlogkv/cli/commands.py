@@ -22,10 +22,10 @@ def _show(arguments: Namespace, lines: Iterable[str], document: object) -> None:
         streams.write_lines(lines)
 
 
-async def _read(arguments: Namespace, read: Callable[[Consistency | None], Awaitable[_T]]) -> _T:
+async def _read_with_consistency(arguments: Namespace, read: Callable[[Consistency | None], Awaitable[_T]]) -> _T:
     """Call `read` with the chosen consistency.
 
-    The default is linearizable: each command is a new client without a token, and must see the previous one's write.
+    The default is linearizable: each command is a new client without a token, and must see earlier commands' writes.
     """
     if arguments.consistency is not None:
         return await read(arguments.consistency)
@@ -43,7 +43,9 @@ async def _read(arguments: Namespace, read: Callable[[Consistency | None], Await
 
 async def _get(store: Store, arguments: Namespace) -> None:
     key = arguments.key
-    item = await _read(arguments, lambda level: store.get(key, consistency=level, revision=arguments.revision))
+    item = await _read_with_consistency(
+        arguments, lambda level: store.get(key, consistency=level, revision=arguments.revision)
+    )
     if item is None:
         when = "does not exist" if arguments.revision is None else f"did not exist at revision {arguments.revision}"
         raise CommandFailed(f"the key '{results.format_key(key)}' {when}", ExitStatus.NOT_FOUND)
@@ -82,7 +84,9 @@ async def _delete(store: Store, arguments: Namespace) -> None:
 
 async def _list(store: Store, arguments: Namespace) -> None:
     bounds = {"start": arguments.start, "end": arguments.end, "limit": arguments.limit, "revision": arguments.revision}
-    snapshot = await _read(arguments, lambda level: store.list(arguments.prefix, consistency=level, **bounds))
+    snapshot = await _read_with_consistency(
+        arguments, lambda level: store.list(arguments.prefix, consistency=level, **bounds)
+    )
     if arguments.output == "json":
         items = [results.build_item(item, with_value=not arguments.keys_only) for item in snapshot]
         streams.write_json({"revision": snapshot.revision, "items": items})
@@ -121,7 +125,7 @@ async def _start_watch(
             watch = store.watch(prefix, key=key, after=after, previous=previous, progress=progress, consistency=level)
             return await stack.enter_async_context(watch)
 
-        watch = await _read(arguments, start)
+        watch = await _read_with_consistency(arguments, start)
         if not watch.complete:
             streams.note("the topic's compaction lag is short, so a revision may stand for several changes")
         yield watch

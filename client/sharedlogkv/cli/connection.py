@@ -1,4 +1,4 @@
-"""The address and the credentials of a store, and the meaning of the client's errors for the command."""
+"""The address and the credentials of a store, and the exit status for each error of the client."""
 
 import argparse
 import functools

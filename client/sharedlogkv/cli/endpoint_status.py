@@ -13,14 +13,14 @@ from sharedlogkv.client import StoreError
 from sharedlogkv.client.model import parse_token
 
 _UNUSED_PREFIX: Final = b"\xff\xff\xff\xff"
-"""A list of this prefix transfers no values, and every user who may read some key may request it."""
+"""A prefix that is unlikely to have keys. Listing it transfers no values, and needs `read` on any one prefix."""
 
 
 async def show_endpoints(connection: Connection, arguments: Namespace) -> None:
     """Print a row for each URL.
 
     Raises:
-        CommandFailed: a URL does not serve, or its linearizable reads fail. This is the error of the first such URL.
+        CommandFailed: a URL does not serve, or its linearizable reads fail. The first such URL sets the exit status.
     """
     probes = await asyncio.gather(*(_probe(connection, url) for url in connection.urls))
     if arguments.output == "json":

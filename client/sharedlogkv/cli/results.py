@@ -41,26 +41,26 @@ def format_items(items: Sequence[Item]) -> list[str]:
 
 
 def build_item(item: Item, *, with_value: bool = True) -> dict[str, Any]:
-    """Return an item as in a list."""
+    """Return an item in the form of `GET /v1/kv`."""
     value = build_member("value", item.value) if with_value else {}
     return build_member("key", item.key) | value | _without_none(version=item.version, lease=item.lease)
 
 
 def format_history(changes: Sequence[Change]) -> list[str]:
     """Return a table with a row for each event."""
-    rows = [_list_cells(change.revision, event) for change in changes for event in change.events]
+    rows = [_format_event_cells(change.revision, event) for change in changes for event in change.events]
     return format_table([("REVISION", "EVENT", "KEY", "VALUE"), *rows])
 
 
 def format_change(change: Change) -> Iterator[str]:
-    """Yield a line for each event of a watch. Later keys are unknown, so the values are not aligned."""
+    """Yield a line for each event of a watch. The widths of later keys are unknown, so values are not aligned."""
     for event in change.events:
-        revision, kind, key, value = _list_cells(change.revision, event)
+        revision, kind, key, value = _format_event_cells(change.revision, event)
         previous = "" if event.previous is None else f"(was {format_value(event.previous.value)})"
         yield "   ".join(filter(None, (revision, f"{kind:<6}", key, value, previous)))
 
 
-def _list_cells(revision: int, event: Event) -> tuple[str, str, str, str]:
+def _format_event_cells(revision: int, event: Event) -> tuple[str, str, str, str]:
     if event.item is None:
         return str(revision), "delete", format_key(event.key), ""
     return str(revision), "put", format_key(event.key), format_value(event.item.value)
@@ -109,7 +109,7 @@ def format_version(version: int | None, lease: str | None) -> str:
 
 
 def format_deleted(count: int | None) -> str:
-    """Return the result of a deletion. The count is None if the store did not tell it."""
+    """Return the result of a deletion. The count is None if the store did not report it."""
     return "deleted" if count is None else f"deleted {format_count(count, 'key')}"
 
 

@@ -1,4 +1,4 @@
-"""Standard input, output and error. Results go to the output at once; notes and errors go to standard error."""
+"""The standard streams. Results go to standard output, unbuffered; notes and errors go to standard error."""
 
 import json
 import logging
@@ -11,8 +11,8 @@ from typing import Final
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.text import escape_text
 
-_INPUT: Final = 0
-_OUTPUT: Final = 1
+_STDIN_FD: Final = 0
+_STDOUT_FD: Final = 1
 
 
 def read_input(path: str | None, *, what: str) -> bytes:
@@ -20,9 +20,9 @@ def read_input(path: str | None, *, what: str) -> bytes:
     try:
         if path is not None and path != "-":
             return Path(path).read_bytes()
-        if os.isatty(_INPUT):
+        if os.isatty(_STDIN_FD):
             note(f"type {what}, and end it with Ctrl-D")
-        with open(_INPUT, "rb", closefd=False) as stream:
+        with open(_STDIN_FD, "rb", closefd=False) as stream:
             return stream.read()
     except OSError as error:
         source = path or "standard input"
@@ -31,7 +31,7 @@ def read_input(path: str | None, *, what: str) -> bytes:
 
 def is_terminal() -> bool:
     """Return True if the output goes to a terminal."""
-    return os.isatty(_OUTPUT)
+    return os.isatty(_STDOUT_FD)
 
 
 def write(data: bytes) -> None:
@@ -44,7 +44,7 @@ def write(data: bytes) -> None:
     rest = memoryview(data)
     try:
         while rest:
-            rest = rest[os.write(_OUTPUT, rest) :]
+            rest = rest[os.write(_STDOUT_FD, rest) :]
     except BrokenPipeError:
         raise
     except OSError as error:

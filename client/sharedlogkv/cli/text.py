@@ -28,7 +28,7 @@ def _escape_character(character: str) -> str:
         return character
     if code in _UNDECODABLE:
         return f"\\x{code & 0xFF:02x}"
-    if 0x80 <= code <= 0xFF:  # `\x9b` would look like the single byte
+    if 0x80 <= code <= 0xFF:  # `\x9b` is the escape of an undecodable byte, so the character gets `\u009b`
         return f"\\u{code:04x}"
     return character.encode("unicode_escape").decode()
 
@@ -41,14 +41,16 @@ def shorten(text: str, limit: int) -> str:
 def format_table(rows: Sequence[Sequence[object]]) -> list[str]:
     """Return the lines of a table with aligned columns. Cells are escaped, and None is shown as `MISSING`."""
     cells = [[MISSING if cell is None else escape_text(str(cell)) for cell in row] for row in rows]
-    widths = [max(map(_measure, column)) for column in itertools.zip_longest(*cells, fillvalue="")]
+    widths = [max(map(_display_width, column)) for column in itertools.zip_longest(*cells, fillvalue="")]
     return [
-        _GAP.join(cell + " " * (width - _measure(cell)) for cell, width in zip(row, widths, strict=False)).rstrip()
+        _GAP.join(
+            cell + " " * (width - _display_width(cell)) for cell, width in zip(row, widths, strict=False)
+        ).rstrip()
         for row in cells
     ]
 
 
-def _measure(text: str) -> int:
+def _display_width(text: str) -> int:
     """Return the number of terminal columns that `text` takes (Unicode Standard Annex 11)."""
     if text.isascii():
         return len(text)

@@ -33,7 +33,7 @@ def parse_transaction(data: bytes) -> Transaction:
         CommandFailed: the document is not a transaction.
     """
     try:
-        members = _parse_object(json.loads(data, object_pairs_hook=_refuse_repeats), _BRANCHES)
+        members = _parse_object(json.loads(data, object_pairs_hook=_refuse_duplicate_members), _BRANCHES)
         return Transaction(
             _parse_list(members, "if", _parse_condition),
             _parse_list(members, "then", _parse_operation),
@@ -45,7 +45,7 @@ def parse_transaction(data: bytes) -> Transaction:
         raise CommandFailed(f"the transaction is not valid: {error}", ExitStatus.USAGE) from error
 
 
-def _refuse_repeats(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+def _refuse_duplicate_members(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
     members = dict(pairs)
     if len(members) < len(pairs):
         raise ValueError(f"an object repeats one of its members {', '.join(members)}")
@@ -89,15 +89,15 @@ def _parse_object(document: Any, types: Mapping[str, type]) -> dict[str, Any]:
     if type(document) is not dict:
         raise ValueError(f"expected an object with {', '.join(types)}")
     members: dict[str, Any] = {}
-    for written, value in document.items():
-        name = written.removesuffix("Base64")
+    for json_name, value in document.items():
+        name = json_name.removesuffix("Base64")
         expected = types.get(name)
-        if expected is None or name in members or (name != written and expected is not bytes):
-            raise ValueError(f"{written!r} is not expected here; the members are {', '.join(types)}")
+        if expected is None or name in members or (name != json_name and expected is not bytes):
+            raise ValueError(f"{json_name!r} is not expected here; the members are {', '.join(types)}")
         if type(value) is not (str if expected is bytes else expected):
-            raise ValueError(f"{written} must be {_TYPE_NAMES[expected]}")
+            raise ValueError(f"{json_name} must be {_TYPE_NAMES[expected]}")
         if expected is bytes and isinstance(value, str):
-            members[name] = value.encode() if name == written else base64.b64decode(value, validate=True)
+            members[name] = value.encode() if name == json_name else base64.b64decode(value, validate=True)
         else:
             members[name] = value
     return members

@@ -42,7 +42,7 @@ class StoreResource:
 
     @property
     def server_name(self) -> str:
-        """The name in the replicas' certificates. A certificate from `tls.secretRef` need not have `localhost`."""
+        """The Service's DNS name, for TLS verification. A certificate from `tls.secretRef` may lack `localhost`."""
         return f"{self.name}.{self.manifest['metadata']['namespace']}.svc"
 
     async def list_pods(self) -> list[Manifest]:
@@ -59,7 +59,7 @@ class StoreResource:
     async def load_credentials(
         self, arguments: Namespace, *, needs_token: bool = True, needs_ca: bool = True
     ) -> AsyncIterator[Credentials]:
-        """Yield the credentials from the options. The admin Secret supplies the rest; its token stays in memory."""
+        """Yield the credentials from the options, completed from the admin Secret. The token is not written to disk."""
         given = Credentials(build_token_reader(arguments.token_file), arguments.ca_file)
         lacks_token = needs_token and given.read_token is None
         if not lacks_token and (given.ca_file or not needs_ca):

@@ -1,4 +1,4 @@
-"""Runs kubectl. So kubeconfig files, login plugins and proxies work as in every other kubectl command."""
+"""Runs kubectl as a subprocess, so that kubeconfig files, login plugins and proxies work as usual."""
 
 import asyncio
 import contextlib
@@ -73,7 +73,7 @@ class Kubectl:
 
     @contextlib.asynccontextmanager
     async def _start(self, *words: str) -> AsyncIterator[asyncio.subprocess.Process]:
-        """Start kubectl, and end it after the block. It gets no input, because `put` may read its value there."""
+        """Start kubectl, and end it after the block. It gets no stdin, which may hold the value for `put`."""
         pipe, nothing = asyncio.subprocess.PIPE, asyncio.subprocess.DEVNULL
         try:
             process = await asyncio.create_subprocess_exec(

@@ -16,7 +16,7 @@ class Step:
 
     Attributes:
         text: what to do.
-        command: a command that does it, or that shows more. It never deletes data.
+        command: a command that fixes the problem, or shows details. It never deletes data.
         runbook: the section of the runbook.
     """
 
@@ -147,9 +147,9 @@ def _is_ready_outdated(report: Report) -> bool:
     ready = report.find_condition("Ready")
     if ready is None or ready.reason != "Serving" or not report.reconciled or report.replicas is None:
         return False
-    counted = int((report.replica_summary or "0").partition("/")[0])
+    reported_ready = int((report.replica_summary or "0").partition("/")[0])
     lacks_leader = report.write_mode == "Leader" and report.leader is None and report.data is not None
-    return lacks_leader or sum(replica.ready for replica in report.replicas) < counted
+    return lacks_leader or sum(replica.ready for replica in report.replicas) < reported_ready
 
 
 def _find_reasons(report: Report) -> Iterator[str]:

@@ -27,7 +27,7 @@ class Condition:
 
 
 @dataclass(frozen=True, slots=True)
-class Event:
+class ResourceEvent:
     """An event of the resource. `time` is its last occurrence."""
 
     time: datetime
@@ -56,7 +56,7 @@ class Topic:
 
 
 @dataclass(frozen=True, slots=True)
-class Data:
+class StoreSize:
     """The size of the store, according to the replica with the highest revision."""
 
     revision: int
@@ -67,7 +67,7 @@ class Data:
 
 @dataclass(frozen=True, slots=True)
 class Replica:
-    """A pod of the store. The fields from `role` on are None if the replica has not answered.
+    """A pod of the store. `role` and the fields after it are None if the replica has not answered.
 
     Attributes:
         state: the replica's own reason, such as `Serving` or `Replaying`; otherwise the state of the pod.
@@ -111,11 +111,11 @@ class Report:
     replica_summary: str | None
     leader: Leader | None
     topic: Topic
-    data: Data | None
+    data: StoreSize | None
     conditions: Sequence[Condition]
     plan: Sequence[str]
     replicas: Sequence[Replica] | None
-    events: Sequence[Event] | None
+    events: Sequence[ResourceEvent] | None
     gaps: Sequence[str]
 
     def find_condition(self, type_: str) -> Condition | None:
@@ -177,21 +177,24 @@ def _find_condition(manifest: Manifest, type_: str) -> Manifest:
 
 
 def _is_reconciled(resource: Manifest) -> bool:
-    """Return True if `Ready` is of this generation. `status.observedGeneration` changes before the result is known."""
+    """Return True if the condition `Ready` describes the current generation.
+
+    `status.observedGeneration` is not used, because the operator sets it before the result is known.
+    """
     return bool(_find_condition(resource, "Ready").get("observedGeneration") == resource["metadata"]["generation"])
 
 
 def _find_leader(status: Manifest, statuses: Mapping[str, Manifest]) -> Leader | None:
     """Return the leader according to the replicas. The resource is the second choice, because it may be outdated."""
-    named = [view for each in statuses.values() if (view := each["leader"])["name"]]
-    leader = max(named, key=lambda view: view["term"], default=None) if statuses else status.get("leader")
+    views = [view for each in statuses.values() if (view := each["leader"])["name"]]
+    leader = max(views, key=lambda view: view["term"], default=None) if statuses else status.get("leader")
     return None if leader is None else Leader(leader["name"], leader["term"])
 
 
-def _find_data(statuses: Mapping[str, Manifest]) -> Data | None:
+def _find_data(statuses: Mapping[str, Manifest]) -> StoreSize | None:
     stores = [status["store"] for status in statuses.values() if status["ready"]]
     store = max(stores, key=lambda store: store["revision"], default=None)
-    return None if store is None else Data(store["revision"], store["keys"], store["sizeBytes"], store["maxBytes"])
+    return None if store is None else StoreSize(store["revision"], store["keys"], store["sizeBytes"], store["maxBytes"])
 
 
 def _parse_condition(condition: Manifest) -> Condition:
@@ -199,14 +202,14 @@ def _parse_condition(condition: Manifest) -> Condition:
     return Condition(condition["type"], condition["status"], condition["reason"], condition["message"], since)
 
 
-def _parse_last_events(events: Sequence[Manifest]) -> list[Event]:
-    # Times are whole seconds. Among the events of one second, the resource's version gives the order.
+def _parse_last_events(events: Sequence[Manifest]) -> list[ResourceEvent]:
+    # Times are whole seconds, so `resourceVersion` breaks ties. Comparing its length first sorts it as a number.
     def order(event: Manifest) -> tuple[datetime, int, str]:
         version = event["involvedObject"].get("resourceVersion", "")
         return _parse_event_time(event), len(version), version
 
     return [
-        Event(
+        ResourceEvent(
             time=_parse_event_time(event),
             type=event.get("type", ""),
             reason=event.get("reason", ""),

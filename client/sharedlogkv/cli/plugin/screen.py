@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from sharedlogkv.cli.plugin.next_steps import Step
-from sharedlogkv.cli.plugin.report import Condition, Event, Replica, Report
+from sharedlogkv.cli.plugin.report import Condition, Replica, Report, ResourceEvent
 from sharedlogkv.cli.text import (
     MISSING,
     escape_text,
@@ -98,16 +98,17 @@ def _summarize(report: Report) -> str:
 
 
 def _format_conditions(conditions: Sequence[Condition], now: datetime, columns: int) -> list[str]:
-    """Return the table of the conditions. A message that does not fit follows below, because it may have a command."""
+    """Return the table of the conditions. A long message gets its own line, uncut: it may contain a command."""
     shown = [each for each in conditions if each.type not in _SUMMARY_CONDITIONS or each.status == "True"]
     if not shown:
         return ["none"]
+    # "|" marks the start of the message, so that `format_table` keeps the padding before it.
     rows = [(each.type, each.status, each.reason, _age(each.since, now), "|") for each in shown]
     heading, *starts = format_table([("TYPE", "STATUS", "REASON", "AGE", "MESSAGE"), *rows])
-    lines, said = [heading], set()
+    lines, seen_messages = [heading], set()
     for condition, start in zip(shown, starts, strict=True):
-        is_repeated = condition.message in said or condition.type in _SUMMARY_CONDITIONS
-        said.add(condition.message)
+        is_repeated = condition.message in seen_messages or condition.type in _SUMMARY_CONDITIONS
+        seen_messages.add(condition.message)
         line = start.removesuffix("|") + ("" if is_repeated else escape_text(condition.message))
         if is_repeated or len(_INDENT + line) <= columns:
             lines.append(line.rstrip())
@@ -150,7 +151,7 @@ def _format_memory(replica: Replica) -> str:
     return used if replica.memory_limit is None else f"{used}/{replica.memory_limit}"
 
 
-def _format_events(events: Sequence[Event], now: datetime, columns: int) -> list[str]:
+def _format_events(events: Sequence[ResourceEvent], now: datetime, columns: int) -> list[str]:
     if not events:
         return ["none"]
     rows = [

@@ -1,4 +1,4 @@
-"""`kubectl slkv status`: collects the state of a store. A part that can't be read is named, and the rest is shown."""
+"""`kubectl slkv status`: collects the state of a store. Unreadable parts are listed under "Not shown"."""
 
 import asyncio
 import shutil
@@ -43,7 +43,7 @@ async def show_store(arguments: Namespace) -> None:
         read_part("Replicas", store.list_pods()), read_part("Events", store.list_events())
     )
     running = [pod["metadata"]["name"] for pod in pods or () if is_running(pod)]
-    statuses = await read_part(_DETAILS, _ask_replicas(store, running, arguments, gaps)) if running else None
+    statuses = await read_part(_DETAILS, _fetch_statuses(store, running, arguments, gaps)) if running else None
     report = build_report(store.manifest, pods=pods, statuses=statuses or {}, events=events, gaps=sorted(gaps))
     steps = choose_next_steps(report, options=list_cluster_options(arguments))
     if arguments.output == "json":
@@ -53,23 +53,23 @@ async def show_store(arguments: Namespace) -> None:
         streams.write_lines(format_screen(report, steps, now=datetime.now(UTC), columns=columns))
 
 
-async def _ask_replicas(
+async def _fetch_statuses(
     store: StoreResource, pods: Sequence[str], arguments: Namespace, gaps: list[str]
 ) -> dict[str, Manifest]:
     """Return the `/status` of each pod that answers, and add the errors of the other pods to `gaps`."""
     statuses: dict[str, Manifest] = {}
     errors: dict[str, CommandFailed] = {}
-    turns = asyncio.Semaphore(CONCURRENT_FORWARDS)
+    forward_slots = asyncio.Semaphore(CONCURRENT_FORWARDS)
 
-    async def ask(pod: str, credentials: Credentials) -> None:
+    async def fetch(pod: str, credentials: Credentials) -> None:
         try:
-            async with turns:
+            async with forward_slots:
                 statuses[pod] = await _fetch_status(store, pod, credentials)
         except CommandFailed as error:
             errors[pod] = error
 
     async with store.load_credentials(arguments) as credentials:
-        await asyncio.gather(*(ask(pod, credentials) for pod in pods))
+        await asyncio.gather(*(fetch(pod, credentials) for pod in pods))
     if not statuses and all(error.status is ExitStatus.ACCESS_DENIED for error in errors.values()):
         raise errors[pods[0]]
     gaps.extend(f"{_DETAILS} of {pod}: {error}" for pod, error in errors.items())
