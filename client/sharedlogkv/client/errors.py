@@ -87,6 +87,7 @@ _CLASSES: Final[Mapping[str, type[StoreError]]] = {
     "outcome-unknown": OutcomeUnknown,
     "precondition-failed": ConditionFailed,
     "read-timeout": Unavailable,
+    "store-full": Refused,
     "token-of-another-log": LogChanged,
     "unauthenticated": Unauthenticated,
 }
@@ -99,8 +100,8 @@ def build_error(status: int, problem: Mapping[str, Any]) -> StoreError:
         error_class = _CLASSES[code]
     elif status in (408, 429) or (status == 503 and code):
         error_class = Unavailable
-    elif status >= 500 and not code:
-        error_class = OutcomeUnknown  # A proxy may have passed the request on before it failed.
+    elif status >= 500:
+        error_class = OutcomeUnknown  # A proxy may have passed the request on, or the problem is new to this client.
     else:
         error_class = Refused
     if not code:

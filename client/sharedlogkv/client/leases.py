@@ -76,6 +76,8 @@ class Leases:
         """
         granted_at = asyncio.get_running_loop().time()
         lease = HeldLease(await self.grant(ttl_seconds), granted_at)
+        if not lease.remaining_seconds:
+            raise LeaseLost(f"the lease {lease.id} may be lost: the grant took most of its time to live")
         timeout = asyncio.timeout_at(lease._trusted_until)
         keepalives = asyncio.create_task(self._send_keepalives(lease, timeout))
         try:

@@ -302,7 +302,10 @@ class Transport:
         headers = dict(request.headers)
         if self.token is not None:
             headers["SLKV-Token"] = self.token
-        secret = self._bearer_token() if callable(self._bearer_token) else self._bearer_token
+        try:
+            secret = self._bearer_token() if callable(self._bearer_token) else self._bearer_token
+        except OSError as cause:  # a token file may be missing for a moment while it is replaced
+            raise Unavailable(f"the bearer token can't be read: {cause}") from cause
         if secret:
             headers["Authorization"] = f"Bearer {secret.strip()}"
         return headers

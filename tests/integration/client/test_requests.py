@@ -214,3 +214,20 @@ async def test_tokens_and_certificates_authenticate_over_tls(tmp_path: Path) -> 
         async with Store(url) as distrustful:
             with pytest.raises(Refused, match="not trusted"):
                 await distrustful.get("k")
+
+
+async def test_a_token_file_that_is_missing_for_a_moment_is_read_again() -> None:
+    reads: list[str] = []
+
+    def read_token() -> str:
+        reads.append("attempt")
+        if len(reads) == 1:
+            raise FileNotFoundError("token")
+        return "secret"
+
+    async def answer(_: web.BaseRequest) -> web.Response:
+        return web.Response(body=b"value", headers={"ETag": '"7"'})
+
+    async with RawTestServer(answer) as server, Store(str(server.make_url("/")), bearer_token=read_token) as store:
+        assert await store.get("key") == Item("key", b"value", 7)
+    assert len(reads) == 2
