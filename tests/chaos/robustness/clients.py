@@ -63,7 +63,7 @@ class Context:
         return f"t{len(self.seen.transactions) // TRANSACTIONS_PER_GROUP}."
 
     def choose_busy_group(self, chance: random.Random) -> str:
-        """Return the present group of the transactions, or that of the single-key clients."""
+        """Return the group that the transactions or the single-key clients use at the moment."""
         return self.group if self.has_leader and chance.random() < 0.8 else self.shared.present_prefix
 
     def choose_past_revision(self, chance: random.Random) -> int:

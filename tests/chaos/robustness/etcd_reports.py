@@ -1,6 +1,6 @@
 """Translates observations into etcd's client reports, and the topic into etcd's persisted requests.
 
-The names of the fields are those of the Go package `go.etcd.io/etcd/tests/v3/robustness/model`. Its model compares
+The field names come from the Go package `go.etcd.io/etcd/tests/v3/robustness/model`. Its model compares
 `null` and `[]` as different values. The README of the chaos tests explains the mapping.
 """
 
