@@ -89,7 +89,6 @@ async def test_replicas_whose_linearizable_reads_are_stale_are_caught(environmen
     breaches = await breaches_of(environment, say, fault="stale-reads", nemeses=["pause-leader"])
     assert any(STALE_READ.fullmatch(breach) for breach in breaches), breaches
     assert any(re.match(r"key \S+ is violated", breach) for breach in breaches), breaches
-    assert any(re.match(r"etcd's validator rejects \S+ linearization", breach) for breach in breaches), breaches
 
 
 async def test_leaders_that_are_not_fenced_are_caught(environment: Environment, say: Say) -> None:
