@@ -37,7 +37,7 @@ _LeaseOperation = GrantLease | KeepLeaseAlive | DescribeLease | RevokeLease
 
 
 class LeaseEndpoints:
-    """Grants, keeps alive, describes and revokes leases. The `route_...` methods are those of `Endpoint`."""
+    """Grants, keeps alive, describes and revokes leases. Each `route_...` method is an `Endpoint.route`."""
 
     def __init__(self, writes: Writes) -> None:
         self._writes = writes
