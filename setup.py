@@ -48,11 +48,13 @@ COMPILED = (
     "http_api/items",
     "http_api/messages",
     "http_api/parser",
+    "http_api/preconditions",
     "http_api/router",
     "http_api/routes",
     "http_api/server_state",
     "http_api/session",
     "http_api/state_headers",
+    "http_api/transactions",
     "http_api/urls",
     "http_api/values",
     "http_api/watch",
@@ -61,6 +63,7 @@ COMPILED = (
     "log/kafka/decode",
     #
     "replication/commit_delay",
+    "replication/history_recorder",
     "replication/in_doubt",
     "replication/load",
     "replication/pending_write",
@@ -71,7 +74,7 @@ COMPILED = (
 )
 """Modules of `replica/sharedlogkv_replica/` to compile: those that run for each request or record.
 
-Modules that run for each connection, batch or second are not compiled. Nor is any module with a coroutine: a compiled
+Modules that run for each connection or second are not compiled. Nor is any module with a coroutine: a compiled
 coroutine reads the exception that it handles from `sys.exc_info()`, which other tasks change while it waits. As a
 result, an `await` in a `finally` block lost a cancellation.
 """

@@ -197,7 +197,7 @@ def check_transaction(transaction: Transaction) -> None:
             f"the transaction has a list of {longest} conditions or operations; the limit is {MAX_OPERATIONS}"
         )
     for branch in (transaction.then, transaction.otherwise):
-        key = _find_key_changed_twice(branch)
+        key = _find_key_changed_twice(branch) if len(branch) > 1 else None
         if key is not None:
             raise InvalidTransaction(f"one branch changes the key {key[:80]!r} twice; change each key once")
 

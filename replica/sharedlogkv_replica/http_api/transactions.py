@@ -2,14 +2,13 @@
 
 import functools
 from collections.abc import Callable
-from typing import Annotated, Final
+from typing import Final
 
 import msgspec
 import orjson
 from msgspec import UNSET, UnsetType
 
 from sharedlogkv_replica.core.authorization import Action, Caller, KeyRange, is_allowed, key_end
-from sharedlogkv_replica.core.leases import MAX_TTL_SECONDS, MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import prefix_end
 from sharedlogkv_replica.core.transactions import (
@@ -27,43 +26,13 @@ from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, describe_i
 from sharedlogkv_replica.http_api.lease_options import create_lease_id, parse_lease_id
 from sharedlogkv_replica.http_api.messages import NO_STORE, Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.http_api.problems import RequestRefused, problem, refuse_fields
+from sharedlogkv_replica.http_api.transaction_schema import ConditionJson, OperationJson, TransactionJson
 from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, check_key, parse_query
 from sharedlogkv_replica.http_api.writes import Writes
 
 PATH: Final = "/v1/txn"
 
-
-class _ConditionJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):
-    key: str | UnsetType = UNSET
-    key_base64: bytes | UnsetType = UNSET
-    version: Annotated[int, msgspec.Meta(ge=0, lt=10**18)] | UnsetType = UNSET
-    exists: bool | UnsetType = UNSET
-    value: str | UnsetType = UNSET
-    value_base64: bytes | UnsetType = UNSET
-    lease: str | UnsetType = UNSET
-
-
-class _OperationJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):
-    put: str | UnsetType = UNSET
-    put_base64: bytes | UnsetType = UNSET
-    delete: str | UnsetType = UNSET
-    delete_base64: bytes | UnsetType = UNSET
-    get: str | UnsetType = UNSET
-    get_base64: bytes | UnsetType = UNSET
-    value: str | UnsetType = UNSET
-    value_base64: bytes | UnsetType = UNSET
-    lease: str | UnsetType = UNSET
-    ttl: Annotated[int, msgspec.Meta(ge=MIN_TTL_SECONDS, le=MAX_TTL_SECONDS)] | UnsetType = UNSET
-    prefix: bool = False
-
-
-class _TransactionJson(msgspec.Struct, forbid_unknown_fields=True, gc=False):
-    conditions: tuple[_ConditionJson, ...] = msgspec.field(default=(), name="if")
-    then: tuple[_OperationJson, ...] = ()
-    otherwise: tuple[_OperationJson, ...] | UnsetType = msgspec.field(default=UNSET, name="else")
-
-
-_DECODER: Final = msgspec.json.Decoder(_TransactionJson)
+_DECODER: Final = msgspec.json.Decoder(TransactionJson)
 _ANY_VERSION: Final[frozenset[Revision]] = frozenset()
 
 
@@ -139,7 +108,7 @@ def parse_transaction(request: Request) -> tuple[Transaction, bool]:
     return Transaction(tuple(then), tuple(conditions), tuple(otherwise)), document.otherwise is not UNSET
 
 
-def _parse_condition(document: _ConditionJson, place: str) -> Condition:
+def _parse_condition(document: ConditionJson, place: str) -> Condition:
     key = _parse_bytes(document.key, document.key_base64, place)
     value = _parse_bytes(document.value, document.value_base64, place)
     version, exists, lease = document.version, document.exists, document.lease
@@ -157,7 +126,7 @@ def _parse_condition(document: _ConditionJson, place: str) -> Condition:
     )
 
 
-def _parse_operation(document: _OperationJson, place: str, request: Request) -> Operation:
+def _parse_operation(document: OperationJson, place: str, request: Request) -> Operation:
     put = _parse_bytes(document.put, document.put_base64, place)
     delete = _parse_bytes(document.delete, document.delete_base64, place)
     get = _parse_bytes(document.get, document.get_base64, place)

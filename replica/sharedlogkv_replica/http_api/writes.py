@@ -8,8 +8,6 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-import msgspec
-
 from sharedlogkv_replica.core.authorization import Action, is_allowed
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
 from sharedlogkv_replica.core.revisions import revision_of
@@ -81,7 +79,9 @@ class Writes:
         if idempotency_key is not None and not is_read_only(transaction):
             request_id = preconditions.build_request_id(idempotency_key, user=caller.name, transaction=transaction)
         is_admin = is_allowed(caller, Action.ADMIN, b"", None)
-        transaction = msgspec.structs.replace(transaction, request=request_id, user=caller.name, is_admin=is_admin)
+        transaction = Transaction(
+            transaction.then, transaction.conditions, transaction.otherwise, request_id, caller.name, is_admin
+        )
         return PendingResponse(self._replica.write(transaction), finish, abandonable=False)
 
     def take_result(self, request: Request, pending: PendingResponse) -> TransactionResult:

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol
+from typing import Any, Protocol, cast
 
 from confluent_kafka import KafkaError
 
@@ -42,22 +42,16 @@ class Decoded:
 
 def decode(messages: Sequence[KafkaMessage], position: Position) -> Decoded:
     """Return the records in `messages`, and the position after them. `position` is the one before them."""
-    records: list[LogRecord] = [
-        (
-            message.offset(),  # type: ignore[misc] # only an error may have no offset
-            message.key(),
-            message.value(),
-            _find_rev(message.headers()),
-        )
-        for message in messages
-        if message.error() is None
-    ]
-    if len(records) == len(messages):
-        return Decoded(Batch(records, Position(records[-1][0] + 1), messages[-1].timestamp()[1]))
-    return _decode_with_errors(messages, position)
+    kind = type(messages[0])  # a replay would otherwise look up five methods for each record
+    if any(error is not None for error in map(kind.error, messages)):
+        return _decode_with_errors(messages, position)
+    revs = [_find_rev(headers) for headers in map(kind.headers, messages)]
+    columns = map(kind.offset, messages), map(kind.key, messages), map(kind.value, messages), revs
+    records = cast("list[LogRecord]", list(zip(*columns, strict=True)))  # only an error may have no offset
+    return Decoded(Batch(records, Position(records[-1][0] + 1), messages[-1].timestamp()[1]))
 
 
-def _find_rev(headers: Sequence[tuple[str, bytes | None]] | None) -> bytes | None:
+def _find_rev(headers: list[tuple[str, bytes | None]] | None) -> bytes | None:
     """Return the value of the header `slkv-rev`; None if there is none."""
     if headers is not None:
         for name, value in headers:
