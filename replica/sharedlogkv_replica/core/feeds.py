@@ -82,8 +82,9 @@ class Feeds:
     the feeds that contain it. So one bisection finds all feeds of an event.
     """
 
-    def __init__(self, history: History) -> None:
+    def __init__(self, history: History, *, max_index_entries: int = MAX_INDEX_ENTRIES) -> None:
         self._history = history
+        self._max_index_entries = max_index_entries
         self._feeds: dict[Ranges, Feed] = {}
         self._bounds: list[bytes] = [b""]
         self._segments: list[set[Feed]] = [set()]
@@ -98,7 +99,7 @@ class Feeds:
         feed = self._feeds.get(ranges)
         if feed is not None:
             return feed
-        if self._index_entries > MAX_INDEX_ENTRIES:
+        if self._index_entries > self._max_index_entries:
             raise Overloaded("too many overlapping ranges are watched at this replica; retry on another one")
         feed = self._feeds[ranges] = Feed(ranges, self._history.revision)
         for start, end in ranges:

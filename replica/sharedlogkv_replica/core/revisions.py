@@ -60,7 +60,8 @@ from sharedlogkv_replica.core.records import (
 )
 
 _DIGITS: Final = 18  # such a number fits 64 bits
-_REV: Final = re.compile(rb"[0-9]{1,%d}(?: [0-9]{1,%d}){2}(?: [0-9a-f]{%d})?" % (_DIGITS, _DIGITS, LEASE_ID_DIGITS))
+_NUMBER: Final = rb"[0-9]{1,%d}" % _DIGITS
+_REV: Final = re.compile(rb"%b %b %b(?:| [0-9a-f]{%d})" % (_NUMBER, _NUMBER, _NUMBER, LEASE_ID_DIGITS))
 
 REV_LIMIT_BYTES: Final = 88
 """Upper bound of the bytes that the header adds to a record: its name, three numbers, a lease and the lengths."""

@@ -13,6 +13,10 @@ from sharedlogkv_replica.http_api.problems import RequestRefused
 
 NO_PARAMETERS: Final[frozenset[str]] = frozenset()
 
+# Python looks for a number in bytes several times faster than for bytes, and each request needs both searches.
+_PERCENT: Final = ord("%")
+_HASH: Final = ord("#")
+
 _DURATION: Final = re.compile(rb"([0-9]{1,9})(ms|s|m)")
 _UNIT_MS: Final = {b"ms": 1, b"s": 1000, b"m": 60_000}
 _BROKEN_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
@@ -20,7 +24,7 @@ _BROKEN_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 
 def percent_decode(text: bytes) -> bytes | None:
     """Return the decoded bytes; None if a `%` is not followed by two hexadecimal digits."""
-    if b"%" not in text:
+    if _PERCENT not in text:
         return text
     return None if _BROKEN_ESCAPE.search(text) else unquote_to_bytes(text)
 
@@ -48,12 +52,12 @@ def split_target(target: bytes) -> tuple[bytes, bytes]:
     Raises:
         RequestRefused: the target contains a fragment.
     """
-    if b"#" in target:
+    if _HASH in target:
         raise RequestRefused(
             "bad-request", "the target holds a '#': a fragment is never sent, and in a key it is spelled %23"
         )
     path, _, query = target.partition(b"?")
-    if path[:7].lower() == b"http://" or path[:8].lower() == b"https://":
+    if not path.startswith(b"/") and path[:8].lower().startswith((b"http://", b"https://")):
         authority_end = path.find(b"/", path.index(b"//") + 2)
         path = b"/" if authority_end < 0 else path[authority_end:]
     return path, query

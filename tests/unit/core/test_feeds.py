@@ -4,7 +4,6 @@ import itertools
 
 import pytest
 
-from sharedlogkv_replica.core import feeds
 from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, READ_EVENTS, Changes, Feed, Feeds, Ranges
 from sharedlogkv_replica.core.history import History, MergedRevisions
 from sharedlogkv_replica.core.records import Revision
@@ -110,9 +109,8 @@ def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_c
         assert (index._bounds, index._index_entries) == ([b""], 0)
 
 
-def test_a_full_index_refuses_only_new_ranges(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(feeds, "MAX_INDEX_ENTRIES", 0)
-    index = Feeds(History())
+def test_a_full_index_refuses_only_new_ranges() -> None:
+    index = Feeds(History(), max_index_entries=0)
     assert index.open(A_KEYS) is index.open(A_KEYS)
     with pytest.raises(Overloaded):
         index.open(((b"b", None),))

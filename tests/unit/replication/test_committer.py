@@ -147,7 +147,7 @@ async def test_a_full_idempotency_window_refuses_only_new_requests() -> None:
         assert is_written(first)
         await eventually(lambda: made.window.is_full)
         assert await made.write(put(b"k", b"1", request=request)) == repeated(first.revision)
-        with pytest.raises(LogUnavailable, match="send it later"):
+        with pytest.raises(LogUnavailable, match="retry later"):
             await made.write(put(b"k", b"1", request=RequestId("other", "print")))
 
 
