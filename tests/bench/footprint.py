@@ -28,7 +28,8 @@ def measure(site: Site) -> list[Figure]:
     with Replica(site, site.create_topic(), name="empty") as empty:
         empty.await_ready()
         empty_bytes = empty.usage().resident_bytes
-    with Replica(site, topic, name="full") as replica:
+    # The history has a limit of its own, which does not depend on the number of keys.
+    with Replica(site, topic, name="full", options=("--history-bytes", "1")) as replica:
         start_seconds = replica.await_ready()
         idle_percent = _idle_percent(replica)
         resident_bytes = replica.usage().resident_bytes  # includes the index, which is built after the replica is Ready
@@ -36,7 +37,7 @@ def measure(site: Site) -> list[Figure]:
     return [
         Figure(
             name="bytes-per-key",
-            title=f"resident memory for each key, {_TITLE}",
+            title=f"resident memory for each key, without the history, {_TITLE}",
             unit="B",
             ours=(resident_bytes - empty_bytes) / KEYS,
             our_note=f"{resident_bytes >> 20} MiB in all, {empty_bytes >> 20} MiB empty",
