@@ -69,7 +69,7 @@ class End:
         held: False if the condition of a write did not hold.
         version: version that was written or read, or for which the condition failed; None if the key did not exist.
             With a leader, the deletion of a missing key changes nothing, and names the store's revision.
-        replayed: True for the answer to a repeated request. If its condition failed, it does not tell the version.
+        replayed: True for the answer to a repeated request. If the condition failed, it names no version.
         value: the value that was read.
         token: revision in the token of the answer.
         status: HTTP status of the last answer; None without an answer.

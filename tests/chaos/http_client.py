@@ -30,7 +30,7 @@ class Answer:
 
 
 class Refused(Exception):
-    """A request for a stream got another status than 200."""
+    """A request for a stream got a status other than 200."""
 
     def __init__(self, answer: Answer) -> None:
         super().__init__(answer)

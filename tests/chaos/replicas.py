@@ -25,7 +25,7 @@ from tests.testbed import layout
 OWNER: Final = "testbed/chaos/store"
 PEER_PORT: Final = 8081
 HISTORY_BYTES: Final = 1 << 20
-"""Size of each replica's history. It is so small that some watches and past reads find their revision gone."""
+"""Size of each replica's history. It is small, so that some watches and past reads get a 410 `history-gone`."""
 
 _READY_SECONDS = 120.0
 _STOP_SECONDS = 20.0

@@ -86,14 +86,14 @@ def a_lost_conditional_write_whose_condition_did_not_hold(script: Script) -> Non
     script.get(3, "k", 3, "c")
 
 
-def deletions_of_a_missing_key_without_a_revision(script: Script) -> None:
+def a_deletion_of_a_missing_key_that_takes_no_new_revision(script: Script) -> None:
     script.put(1, "k", "a", 1)
     script.delete(1, "k", 2)
     script.delete(1, "k", 2)
     script.put(1, "k", "b", 3)
 
 
-def a_replayed_refusal_by_a_write_with_a_lost_answer(script: Script) -> None:
+def a_replayed_refusal_caused_by_a_write_with_a_lost_answer(script: Script) -> None:
     script.put(1, "k", "a", 1)
     script.lose(script.begin(2, "put", "k", "b"))
     script.refuse_again(script.begin(3, "put", "k", "c", condition="version", expected=1))
@@ -116,8 +116,8 @@ def weaker_reads_that_are_old(script: Script) -> None:
         a_refusal_by_an_unknown_version,
         a_deletion_with_a_lost_answer_that_is_visible,
         a_lost_conditional_write_whose_condition_did_not_hold,
-        deletions_of_a_missing_key_without_a_revision,
-        a_replayed_refusal_by_a_write_with_a_lost_answer,
+        a_deletion_of_a_missing_key_that_takes_no_new_revision,
+        a_replayed_refusal_caused_by_a_write_with_a_lost_answer,
         weaker_reads_that_are_old,
     ],
 )
@@ -194,7 +194,7 @@ def a_replayed_refusal_without_a_reason(script: Script) -> None:
     script.refuse_again(script.begin(2, "put", "k", "b", condition="version", expected=1))
 
 
-def a_deletion_of_a_present_key_without_a_revision(script: Script) -> None:
+def a_deletion_of_a_present_key_that_takes_no_new_revision(script: Script) -> None:
     script.put(1, "k", "a", 1)
     script.delete(1, "k", 1)
 
@@ -223,7 +223,7 @@ def a_version_that_falls(script: Script) -> None:
         a_refusal_without_a_reason,
         a_refusal_by_an_old_version,
         a_replayed_refusal_without_a_reason,
-        a_deletion_of_a_present_key_without_a_revision,
+        a_deletion_of_a_present_key_that_takes_no_new_revision,
         two_creations,
         a_version_that_falls,
     ],

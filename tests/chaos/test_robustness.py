@@ -19,11 +19,11 @@ from tests.chaos.robustness.observations import (
     LeaseRequest,
     Observations,
     PutStep,
+    RecordedWatch,
     Snapshot,
     Txn,
     TxnAnswer,
     WatchLine,
-    WatchStream,
 )
 from tests.chaos.robustness.topic import LEASE_KEY_PREFIX, TopicHistory
 
@@ -33,7 +33,10 @@ A1, B1, A2 = Item("t.a", "a1", 11), Item("t.b", "b1", 11), Item("t.a", "a2", 13)
 C1, D1, E1 = Item("t.c", "c1", 14, LEASE), Item("t.d", "d1", 14, LEASE), Item("t.e", "e1", 15, OTHER_LEASE)
 
 Records = Mapping[str, tuple[str | None, str]]
-"""The value and the header of each key. A lease has its id as key, and an empty header."""
+"""The records of a batch: the value and the header `slkv-rev` of each key.
+
+The header is `REVISION [CREATED WRITES [LEASE]]`. The record of a lease has the lease's id as key, and an empty header.
+"""
 
 
 def ns(seconds: float) -> int:
@@ -41,8 +44,13 @@ def ns(seconds: float) -> int:
 
 
 @dataclass
-class Story:
-    """The observations, and the batches of the topic with their revisions by the second in which they were read."""
+class RecordedRun:
+    """The input of the checks.
+
+    Attributes:
+        seen: the requests and answers of the clients.
+        batches: revision and records of each batch in the topic, by the time in seconds at which it was read.
+    """
 
     seen: Observations
     batches: dict[float, tuple[int, Records]]
@@ -72,9 +80,9 @@ def listed(second: float, revision: int, items: list[Item], **others: Any) -> Sn
     return Snapshot(revision=revision, items=items, **(defaults | others))
 
 
-def watched(replica: str, after: int, lines: Mapping[int, list[KeyEvent]], *, second: float = 20) -> WatchStream:
+def watched(replica: str, after: int, lines: Mapping[int, list[KeyEvent]], *, second: float = 20) -> RecordedWatch:
     sent = [WatchLine(ns(second), revision, events) for revision, events in lines.items()]
-    return WatchStream(
+    return RecordedWatch(
         client=7, replica=replica, keys=GROUP, has_previous=True, after=after, is_moved=replica == "two", lines=sent
     )
 
@@ -88,7 +96,7 @@ def deleted(item: Item) -> KeyEvent:
     return KeyEvent(item.key, None, replace(item, lease=None))
 
 
-def valid_story() -> Story:
+def valid_run() -> RecordedRun:
     """Return a history in which revision 12 belongs to another group, and the answer of revision 15 was lost."""
     seen = Observations(listed(0.5, 10, [], client=0))
     seen.transactions = [
@@ -120,7 +128,7 @@ def valid_story() -> Story:
         9.5: (16, {"t.e": (None, "16 15 1"), OTHER_LEASE: (None, "")}),
         10.1: (17, {"t.d": (None, "17 14 1"), "t.c": (None, "17 14 1"), LEASE: (None, "")}),
     }
-    return Story(seen, batches)
+    return RecordedRun(seen, batches)
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -129,142 +137,145 @@ def program() -> None:
     validator.build()
 
 
-def test_a_valid_history_passes_and_every_kind_of_thing_is_judged(tmp_path: Path) -> None:
-    judgement = valid_story().judge(tmp_path)
+def test_a_valid_history_passes_and_gives_every_check_some_input(tmp_path: Path) -> None:
+    judgement = valid_run().judge(tmp_path)
     assert (judgement.breaches, judgement.omissions) == ([], [])
     assert judgement.counts["watch events in etcd's validator"] == 10
 
 
-def test_a_run_without_requests_has_judged_nothing(tmp_path: Path) -> None:
-    judgement = Story(Observations(listed(0.5, 10, [])), {}).judge(tmp_path)
-    assert len(judgement.omissions) == len(judgement.counts) - 1
+def test_a_run_without_requests_reports_each_check_without_input(tmp_path: Path) -> None:
+    judgement = RecordedRun(Observations(listed(0.5, 10, [])), {}).judge(tmp_path)
+    assert len(judgement.omissions) == len(judgement.counts) - 1  # The count of 410 answers may be zero.
 
 
-def a_dropped_event(story: Story) -> None:
-    del story.seen.watches[1].lines[1]
+def a_dropped_event(run: RecordedRun) -> None:
+    del run.seen.watches[1].lines[1]
 
 
-def a_dropped_event_after_a_move(story: Story) -> None:
-    del story.seen.watches[1].lines[0]
+def a_dropped_event_after_a_move(run: RecordedRun) -> None:
+    del run.seen.watches[1].lines[0]
 
 
-def a_progress_line_instead_of_the_last_event(story: Story) -> None:
-    story.seen.watches[1].lines[-1] = WatchLine(ns(20), 17)
+def a_progress_line_instead_of_the_last_event(run: RecordedRun) -> None:
+    run.seen.watches[1].lines[-1] = WatchLine(ns(20), 17)
 
 
-def a_progress_line_before_its_event(story: Story) -> None:
-    story.seen.watches[0].lines[1] = WatchLine(ns(20), 13)
+def a_progress_line_before_its_event(run: RecordedRun) -> None:
+    run.seen.watches[0].lines[1] = WatchLine(ns(20), 13)
 
 
-def an_event_that_is_repeated_after_a_move(story: Story) -> None:
-    story.seen.watches[1].lines.insert(0, story.seen.watches[0].lines[-1])
+def an_event_that_is_repeated_after_a_move(run: RecordedRun) -> None:
+    run.seen.watches[1].lines.insert(0, run.seen.watches[0].lines[-1])
 
 
-def an_event_outside_of_the_watched_keys(story: Story) -> None:
-    story.seen.watches[0].lines[1] = WatchLine(ns(20), 12, [KeyEvent("k.a", Item("k.a", "other", 12))])
+def an_event_outside_of_the_watched_keys(run: RecordedRun) -> None:
+    run.seen.watches[0].lines[1] = WatchLine(ns(20), 12, [KeyEvent("k.a", Item("k.a", "other", 12))])
 
 
-def a_transaction_in_two_lines(story: Story) -> None:
-    lines = story.seen.watches[0].lines
+def a_transaction_in_two_lines(run: RecordedRun) -> None:
+    lines = run.seen.watches[0].lines
     lines[:1] = [replace(lines[0], events=[event]) for event in lines[0].events]
 
 
-def a_transaction_with_two_revisions(story: Story) -> None:
-    story.batches[1.1] = (12, {"t.a": ("a1", "11"), "t.b": ("b1", "12")})
-    del story.batches[2.1]
+def a_transaction_with_two_revisions(run: RecordedRun) -> None:
+    run.batches[1.1] = (12, {"t.a": ("a1", "11"), "t.b": ("b1", "12")})
+    del run.batches[2.1]
 
 
-def a_transaction_in_two_batches(story: Story) -> None:
-    story.batches |= {1.1: (11, {"t.a": ("a1", "11")}), 1.2: (11, {"t.b": ("b1", "11")})}
+def a_transaction_in_two_batches(run: RecordedRun) -> None:
+    run.batches |= {1.1: (11, {"t.a": ("a1", "11")}), 1.2: (11, {"t.b": ("b1", "11")})}
 
 
-def a_list_with_half_a_transaction(story: Story) -> None:
-    story.seen.snapshots.append(listed(3, 13, [A2, B1], client=8))
+def a_list_with_half_a_transaction(run: RecordedRun) -> None:
+    run.seen.snapshots.append(listed(3, 13, [A2, B1], client=8))
 
 
-def a_wrong_previous_value(story: Story) -> None:
-    story.seen.watches[0].lines[2] = WatchLine(ns(20), 13, [KeyEvent("t.a", A2, replace(A1, value="x")), deleted(B1)])
+def a_wrong_previous_value(run: RecordedRun) -> None:
+    run.seen.watches[0].lines[2] = WatchLine(ns(20), 13, [KeyEvent("t.a", A2, replace(A1, value="x")), deleted(B1)])
 
 
-def a_put_without_its_previous_value(story: Story) -> None:
-    story.seen.watches[0].lines[2] = WatchLine(ns(20), 13, [KeyEvent("t.a", A2), deleted(B1)])
+def a_put_without_its_previous_value(run: RecordedRun) -> None:
+    run.seen.watches[0].lines[2] = WatchLine(ns(20), 13, [KeyEvent("t.a", A2), deleted(B1)])
 
 
-def a_deletion_without_its_previous_value(story: Story) -> None:
-    story.seen.watches[1].lines[2] = WatchLine(ns(20), 16, [KeyEvent("t.e", None)])
+def a_deletion_without_its_previous_value(run: RecordedRun) -> None:
+    run.seen.watches[1].lines[2] = WatchLine(ns(20), 16, [KeyEvent("t.e", None)])
 
 
-def an_event_without_its_lease(story: Story) -> None:
-    story.seen.watches[1].lines[1] = WatchLine(ns(20), 15, [KeyEvent("t.e", replace(E1, lease=None))])
+def an_event_without_its_lease(run: RecordedRun) -> None:
+    run.seen.watches[1].lines[1] = WatchLine(ns(20), 15, [KeyEvent("t.e", replace(E1, lease=None))])
 
 
-def two_transactions(story: Story, second_reads: str) -> None:
-    """Add two concurrent transactions. The first writes y if x is missing, and the second writes x."""
+def add_two_transactions(run: RecordedRun, second_condition_key: str) -> None:
+    """Add two concurrent transactions.
+
+    The first writes t.y if t.x is missing. The second writes t.x if `second_condition_key` is missing.
+    """
     first = answered(13, 18, [None], conditions={"t.x": 0}, then=[PutStep("t.y", "y")])
-    second = answered(13, 19, [None], conditions={second_reads: 0}, then=[PutStep("t.x", "x")])
-    story.seen.transactions += [first, replace(second, client=3)]
-    story.batches[13.1] = (19, {"t.y": ("y", "18"), "t.x": ("x", "19")})
+    second = answered(13, 19, [None], conditions={second_condition_key: 0}, then=[PutStep("t.x", "x")])
+    run.seen.transactions += [first, replace(second, client=3)]
+    run.batches[13.1] = (19, {"t.y": ("y", "18"), "t.x": ("x", "19")})
 
 
-def write_skew(story: Story) -> None:
-    two_transactions(story, second_reads="t.y")
+def write_skew(run: RecordedRun) -> None:
+    add_two_transactions(run, second_condition_key="t.y")
 
 
-def a_write_that_no_client_has_sent(story: Story) -> None:
-    del story.seen.transactions[4]
+def a_write_that_no_client_has_sent(run: RecordedRun) -> None:
+    del run.seen.transactions[4]
 
 
-def a_version_of_another_group(story: Story) -> None:
-    story.seen.snapshots[0] = listed(2.5, 12, [A1, replace(B1, version=12)])
+def a_version_of_another_group(run: RecordedRun) -> None:
+    run.seen.snapshots[0] = listed(2.5, 12, [A1, replace(B1, version=12)])
 
 
-def a_stale_linearizable_list(story: Story) -> None:
-    story.seen.snapshots[0] = listed(3.5, 12, [A1, B1])
+def a_stale_linearizable_list(run: RecordedRun) -> None:
+    run.seen.snapshots[0] = listed(3.5, 12, [A1, B1])
 
 
-def a_past_read_of_the_present(story: Story) -> None:
-    story.seen.snapshots[1] = replace(story.seen.snapshots[1], items=[A2, C1, D1, E1])
+def a_past_read_that_shows_the_present_items(run: RecordedRun) -> None:
+    run.seen.snapshots[1] = replace(run.seen.snapshots[1], items=[A2, C1, D1, E1])
 
 
-def an_eventual_list_with_pages_of_two_revisions(story: Story) -> None:
-    story.seen.snapshots[2] = replace(story.seen.snapshots[2], items=[A2, C1, D1, E1])
+def an_eventual_list_with_pages_of_two_revisions(run: RecordedRun) -> None:
+    run.seen.snapshots[2] = replace(run.seen.snapshots[2], items=[A2, C1, D1, E1])
 
 
-def a_refusal_of_a_revision_in_the_history(story: Story) -> None:
-    story.seen.refusals.append(HistoryRefusal("two", 13, 13))
+def a_refusal_of_a_revision_in_the_history(run: RecordedRun) -> None:
+    run.seen.refusals.append(HistoryRefusal("two", 13, 13))
 
 
-def a_revision_without_a_change(story: Story) -> None:
-    story.batches[13.1] = (18, {})
-    story.batches[14.1] = (19, {"k.a": ("next", "19 12 2")})
+def a_revision_without_a_change(run: RecordedRun) -> None:
+    run.batches[13.1] = (18, {})
+    run.batches[14.1] = (19, {"k.a": ("next", "19 12 2")})
 
 
-def an_expiry_that_ignores_a_keepalive(story: Story) -> None:
-    story.seen.lease_requests.append(lease_request("keepalive", 7.2))
+def an_expiry_that_ignores_a_keepalive(run: RecordedRun) -> None:
+    run.seen.lease_requests.append(lease_request("keepalive", 7.2))
 
 
-def an_early_expiry_that_only_a_watcher_shows(story: Story) -> None:
-    lines = story.seen.watches[1].lines
+def an_early_expiry_that_only_a_watcher_shows(run: RecordedRun) -> None:
+    lines = run.seen.watches[1].lines
     lines[-1] = replace(lines[-1], at=ns(9.9))
 
 
-def an_early_404_for_a_keepalive(story: Story) -> None:
-    story.seen.lease_requests.append(lease_request("keepalive", 9, "not-found"))
+def an_early_404_for_a_keepalive(run: RecordedRun) -> None:
+    run.seen.lease_requests.append(lease_request("keepalive", 9, "not-found"))
 
 
-def an_expiry_in_two_revisions(story: Story) -> None:
-    story.batches[10.1] = (18, {"t.d": (None, "17 14 1"), "t.c": (None, "18 14 1"), LEASE: (None, "")})
+def an_expiry_in_two_revisions(run: RecordedRun) -> None:
+    run.batches[10.1] = (18, {"t.d": (None, "17 14 1"), "t.c": (None, "18 14 1"), LEASE: (None, "")})
 
 
-def a_key_that_outlasts_its_lease(story: Story) -> None:
-    story.batches[9.4] = (15, {OTHER_LEASE: (None, "")})
+def a_key_that_outlasts_its_lease(run: RecordedRun) -> None:
+    run.batches[9.4] = (15, {OTHER_LEASE: (None, "")})
 
 
-def a_lease_that_never_ends(story: Story) -> None:
-    story.batches[11.1] = (17, {"00000000000000c3": ("{}", "")})
+def a_lease_that_never_ends(run: RecordedRun) -> None:
+    run.batches[11.1] = (17, {"00000000000000c3": ("{}", "")})
 
 
-FAULTS: Mapping[Callable[[Story], None], str] = {
+FAULTS: Mapping[Callable[[RecordedRun], None], str] = {
     a_dropped_event: "watch: Failure: broke Reliable",
     a_dropped_event_after_a_move: "watch: Failure: broke Resumable",
     a_progress_line_instead_of_the_last_event: "watch: Failure: broke Reliable",
@@ -283,7 +294,7 @@ FAULTS: Mapping[Callable[[Story], None], str] = {
     a_write_that_no_client_has_sent: "linearization: Failure",
     a_version_of_another_group: "linearization: Failure",
     a_stale_linearizable_list: "linearization: Failure",
-    a_past_read_of_the_present: "serializable: Failure",
+    a_past_read_that_shows_the_present_items: "serializable: Failure",
     an_eventual_list_with_pages_of_two_revisions: "a read of t. at revision 14 shows",
     a_refusal_of_a_revision_in_the_history: "two refused revision 13 as gone",
     a_revision_without_a_change: "revision 19 follows revision 17",
@@ -297,29 +308,29 @@ FAULTS: Mapping[Callable[[Story], None], str] = {
 
 
 @pytest.mark.parametrize("damage", FAULTS)
-def test_a_fault_is_found(damage: Callable[[Story], None], tmp_path: Path) -> None:
-    story = valid_story()
-    damage(story)
-    breaches = story.judge(tmp_path).breaches
+def test_a_fault_is_found(damage: Callable[[RecordedRun], None], tmp_path: Path) -> None:
+    run = valid_run()
+    damage(run)
+    breaches = run.judge(tmp_path).breaches
     assert any(FAULTS[damage] in breach for breach in breaches), breaches
 
 
 def test_concurrent_transactions_with_a_serial_order_pass(tmp_path: Path) -> None:
-    story = valid_story()
-    two_transactions(story, second_reads="t.z")
-    assert story.judge(tmp_path).breaches == []
+    run = valid_run()
+    add_two_transactions(run, second_condition_key="t.z")
+    assert run.judge(tmp_path).breaches == []
 
 
 def test_a_lease_may_end_early_after_a_revocation(tmp_path: Path) -> None:
-    story = valid_story()
-    story.seen.lease_requests += [lease_request("keepalive", 9), lease_request("revoke", 10, "unknown")]
-    assert story.judge(tmp_path).breaches == []
+    run = valid_run()
+    run.seen.lease_requests += [lease_request("keepalive", 9), lease_request("revoke", 10, "unknown")]
+    assert run.judge(tmp_path).breaches == []
 
 
 def test_a_keepalive_without_an_answer_promises_nothing(tmp_path: Path) -> None:
-    story = valid_story()
-    story.seen.lease_requests.append(lease_request("keepalive", 9, "unknown"))
-    assert story.judge(tmp_path).breaches == []
+    run = valid_run()
+    run.seen.lease_requests.append(lease_request("keepalive", 9, "unknown"))
+    assert run.judge(tmp_path).breaches == []
 
 
 @pytest.mark.parametrize("is_dropped", [False, True])

@@ -81,7 +81,7 @@ type keyHistory struct {
 	operations []porcupine.Operation
 	versions   map[string]int64 // known version of each value
 	seenBy     map[string]int64 // time of the first answer to a linearizable read of each value
-	refusals   []int64          // versions for which conditions failed; none if the answer did not tell
+	refusals   []int64          // versions for which conditions failed; the constant none for a replayed answer
 }
 
 func (k *keyHistory) add(invoked, ended event) {

@@ -66,7 +66,7 @@ func (s state) admit(in input) (state, bool) {
 }
 
 // write returns the state after a put or a delete. It returns false if the version is not higher than all earlier ones.
-// The deletion of a missing key may take no revision, so its version only must not be lower.
+// The deletion of a missing key may take no new revision, so its version may also equal the highest earlier one.
 func (s state) write(in input, version int64) (state, bool) {
 	after := state{in.Kind == "put", in.Value, version, version}
 	if version == none {

@@ -24,8 +24,8 @@ class Exchange:
         replica: name of the replica that got the last attempt.
         sent_at: time before the first attempt, in ns.
         ended_at: time after the last attempt, in ns.
-        answer: the answer; None unless it has an expected status.
-        is_in_doubt: True if an attempt without such an answer may have had an effect.
+        answer: the answer with an expected status; None if no attempt got one.
+        is_in_doubt: True if an attempt has an unknown outcome, so it may have had an effect.
     """
 
     replica: str
@@ -35,7 +35,7 @@ class Exchange:
     is_in_doubt: bool
 
 
-class Caller:
+class RequestSender:
     """Sends each attempt to a random replica. Use it from one task at a time."""
 
     def __init__(self, shared: SharedState, chance: random.Random) -> None:
@@ -50,7 +50,11 @@ class Caller:
     async def send(
         self, method: str, target: str, *, expected: Collection[int], body: bytes = b"", request_id: str | None = None
     ) -> Exchange:
-        """Send a request. Repeat it until it is answered only if it has a `request_id`, its `Idempotency-Key`."""
+        """Send a request, and return its outcome.
+
+        A request without a `request_id` is sent once. A `request_id` becomes the `Idempotency-Key`, and the request is
+        repeated until it gets an `expected` status or `REPEAT_SECONDS` have passed.
+        """
         sent_at, is_in_doubt = time.monotonic_ns(), False
         headers = {"Idempotency-Key": request_id} if request_id else {}
         seconds = READ_SECONDS if method == "GET" else WRITE_SECONDS
@@ -76,7 +80,7 @@ class Caller:
 
 
 def parse_item(document: Mapping[str, Any]) -> Item:
-    """Return the item in a list, in the result of a get, or in the event of a put."""
+    """Parse an item of a list, of the result of a get, or of a put event."""
     return Item(document["key"], document["value"], document["version"], document.get("lease"))
 
 

@@ -1,4 +1,4 @@
-"""Clients that send transactions, hold leases, and read lists and the past."""
+"""Clients that send transactions, hold leases, and read present and past revisions."""
 
 import asyncio
 import itertools
@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
 from tests.chaos.http_client import Answer, key_target
-from tests.chaos.robustness.api import Caller, Exchange, parse_item, parse_oldest_revision, parse_token
+from tests.chaos.robustness.api import Exchange, RequestSender, parse_item, parse_oldest_revision, parse_token
 from tests.chaos.robustness.observations import (
     NEW_LEASE,
     DeleteStep,
@@ -27,13 +27,13 @@ from tests.chaos.robustness.observations import (
 from tests.chaos.workload import SharedState
 
 TRANSACTIONS_PER_GROUP: Final = 300
-"""Number of transactions after which the clients use new keys. The validator's state has a place for each key."""
+"""Number of transactions after which the clients use new keys. The validator copies all keys in each step."""
 
 LONGEST_TTL_SECONDS: Final = 3
 _SHORTEST_TTL_SECONDS: Final = 2
 _SHARED_KEYS: Final = 5
 _PAUSE_SECONDS: Final = 0.06
-_PAGE_ITEMS: Final = (3, 1000)
+_PAGE_SIZES: Final = (3, 1000)
 _REVISIONS_BACK: Final = (10, 300, 5000)
 
 
@@ -79,26 +79,26 @@ class _Requester:
         self._context = context
         self._number = number
         self._chance = random.Random(f"{context.seed}/robustness/{number}")
-        self._caller = Caller(context.shared, self._chance)
-        self._names = (f"c{number}.{count}" for count in itertools.count())
+        self._sender = RequestSender(context.shared, self._chance)
+        self._unique_names = (f"c{number}.{count}" for count in itertools.count())
 
     def close(self) -> None:
         """Close the connections."""
-        self._caller.close()
+        self._sender.close()
 
     def _put(self, key: str, lease: str | None = None) -> PutStep:
-        return PutStep(key, next(self._names), lease)
+        return PutStep(key, next(self._unique_names), lease)
 
     def _request_id(self) -> str | None:
-        return next(self._names) if self._chance.random() < 0.5 else None
+        return next(self._unique_names) if self._chance.random() < 0.5 else None
 
     async def _transact(
         self, conditions: Mapping[str, int], then: Sequence[Step], otherwise: Sequence[Step] | None = None
     ) -> TxnAnswer | None:
-        """Send and record a transaction. Return None if it has no answer, or names a lease that has ended."""
+        """Send and record a transaction. Return its answer; None if there is none, or if its lease has ended (404)."""
         txn = Txn(client=self._number, sent_at=0, conditions=conditions, then=then, otherwise=otherwise)
         expected = (200, 412, 404) if any(put.lease for put in txn.puts) else (200, 412)
-        exchange = await self._caller.send(
+        exchange = await self._sender.send(
             "POST", "/v1/txn", expected=expected, body=_encode(txn), request_id=self._request_id()
         )
         answer = _parse_answer(exchange)
@@ -108,7 +108,7 @@ class _Requester:
 
 
 class Transactor(_Requester):
-    """Reads and writes several keys at once, on conditions about the versions that it has seen last."""
+    """Sends transactions on several keys. Their conditions expect the versions that this client saw last."""
 
     async def run(self) -> None:
         """Send transactions until the run stops."""
@@ -118,20 +118,21 @@ class Transactor(_Requester):
             group, chance = self._context.group, self._chance
             keys = [f"{group}{number}" for number in range(_SHARED_KEYS)]
             conditions = {key: versions.get(key, 0) for key in chance.sample(keys, chance.choice((0, 1, 1, 2)))}
-            everything = Keys(group, is_prefix=True)
-            otherwise = chance.choice([None, [], [everything], [everything], self._plan_steps(keys, everything)])
-            then = self._plan_steps(keys, everything)
+            whole_group = Keys(group, is_prefix=True)
+            otherwise = chance.choice([None, [], [whole_group], [whole_group], self._plan_steps(keys, whole_group)])
+            then = self._plan_steps(keys, whole_group)
             answer = await self._transact(conditions, then, otherwise)
             if answer and answer.results:
                 for step, result in zip(then if answer.succeeded else otherwise or (), answer.results, strict=False):
                     if isinstance(step, PutStep):
                         versions[step.key] = answer.revision
-                    elif step == everything and isinstance(result, Sequence):
+                    elif step == whole_group and isinstance(result, Sequence):
                         versions = {item.key: item.version for item in result}
 
-    def _plan_steps(self, keys: Sequence[str], everything: Keys) -> list[Step]:
+    def _plan_steps(self, keys: Sequence[str], whole_group: Keys) -> list[Step]:
+        """Return a random branch with one get. A branch that writes always has a put, which identifies it."""
         chance = self._chance
-        steps: list[Step] = [chance.choice([everything, Keys(chance.choice(keys))])]
+        steps: list[Step] = [chance.choice([whole_group, Keys(chance.choice(keys))])]
         if chance.random() < 0.85:
             first, *others = chance.sample(keys, chance.randint(2, 3))
             steps += [self._put(key) if chance.random() < 0.6 else DeleteStep(key) for key in others]
@@ -144,21 +145,25 @@ class LeaseHolder(_Requester):
     """Takes one lease after the other, attaches keys, sends keepalives, and then abandons or revokes the lease."""
 
     async def run(self) -> None:
-        """Hold leases until the run stops, and until one lease with keys was abandoned after a keepalive."""
+        """Hold leases until the run stops.
+
+        The checks need a lease with keys that expires after a confirmed keepalive. Until this client has abandoned such
+        a lease, it sends no late keepalives, revokes nothing, and continues even if the run has stopped.
+        """
         has_abandoned = False
         while not (has_abandoned and self._context.stop.is_set()):
             group = self._context.group
             ttl = self._chance.randint(_SHORTEST_TTL_SECONDS, LONGEST_TTL_SECONDS)
-            name = group + next(self._names)
+            name = group + next(self._unique_names)
             lease = await (self._put_with_ttl(name, ttl) if self._chance.random() < 0.5 else self._grant(ttl))
             if lease is None:
                 continue
-            # Other clients soon take the shared key from the lease.
+            # The last key is shared. Other clients soon overwrite or delete it, which detaches it from the lease.
             keys = [f"{name}.a", f"{name}.b", f"{name}.c", f"{group}{self._chance.randrange(_SHARED_KEYS)}"]
             has_keys = await self._transact({}, [self._put(key, lease) for key in keys]) is not None
             was_kept_alive = await self._keep_alive(lease, ttl, may_be_late=has_abandoned)
             if self._chance.random() < 0.3:
-                await self._transact({}, [self._put(keys[0])])  # This key must outlast the lease.
+                await self._transact({}, [self._put(keys[0])])  # Detach the key, so that it outlasts the lease.
             if has_abandoned and self._chance.random() < 0.25:
                 await self._send("revoke", lease, ttl)
             else:
@@ -166,12 +171,12 @@ class LeaseHolder(_Requester):
 
     async def _grant(self, ttl: int) -> str | None:
         target = f"/v1/leases?ttl={ttl}"
-        exchange = await self._caller.send("POST", target, expected=(201,), request_id=self._request_id())
+        exchange = await self._sender.send("POST", target, expected=(201,), request_id=self._request_id())
         return self._record_grant(exchange, ttl)
 
     async def _put_with_ttl(self, key: str, ttl: int) -> str | None:
         put, target = self._put(key), f"{key_target(key)}?ttl={ttl}"
-        exchange = await self._caller.send(
+        exchange = await self._sender.send(
             "PUT", target, expected=(204,), body=put.value.encode(), request_id=self._request_id()
         )
         lease, answer = self._record_grant(exchange, ttl), None
@@ -205,9 +210,9 @@ class LeaseHolder(_Requester):
 
     async def _send(self, kind: Literal["keepalive", "revoke"], lease: str, ttl: int) -> Answer | None:
         if kind == "keepalive":
-            exchange = await self._caller.send("POST", f"/v1/leases/{lease}/keepalive", expected=(200, 404))
+            exchange = await self._sender.send("POST", f"/v1/leases/{lease}/keepalive", expected=(200, 404))
         else:
-            exchange = await self._caller.send("DELETE", f"/v1/leases/{lease}", expected=(204, 404))
+            exchange = await self._sender.send("DELETE", f"/v1/leases/{lease}", expected=(204, 404))
         if exchange.answer or exchange.is_in_doubt:
             self._record(kind, lease, ttl, exchange)
         return exchange.answer
@@ -242,9 +247,9 @@ class SnapshotReader(_Requester):
 
     async def read(self, keys: Keys, revision: int | None, *, is_linearizable: bool) -> bool:
         """Read and record the present keys, or those at `revision`. Return whether all pages were answered."""
-        limit = self._chance.choice(_PAGE_ITEMS)
+        limit = self._chance.choice(_PAGE_SIZES)
         snapshot = await read_snapshot(
-            self._caller,
+            self._sender,
             keys,
             revision,
             client=self._number,
@@ -258,7 +263,7 @@ class SnapshotReader(_Requester):
 
 
 async def read_snapshot(
-    caller: Caller,
+    sender: RequestSender,
     keys: Keys,
     revision: int | None,
     *,
@@ -267,14 +272,17 @@ async def read_snapshot(
     limit: int,
     refusals: list[HistoryRefusal],
 ) -> Snapshot | None:
-    """Return all pages of a list, or one key at `revision`. Return None if a page is missing."""
+    """Read all pages of a list, or one key, at `revision`. The revision None stands for the present.
+
+    Return None if a page gets no answer or a 410. A 410 is also added to `refusals`.
+    """
     target = f"/v1/kv?prefix={keys.key}&limit={limit}&" if keys.is_prefix else f"{key_target(keys.key)}?"
     target += f"consistency={'linearizable' if is_linearizable else 'eventual'}"
     target += "" if revision is None else f"&revision={revision}"
     expected = (200, 410) if keys.is_prefix else (200, 404, 410)
     snapshot, cursor = None, ""
     while True:
-        exchange = await caller.send("GET", target + (cursor and f"&cursor={cursor}"), expected=expected)
+        exchange = await sender.send("GET", target + (cursor and f"&cursor={cursor}"), expected=expected)
         answer = exchange.answer
         if answer is None:
             return None

@@ -19,11 +19,11 @@ from tests.chaos.robustness.observations import (
     Keys,
     Observations,
     PutStep,
+    RecordedWatch,
     Snapshot,
     Step,
     StepResult,
     Txn,
-    WatchStream,
     group_of,
 )
 from tests.chaos.robustness.topic import Commit, TopicHistory
@@ -88,53 +88,64 @@ class _Translator:
         first = seen.first_list
         items = [item for item in first.items if group_of(item.key) == self._name]
         self._add_snapshot(replace(first, keys=Keys(self._name, is_prefix=True), items=items))
-        if self._group.transactions:  # The model can't explain a read without the requests that wrote its keys.
+        # The validator does not get the writes of the single-key clients, so it would reject reads of their groups.
+        if self._group.transactions:
             self._add_requests(grant_sent_at)
         for commit in self._group.commits:
             steps = [PutStep(c.key, c.item.value) if c.item else DeleteStep(c.key) for c in commit.changes]
-            self._history.persisted.append({"Type": "txn", "Txn": {"OperationsOnSuccess": list(map(_step, steps))}})
+            self._history.persisted.append(
+                {"Type": "txn", "Txn": {"OperationsOnSuccess": list(map(_encode_step, steps))}}
+            )
         for watch in seen.watches:
             self._add_watch(watch)
         self._history.operations.sort(key=lambda operation: operation["Call"])
         return self._history
 
-    def _state(self, revision: int) -> int:
+    def _etcd_revision(self, revision: int) -> int:
         """Return etcd's revision for the state of the group at a revision of the store."""
         return _EMPTY_REVISION + bisect_right(self._revisions, revision)
 
-    def _write(self, revision: int) -> int:
-        """Return etcd's revision for a write. It is negative, and so never right, if the topic has no such write."""
-        state = self._state(revision)
-        return state if state != self._state(revision - 1) else -revision
+    def _etcd_write_revision(self, revision: int) -> int:
+        """Return etcd's revision for the group's write at a revision of the store.
 
-    def _add(self, client: int | None, sent_at: int, ended_at: int, request: Document, response: Document) -> None:
-        """Add an operation. The client None stands for a new one, because a client's operations must not overlap."""
+        If the topic has no such write, return a negative number, which the validator rejects.
+        """
+        state = self._etcd_revision(revision)
+        return state if state != self._etcd_revision(revision - 1) else -revision
+
+    def _add_operation(
+        self, client: int | None, sent_at: int, ended_at: int, request: Document, response: Document
+    ) -> None:
+        """Add an operation. If `client` is None, use a new client id: the operations of a client must not overlap."""
         number = next(self._extra_clients) if client is None else client
         self._history.operations.append(
             {"ClientID": number, "Call": sent_at, "Return": ended_at, "Input": request, "Output": response}
         )
 
     def _add_requests(self, grant_sent_at: dict[str, int]) -> None:
+        """Add the linearizable reads, the transactions, and the grant and the end of each lease that a put names."""
         for snapshot in self._group.snapshots:
             if snapshot.is_linearizable:
                 self._add_snapshot(snapshot)
         leases: dict[str, int] = {}  # the time of the first request for each lease
         for sent in self._group.transactions:
-            txn = self._with_new_lease(sent)
+            txn = self._resolve_new_lease(sent)
             self._add_transaction(txn)
             for put in txn.puts:
                 if put.lease in self._topic.granted_at:
                     leases.setdefault(put.lease, grant_sent_at.get(put.lease, txn.sent_at))
         for lease, sent_at in leases.items():
             grant = {"Type": "leaseGrant", "LeaseGrant": {"LeaseID": _lease_id(lease)}}
-            self._add(None, sent_at, self._topic.granted_at[lease], grant, {"Persisted": True})
+            self._add_operation(None, sent_at, self._topic.granted_at[lease], grant, {"Persisted": True})
         for commit in self._group.commits:
             if commit.ended_lease in leases:
                 revoke = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": _lease_id(commit.ended_lease)}}
-                self._add(None, leases[commit.ended_lease], commit.read_at, revoke, self._persisted(commit.revision))
+                self._add_operation(
+                    None, leases[commit.ended_lease], commit.read_at, revoke, self._persisted(commit.revision)
+                )
 
-    def _with_new_lease(self, txn: Txn) -> Txn:
-        """Return a put with `?ttl=` and an unknown outcome with the lease that it has in the topic."""
+    def _resolve_new_lease(self, txn: Txn) -> Txn:
+        """Return `txn` with `NEW_LEASE` replaced by the lease that its put has in the topic."""
         put = txn.then[0]
         if txn.answer or not isinstance(put, PutStep) or put.lease != NEW_LEASE:
             return txn
@@ -144,53 +155,58 @@ class _Translator:
 
     def _add_transaction(self, txn: Txn) -> None:
         conditions = [
-            {"Key": key, "ExpectedRevision": version and self._write(version)}
+            {"Key": key, "ExpectedRevision": version and self._etcd_write_revision(version)}
             for key, version in txn.conditions.items()
         ]
         body = {
             "Conditions": conditions,
-            "OperationsOnSuccess": list(map(_step, txn.then)),
-            "OperationsOnFailure": list(map(_step, txn.otherwise or ())),
+            "OperationsOnSuccess": list(map(_encode_step, txn.then)),
+            "OperationsOnFailure": list(map(_encode_step, txn.otherwise or ())),
         }
         request, answer = {"Type": "txn", "Txn": body}, txn.answer
         if answer is None:
-            # etcd's own resolution would take any deletion of the same key as a sign that this request is persisted.
+            # Resolve the unknown outcome here, by the unique values of the puts. The validator would consider the
+            # request persisted if any other request has deleted one of the same keys.
             commits = (self._commit_by_value.get(put.value) for put in txn.puts)
             if commit := next(filter(None, commits), None):
-                self._add(None, txn.sent_at, commit.read_at, request, self._persisted(commit.revision))
+                self._add_operation(None, txn.sent_at, commit.read_at, request, self._persisted(commit.revision))
             return
         steps = txn.then if answer.succeeded else txn.otherwise or ()
         has_written = any(isinstance(step, PutStep) for step in steps)
-        revision = self._write(answer.revision) if has_written else self._state(answer.revision)
+        revision = self._etcd_write_revision(answer.revision) if has_written else self._etcd_revision(answer.revision)
         response: Document = {"Persisted": True, "PersistedRevision": revision}
         if answer.results is not None:
-            results = [self._result(result) for result in answer.results]
+            results = [self._encode_result(result) for result in answer.results]
             response = {"Txn": {"Failure": not answer.succeeded, "Results": results}, "Revision": revision}
-        self._add(txn.client, txn.sent_at, answer.answered_at, request, response)
+        self._add_operation(txn.client, txn.sent_at, answer.answered_at, request, response)
 
     def _persisted(self, revision: int) -> Document:
-        return {"Persisted": True, "PersistedRevision": self._write(revision)}
+        return {"Persisted": True, "PersistedRevision": self._etcd_write_revision(revision)}
 
     def _add_snapshot(self, snapshot: Snapshot) -> None:
-        past = self._state(snapshot.revision) if snapshot.is_past else 0
-        request = {"Type": "range", "Range": {**_range(snapshot.keys), "Revision": past}}
+        past = self._etcd_revision(snapshot.revision) if snapshot.is_past else 0
+        request = {"Type": "range", "Range": {**_encode_range(snapshot.keys), "Revision": past}}
         present = snapshot.token if snapshot.is_past else snapshot.revision
-        response = {"Range": self._result(snapshot.items), "Revision": self._state(present)}
-        self._add(snapshot.client, snapshot.sent_at, snapshot.answered_at, request, response)
+        response = {"Range": self._encode_result(snapshot.items), "Revision": self._etcd_revision(present)}
+        self._add_operation(snapshot.client, snapshot.sent_at, snapshot.answered_at, request, response)
 
-    def _result(self, result: StepResult) -> Document:
+    def _encode_result(self, result: StepResult) -> Document:
         if result is None:
             return {}
         if isinstance(result, int):
             return {"Deleted": result}
-        return {"KVs": [{"Key": item.key, **self._value(item)} for item in result], "Count": len(result)}
+        return {"KVs": [{"Key": item.key, **self._encode_value(item)} for item in result], "Count": len(result)}
 
-    def _value(self, item: Item) -> Document:
+    def _encode_value(self, item: Item) -> Document:
         change = self._topic.change_at(item.key, item.version)
         writes = change.writes if change else 0
-        return {"Value": {"Value": item.value}, "ModRevision": self._write(item.version), "Version": writes}
+        return {
+            "Value": {"Value": item.value},
+            "ModRevision": self._etcd_write_revision(item.version),
+            "Version": writes,
+        }
 
-    def _add_watch(self, watch: WatchStream) -> None:
+    def _add_watch(self, watch: RecordedWatch) -> None:
         if not watch.lines or not self._revisions:
             return
         ends_before = watch.lines[-1].revision < self._revisions[0]
@@ -200,33 +216,42 @@ class _Translator:
         responses: list[Document] = []
         for line in watch.lines:
             events = [
-                self._event(watch, event, line.revision)
+                self._encode_event(watch, event, line.revision)
                 for event in line.events
                 if group_of(event.key) == self._name and self._has_effect(event, line.revision)
             ]
-            # A line without events of this group promises, like a progress line, that no earlier event is missing.
-            response = {"Events": events, "IsProgressNotify": not events, "Revision": self._state(line.revision)}
+            # A line without events of this group counts as progress: it promises that no earlier event is missing.
+            response = {
+                "Events": events,
+                "IsProgressNotify": not events,
+                "Revision": self._etcd_revision(line.revision),
+            }
             if events or responses[-1:] != [response]:
                 responses.append(response)
         request = {
             "Key": watch.keys.key,
             "WithPrefix": watch.keys.is_prefix,
-            "Revision": self._state(watch.after) + 1,
+            "Revision": self._etcd_revision(watch.after) + 1,
             "WithProgressNotify": True,
             "WithPrevKV": watch.has_previous,
         }
         self._history.watches[watch.client].append({"Request": request, "Responses": responses})
 
     def _has_effect(self, event: KeyEvent, revision: int) -> bool:
+        """Return False for the correct event of a deletion of a missing key. etcd's model has no such events."""
         change = self._topic.change_at(event.key, revision)
         return change is None or change.has_effect or event != KeyEvent(event.key, None)
 
-    def _event(self, watch: WatchStream, event: KeyEvent, revision: int) -> Document:
-        document: Document = {"Type": "delete-operation", "Key": event.key, "Revision": self._write(revision)}
+    def _encode_event(self, watch: RecordedWatch, event: KeyEvent, revision: int) -> Document:
+        document: Document = {
+            "Type": "delete-operation",
+            "Key": event.key,
+            "Revision": self._etcd_write_revision(revision),
+        }
         if event.previous:
-            document["PrevValue"] = self._value(event.previous)
+            document["PrevValue"] = self._encode_value(event.previous)
         elif watch.has_previous and not event.item:
-            document["PrevValue"] = {}  # etcd may omit the previous value of a deletion, and we must not.
+            document["PrevValue"] = {}  # The validator accepts a missing previous value, but rejects an empty one.
         if event.item:
             source = event if watch.has_previous else self._topic.change_at(event.key, revision)
             is_create = source is not None and source.previous is None
@@ -234,7 +259,7 @@ class _Translator:
         return document
 
 
-def _step(step: Step) -> Document:
+def _encode_step(step: Step) -> Document:
     match step:
         case PutStep(key, value, lease):
             put = {"Key": key, "Value": {"Value": value}, "LeaseID": _lease_id(lease)}
@@ -242,10 +267,10 @@ def _step(step: Step) -> Document:
         case DeleteStep(key):
             return {"Type": "delete-operation", "Delete": {"Key": key}}
         case Keys():
-            return {"Type": "range-operation", "Range": _range(step)}
+            return {"Type": "range-operation", "Range": _encode_range(step)}
 
 
-def _range(keys: Keys) -> Document:
+def _encode_range(keys: Keys) -> Document:
     return {"Start": keys.key, "End": keys.key[:-1] + chr(ord(keys.key[-1]) + 1) if keys.is_prefix else ""}
 
 

@@ -1,4 +1,4 @@
-"""Makes all checks of transactions, lists, watches and leases, and fails if a check had nothing to judge."""
+"""Runs all checks of transactions, lists, watches and leases, and counts the input of each check."""
 
 from dataclasses import dataclass
 from pathlib import Path
@@ -14,26 +14,31 @@ from tests.chaos.robustness.reads import check_reads
 from tests.chaos.robustness.topic import TopicHistory
 
 REFUSALS: Final = "answers history-gone"
-"""The only count that may be zero: the history of a very short run fits into the replicas' memory."""
+"""Name of the only count that may be zero. A very short run does not fill the replicas' history, and gets no 410."""
 
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """The broken promises, and the number of things of each kind that were judged."""
+    """The result of all checks.
+
+    Attributes:
+        breaches: descriptions of broken promises.
+        counts: number of checked watch events, lists, expiries and so on, by kind.
+    """
 
     breaches: list[str]
     counts: dict[str, int]
 
     @property
     def omissions(self) -> list[str]:
-        """A breach for each kind of thing that the run should have judged, and has not."""
+        """A message for each count that is zero, because a check without input proves nothing."""
         return [
             f"the run has judged no {kind}" for kind, count in self.counts.items() if not count and kind != REFUSALS
         ]
 
 
 def judge(seen: Observations, topic: TopicHistory, folder: Path, *, replicas: list[str], has_leader: bool) -> Judgement:
-    """Make all checks. Write the observations and the validator's files into `folder`.
+    """Run all checks. Write the observations and the validator's files into `folder`.
 
     Raises:
         CommandFailed: the validator was not built.
@@ -58,10 +63,10 @@ def judge(seen: Observations, topic: TopicHistory, folder: Path, *, replicas: li
         REFUSALS: len(seen.refusals),
     }
     if has_leader:
-        answered = [txn for txn in seen.transactions if txn.answer and txn.answer.succeeded]
+        succeeded = [txn for txn in seen.transactions if txn.answer and txn.answer.succeeded]
         counts |= {
             "operations in etcd's validator": validation.operations,
-            "transactions with several puts": sum(len(txn.puts) > 1 for txn in answered),
+            "transactions with several puts": sum(len(txn.puts) > 1 for txn in succeeded),
             "expiries after a keepalive": count_expiries(seen, topic),
         }
     return Judgement(breaches, counts)

@@ -1,11 +1,11 @@
-"""Checks the promises of leases. etcd's validator knows no time, so it can't check them.
+"""Checks the promises of leases. etcd's validator does not model time, so it can't check them.
 
 - A lease does not end earlier than its ttl after a confirmed grant or keepalive was sent, unless a client revokes it.
-- All keys of a lease go at one revision, and no key outlasts the batch that ends its lease.
+- All keys of a lease are deleted at one revision, and no key outlasts the batch that ends its lease.
 - A lease without keepalives ends.
 
-The time of an end is the first moment at which anybody has seen it: a watcher, the reader of the topic, or a client
-that got a 404. The end itself was earlier, so a slow machine can hide a breach but never cause one.
+For these checks, a lease ends when its end is first observed: by a watcher, by `LogWatch`, or by a client that gets a
+404. The real end was earlier, so a slow machine can hide a breach but never cause one.
 """
 
 from collections import defaultdict
@@ -32,7 +32,8 @@ def count_expiries(seen: Observations, topic: TopicHistory) -> int:
 
 
 def _check_not_early(seen: Observations, topic: TopicHistory) -> Iterator[str]:
-    ended_at = _first_signs_of_ends(seen, topic)
+    ended_at = _find_observed_ends(seen, topic)
+    # In reverse order, the first revocation of a lease overwrites later ones.
     revoked_at = {r.lease: r.sent_at for r in reversed(seen.lease_requests) if r.kind == "revoke"}
     for request in seen.lease_requests:
         end = ended_at.get(request.lease)
@@ -46,7 +47,8 @@ def _check_not_early(seen: Observations, topic: TopicHistory) -> Iterator[str]:
             )
 
 
-def _first_signs_of_ends(seen: Observations, topic: TopicHistory) -> dict[str, int]:
+def _find_observed_ends(seen: Observations, topic: TopicHistory) -> dict[str, int]:
+    """Return the time at which the end of each lease was first observed, in ns."""
     times = defaultdict(list, {lease: [end.read_at] for lease, end in topic.lease_ends.items()})
     ended_by_revision = {}
     for commit in topic.commits:
@@ -60,7 +62,7 @@ def _first_signs_of_ends(seen: Observations, topic: TopicHistory) -> dict[str, i
     for request in seen.lease_requests:
         if request.outcome == "not-found":
             times[request.lease].append(request.answered_at)
-    return {lease: min(signs) for lease, signs in times.items()}
+    return {lease: min(observed) for lease, observed in times.items()}
 
 
 def _check_keys_go_together(topic: TopicHistory) -> Iterator[str]:

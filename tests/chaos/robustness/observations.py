@@ -63,7 +63,7 @@ StepResult: TypeAlias = Sequence[Item] | int | None
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class TxnAnswer:
-    """The answer to a transaction. `results` is None in the answer to a repeated request, which has no results."""
+    """The answer to a transaction. `results` is None if the request was a repetition."""
 
     answered_at: int
     succeeded: bool
@@ -73,7 +73,9 @@ class TxnAnswer:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Txn:
-    """A transaction. Each branch that writes has a put, so the topic tells whether and when it took effect.
+    """A transaction.
+
+    Each branch that writes has a put with a unique value. So the topic shows whether and when the branch took effect.
 
     Attributes:
         client: number of the client.
@@ -131,7 +133,7 @@ class Snapshot:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaseRequest:
-    """A request about a lease that the client knows. A put with `?ttl=` counts as a grant."""
+    """A grant, keepalive or revocation. A grant is recorded only if it was answered. A put with `?ttl=` is a grant."""
 
     kind: Literal["grant", "keepalive", "revoke"]
     lease: str
@@ -152,7 +154,7 @@ class KeyEvent:
 
 @dataclass(frozen=True, slots=True)
 class WatchLine:
-    """A line of a watch after the first one. A progress line has no events."""
+    """A line of a watch after its first line, received at the time `at`. A progress line has no events."""
 
     at: int
     revision: int
@@ -160,7 +162,7 @@ class WatchLine:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
-class WatchStream:
+class RecordedWatch:
     """One watch request at one replica.
 
     Attributes:
@@ -203,5 +205,5 @@ class Observations:
     transactions: list[Txn] = field(default_factory=list)
     snapshots: list[Snapshot] = field(default_factory=list)
     lease_requests: list[LeaseRequest] = field(default_factory=list)
-    watches: list[WatchStream] = field(default_factory=list)
+    watches: list[RecordedWatch] = field(default_factory=list)
     refusals: list[HistoryRefusal] = field(default_factory=list)

@@ -1,6 +1,6 @@
 """Compares lists, past reads and watch events with the topic, where etcd's validator can't.
 
-The validator has no eventual reads, and no leases in items and events. It also knows no limit of a replica's history.
+The validator does not model eventual reads, the lease of an item or an event, or the size limit of a replica's history.
 """
 
 from collections.abc import Iterator

@@ -46,7 +46,10 @@ class Commit:
 
     @property
     def ended_lease(self) -> str | None:
-        """The lease whose end has deleted these keys. None if a client wrote them: its transactions all have a put."""
+        """The lease that ended with this commit; None for a client's write.
+
+        Every transaction of a client that writes has a put. So only the end of a lease deletes leased keys without one.
+        """
         if any(change.item for change in self.changes):
             return None
         return next((c.previous.lease for c in self.changes if c.previous and c.previous.lease), None)
@@ -69,7 +72,7 @@ class TopicHistory:
         granted_at: time at which the record of each lease was read, in ns.
         lease_ends: the leases that have ended.
         foreign_groups: groups of keys that another program has written while a leader numbered the revisions.
-        breaches: places at which a leader's revisions are not dense.
+        breaches: descriptions of gaps and repetitions in a leader's revisions.
     """
 
     commits: list[Commit] = field(default_factory=list)
@@ -103,7 +106,12 @@ class TopicHistory:
             self.granted_at.setdefault(lease, read_at)
 
     def add_record(self, offset: int, key: str, value: str | None, rev: bytes | None, *, read_at: int) -> None:
-        """Add a record of a user key. `rev` is its header `slkv-rev`."""
+        """Add a record of a user key.
+
+        `rev` is its header `slkv-rev`: the revision, and optionally the creation revision, the number of writes and the
+        lease. A record without this header is foreign if a leader has written before. Otherwise its revision comes from
+        its offset.
+        """
         if rev is None and self._batch_revision is not None:
             self.foreign_groups.add(group_of(key))
             return

@@ -7,7 +7,7 @@ from contextlib import ExitStack, asynccontextmanager, closing
 from typing import Final
 
 from tests.chaos.planned_requests import ABILITIES, KEYS_AT_A_TIME
-from tests.chaos.robustness.api import Caller
+from tests.chaos.robustness.api import RequestSender
 from tests.chaos.robustness.clients import (
     LONGEST_TTL_SECONDS,
     Context,
@@ -22,6 +22,7 @@ from tests.chaos.scene import RECOVERY_SECONDS, Scene
 from tests.support.background import in_background
 from tests.support.waiting import DeadlinePassed
 
+# Numbers of the clients. The client 0 reads the first list.
 _READER: Final = 1
 _TRANSACTORS: Final = (2, 3, 4)
 _LEASE_HOLDERS: Final = (5, 6)
@@ -56,13 +57,14 @@ async def robustness_traffic(scene: Scene, *, seed: int) -> AsyncIterator[Observ
             context.stop.set()
             await asyncio.wait_for(asyncio.gather(*tasks), RECOVERY_SECONDS)
             topic = scene.watch.history
-            known = {request.lease for request in seen.lease_requests}
+            clients_leases = {request.lease for request in seen.lease_requests}
             await _settle(
-                scene, lambda: topic.lease_ends.keys() >= known | topic.granted_at.keys(), "the end of all leases"
+                scene,
+                lambda: topic.lease_ends.keys() >= clients_leases | topic.granted_at.keys(),
+                "the end of all leases",
             )
-            for group in sorted(
-                {txn.group for txn in seen.transactions}
-            ):  # The validator must explain the last writes.
+            # The validator checks the effect of a write only through later reads, so read each group once more.
+            for group in sorted({txn.group for txn in seen.transactions}):
                 is_read = await reader.read(Keys(group, is_prefix=True), None, is_linearizable=True)
                 assert is_read, f"{group} can't be listed"
             last = max(topic.revision, scene.clients.token or 0)
@@ -70,8 +72,8 @@ async def robustness_traffic(scene: Scene, *, seed: int) -> AsyncIterator[Observ
 
 
 async def _observe_empty_store(scene: Scene) -> Observations:
-    with closing(Caller(scene.clients, random.Random(0))) as caller:
-        first = await read_snapshot(caller, _ALL_KEYS, None, client=0, is_linearizable=False, limit=1, refusals=[])
+    with closing(RequestSender(scene.clients, random.Random(0))) as sender:
+        first = await read_snapshot(sender, _ALL_KEYS, None, client=0, is_linearizable=False, limit=1, refusals=[])
     assert first, "the new store can't be listed"
     return Observations(first)
 
@@ -85,14 +87,15 @@ def _build_watchers(context: Context) -> list[Watcher]:
 
     clients_keys = Keys("t" if context.has_leader else context.shared.prefix, is_prefix=True)
     return [
-        Watcher(context, _FIRST_WATCHER, lambda _: _ALL_KEYS, has_previous=False, jumps=False),
-        Watcher(context, _FIRST_WATCHER + 1, lambda _: clients_keys, has_previous=True, jumps=False),
-        Watcher(context, _FIRST_WATCHER + 2, busy_group, has_previous=True, jumps=True),
-        Watcher(context, _FIRST_WATCHER + 3, busy_key, has_previous=False, jumps=True),
+        Watcher(context, _FIRST_WATCHER, lambda _: _ALL_KEYS, has_previous=False, varies_start=False),
+        Watcher(context, _FIRST_WATCHER + 1, lambda _: clients_keys, has_previous=True, varies_start=False),
+        Watcher(context, _FIRST_WATCHER + 2, busy_group, has_previous=True, varies_start=True),
+        Watcher(context, _FIRST_WATCHER + 3, busy_key, has_previous=False, varies_start=True),
     ]
 
 
 async def _settle(scene: Scene, is_settled: Callable[[], bool], what: str) -> None:
+    """Wait until `is_settled` is true. Record a timeout as a breach, so that the other checks still run."""
     try:
         await scene.until(is_settled, what, seconds=_SETTLE_SECONDS)
     except DeadlinePassed as error:

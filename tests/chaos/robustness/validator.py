@@ -1,4 +1,4 @@
-"""Runs etcd's package `tests/robustness/validate`, unchanged, by the program in `go/`."""
+"""Runs etcd's package `tests/robustness/validate`, unchanged, through the program in `go/`."""
 
 import json
 from collections.abc import Iterable, Sequence

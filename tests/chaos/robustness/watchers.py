@@ -1,4 +1,4 @@
-"""Watchers that move from replica to replica, and continue each time after the last revision that they have."""
+"""Watchers that move from replica to replica, and resume each watch after the last received revision."""
 
 import asyncio
 import json
@@ -10,10 +10,10 @@ from typing import Any, Final
 from tests.chaos.http_client import NoAnswer, NotSent, Refused, stream_lines
 from tests.chaos.robustness.api import parse_item, parse_oldest_revision
 from tests.chaos.robustness.clients import Context
-from tests.chaos.robustness.observations import HistoryRefusal, Item, KeyEvent, Keys, WatchLine, WatchStream
+from tests.chaos.robustness.observations import HistoryRefusal, Item, KeyEvent, Keys, RecordedWatch, WatchLine
 from tests.chaos.workload import BACK_OFF_SECONDS
 
-_STAY_SECONDS: Final = (0.3, 1.5, 6.0)  # The longest stay outlasts a failover.
+_WATCH_SECONDS: Final = (0.3, 1.5, 6.0)  # durations of a watch; the longest outlasts a failover
 _SILENCE_SECONDS: Final = 3.0  # three progress intervals
 
 
@@ -25,7 +25,7 @@ class Watcher:
         number: number of the client. It also selects the first replica.
         choose_keys: returns the keys for the next watch.
         has_previous: True to ask for previous values.
-        jumps: True to begin some watches in the past, at the oldest revision, or now.
+        varies_start: False to always resume. True to begin some watches at a past revision, at `oldest`, or now.
 
     Attributes:
         revision: the watcher has all events up to this revision, or was told that they are gone.
@@ -38,16 +38,16 @@ class Watcher:
         choose_keys: Callable[[random.Random], Keys],
         *,
         has_previous: bool,
-        jumps: bool,
+        varies_start: bool,
     ) -> None:
         self.revision = context.seen.first_list.revision
         self._context = context
         self._number = number
         self._choose_keys = choose_keys
         self._has_previous = has_previous
-        self._jumps = jumps
+        self._varies_start = varies_start
         self._chance = random.Random(f"{context.seed}/robustness/{number}")
-        self._source: str | None = None  # the replica that has sent the line with `revision`
+        self._last_replica: str | None = None  # sent the line with `revision`; None after a skip
 
     async def run(self) -> None:
         """Watch at one replica after the other, until cancelled."""
@@ -57,24 +57,25 @@ class Watcher:
             replica, host = list(shared.hosts.items())[turn % len(shared.hosts)]
             start = self._choose_start()
             try:
+                # The first watches are short, so that even a short run moves to each replica.
                 await self._watch(
-                    replica, host, start, seconds=self._chance.choice(_STAY_SECONDS[: turn - self._number])
+                    replica, host, start, seconds=self._chance.choice(_WATCH_SECONDS[: turn - self._number])
                 )
                 continue
             except (NotSent, NoAnswer):
                 pass
             except Refused as refusal:
                 if refusal.answer.status == 410 and isinstance(start, int):
-                    self._skip_to(replica, start, parse_oldest_revision(refusal.answer))
+                    self._skip_gone_history(replica, start, parse_oldest_revision(refusal.answer))
                 elif refusal.answer.status not in (503, 504):
                     shared.unexpected_answers.append(f"a watch from {start} at {replica}: {refusal.answer}")
             await asyncio.sleep(BACK_OFF_SECONDS)
 
     def _choose_start(self) -> int | str | None:
         """Return the parameter `from` of the next watch; None for a watch from now."""
-        if not self._jumps or self._context.stop.is_set() or self._chance.random() < 0.5:
+        if not self._varies_start or self._context.stop.is_set() or self._chance.random() < 0.5:
             return self.revision
-        self._source = None
+        self._last_replica = None
         past = self._context.choose_past_revision(self._chance)
         starts: list[int | str | None] = [past, past, "oldest", None]
         return self._chance.choice(starts)
@@ -89,35 +90,35 @@ class Watcher:
             after = start if isinstance(start, int) else first["revision"]
             if first.get("revision") != after or first.get("complete") is not True:
                 self._context.shared.unexpected_answers.append(f"{target} at {replica} begins with {first}")
-            watch = WatchStream(
+            watch = RecordedWatch(
                 client=self._number,
                 replica=replica,
                 keys=keys,
                 has_previous=self._has_previous,
                 after=after,
-                is_moved=self._source not in (None, replica),
+                is_moved=self._last_replica not in (None, replica),
             )
             self._context.seen.watches.append(watch)
             self.revision = after
             await self._follow(watch, lines, until=time.monotonic() + seconds)
 
-    async def _follow(self, watch: WatchStream, lines: AsyncIterator[bytes], *, until: float) -> None:
+    async def _follow(self, watch: RecordedWatch, lines: AsyncIterator[bytes], *, until: float) -> None:
         while time.monotonic() < until:
             line = json.loads(await anext(lines))
             if problem := line.get("error"):
                 if "oldestRevision" in problem:
-                    self._skip_to(watch.replica, self.revision, problem["oldestRevision"])
+                    self._skip_gone_history(watch.replica, self.revision, problem["oldestRevision"])
                 elif problem["status"] != 503:
                     self._context.shared.unexpected_answers.append(f"a watch at {watch.replica} ends with {problem}")
                 return
             events = [_parse_event(event) for event in line.get("events", ())]
             watch.lines.append(WatchLine(time.monotonic_ns(), line["revision"], events))
-            self.revision, self._source = line["revision"], watch.replica
+            self.revision, self._last_replica = line["revision"], watch.replica
 
-    def _skip_to(self, replica: str, revision: int, oldest_revision: int) -> None:
+    def _skip_gone_history(self, replica: str, revision: int, oldest_revision: int) -> None:
         self._context.seen.refusals.append(HistoryRefusal(replica, revision, oldest_revision))
-        # A busy replica drops its oldest revision before the next watch begins, so the watcher skips to the present.
-        self.revision, self._source = max(oldest_revision, self._context.shared.token or 0), None
+        # Skip to the present, because a busy replica would drop `oldest_revision` before the next watch begins.
+        self.revision, self._last_replica = max(oldest_revision, self._context.shared.token or 0), None
 
 
 def _parse_event(event: Mapping[str, Any]) -> KeyEvent:

@@ -24,7 +24,8 @@ import (
 
 const linearizationTimeout = time.Minute
 
-// verdict counts only the parts of a history that a check has accepted. The validator skips checks without an error.
+// verdict counts operations and events only if their check has succeeded, because the validator may skip a check
+// without reporting an error.
 type verdict struct {
 	Error      string `json:"error"`
 	Operations int    `json:"operations"`
