@@ -1,7 +1,8 @@
 """Processor time of a GET and of a PUT without watchers, compared with the compiled replica of another checkout.
 
-Each side is the only replica of a led store with its own topic. Both replicas run on the same processor, and the load
-generator on another. The sides take turns to run first in a pair, so that a drift of the machine favours neither.
+Each of the two replicas is the only replica and the leader of its own topic. Both run on the same processor, and the
+load generator on another. A pair is one run of each replica. The order within a pair alternates, so that a gradual
+change of the machine's speed favours neither replica.
 """
 
 import statistics
@@ -75,7 +76,7 @@ def _get(replica: Replica) -> None:
 def _measure_pair(
     baseline: Replica, ours: Replica, drive: Callable[[Replica], None], number: int
 ) -> tuple[float, float]:
-    """Return the microseconds of a request at the baseline and at our replica."""
+    """Return the processor time of a request in µs, at the baseline and at our replica."""
     order = (ours, baseline) if number % 2 else (baseline, ours)
     measured_us = {replica: _measure_us(replica, drive) for replica in order}
     return measured_us[baseline], measured_us[ours]

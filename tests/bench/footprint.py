@@ -28,7 +28,7 @@ def measure(site: Site) -> list[Figure]:
     with Replica(site, site.create_topic(), name="empty") as empty:
         empty.await_ready()
         empty_bytes = empty.usage().resident_bytes
-    # The history has a limit of its own, which does not depend on the number of keys.
+    # Measure without the history. It has its own size limit, which does not depend on the number of keys.
     with Replica(site, topic, name="full", options=("--history-bytes", "1")) as replica:
         start_seconds = replica.await_ready()
         idle_percent = _idle_percent(replica)

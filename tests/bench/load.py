@@ -61,7 +61,7 @@ class Visibility:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Delivery:
-    """The events of steady writes at the watchers of one server. Latencies are in milliseconds.
+    """The delivery of events to the watchers of one server, under a steady rate of writes. Latencies are in ms.
 
     Attributes:
         events: Number of measured events, at all watchers together.

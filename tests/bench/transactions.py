@@ -20,7 +20,7 @@ CONNECTIONS: Final = 64
 PAIRS: Final = 3
 SECONDS: Final = 3.0
 TARGET: Final = Target("ratio", "at least", 1.5)
-_FEW: Final = 4
+_WARM_UP_CONNECTIONS: Final = 4
 _BROKER_WARM_UP_SECONDS: Final = 15.0
 
 
@@ -41,8 +41,9 @@ def _measure(site: Site, size: int) -> Figure:
     ):
         etcd.await_ready()
         ours.await_ready()
-        # A few connections make many batches, which the brokers' JIT compilers need. etcd has no such compiler.
-        load.drive(ours.url, "transaction", connections=_FEW, seconds=_BROKER_WARM_UP_SECONDS)
+        # Warm up the brokers' JIT compilers: a few connections make many small batches. etcd needs no such warm-up.
+        load.drive(ours.url, "transaction", connections=_WARM_UP_CONNECTIONS, seconds=_BROKER_WARM_UP_SECONDS)
+        # The first pair is a warm-up.
         _, *pairs = [(_drive(etcd.url), _drive(ours.url)) for _ in range(1 + PAIRS)]
     return compare_loads(pairs, name=name, title=title, target=TARGET)
 

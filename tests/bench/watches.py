@@ -29,7 +29,7 @@ LATENCY_SECONDS: Final = 3.0
 FAN_OUT_SECONDS: Final = 5.0
 LATENCY_TARGET: Final = Target("value", "at most", 3.0)
 FAN_OUT_TARGET: Final = Target("value", "at most", 200.0)
-RATE_TARGET: Final = Target("value", "at least", 0.95 * WRITES_PER_SECOND)  # fewer writes are an easier load
+RATE_TARGET: Final = Target("value", "at least", 0.95 * WRITES_PER_SECOND)  # fewer writes would ease the load
 _WARM_UP_SECONDS: Final = 5.0
 _WARM_UP_CONNECTIONS: Final = 4
 
@@ -126,7 +126,7 @@ def fan_out_figures(pairs: Sequence[Pair]) -> list[Figure]:
 
 def _compare(
     pairs: Sequence[Pair],
-    of: Callable[[Delivery], float],
+    value_of: Callable[[Delivery], float],
     *,
     name: str,
     title: str,
@@ -139,10 +139,10 @@ def _compare(
         name=name,
         title=title,
         unit=unit,
-        ours=_median(ours, of),
+        ours=_median(ours, value_of),
         our_note=note(ours),
         peer="etcd",
-        peers=_median(peers, of),
+        peers=_median(peers, value_of),
         peers_note=note(peers),
     )
 
@@ -156,5 +156,5 @@ def _details(pairs: Sequence[Pair]) -> dict[str, Detail]:
     }
 
 
-def _median(runs: Sequence[Delivery], of: Callable[[Delivery], float]) -> float:
-    return statistics.median(map(of, runs))
+def _median(runs: Sequence[Delivery], value_of: Callable[[Delivery], float]) -> float:
+    return statistics.median(map(value_of, runs))

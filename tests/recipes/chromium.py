@@ -77,7 +77,7 @@ class Tab:
 
     def read_events(self, method: str) -> list[dict[str, Any]]:
         """Return the parameters of all events with this name so far."""
-        self.call("Browser.getVersion")
+        self.call("Browser.getVersion")  # Any call reads the events that have arrived.
         return [event["params"] for event in self.events if event.get("method") == method]
 
 

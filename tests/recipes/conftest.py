@@ -16,7 +16,7 @@ from tests.support.cluster import REPOSITORY
 
 @pytest.fixture
 def store(tmp_path: Path) -> Iterator[SecuredStore]:
-    """A store that the test starts."""
+    """A store that does not run yet. The test starts it with `start_for`."""
     store = SecuredStore(tmp_path)
     yield store
     store.stop()

@@ -9,7 +9,7 @@ from tests.support.go_program import build_go, cached
 from tests.support.promtool import unpack_prometheus_program
 
 FOLDER: Final = cached("sharedlogkv-tests/recipes")
-"""The recipes have this folder first in their PATH. Its `flagd` has only flagd's HTTP sync and evaluator."""
+"""The first folder in the PATH of the recipes. Its `flagd` is a substitute: tests/support/go/flagd_core."""
 
 
 def provide_programs() -> None:

@@ -41,7 +41,7 @@ def await_table(tab: Tab, expected: Mapping[str, str]) -> None:
 
 
 def await_request(tab: Tab, event: str) -> str:
-    """Wait for an event of the protocol, and return the id of its request."""
+    """Wait for the DevTools event with this name, and return the id of the request that it reports."""
     return str(wait_until(lambda: tab.read_events(event), what=event, timeout_seconds=WAIT_SECONDS)[0]["requestId"])
 
 
@@ -59,7 +59,7 @@ class WebServer(ThreadingHTTPServer):
 
 @pytest.fixture
 def web_server(store: SecuredStore, tmp_path_factory: pytest.TempPathFactory) -> Iterator[tuple[str, bytes]]:
-    """The origin and the certificate of a server of examples/recipes. It is on the same site as the store."""
+    """Serve examples/recipes on the store's host, and yield the origin and the certificate of the server."""
     host = store.replicas[0].host
     handler = partial(SimpleHTTPRequestHandler, directory=REPOSITORY / "examples/recipes")
     with (
@@ -117,7 +117,7 @@ def test_the_page_follows_changes_and_resumes_after_a_restart(store: SecuredStor
         last = store.transact({"put": "flags/new", "value": "written meanwhile"})
     await_table(tab, {"flags/new": "written meanwhile"})
     assert read_responses(tab) == [("EventSource", 200)]
-    # The address of the watch has an older revision. So without Last-Event-ID, the first change would come again.
+    # The URL of the watch has the revision of the list. Without Last-Event-ID, `flags/dark` would arrive again.
     messages = tab.read_events("Network.eventSourceMessageReceived")
     resumed = [message for message in messages if message["requestId"] == messages[-1]["requestId"]]
     assert [int(message["eventId"]) for message in resumed if message["eventName"] == "message"] == [missed, last]

@@ -13,7 +13,7 @@ def test_prometheus_scrapes_the_target_of_a_key_and_follows_a_change(store: Secu
     prometheus = shell.start(START_PROMETHEUS, LISTEN="127.0.0.1:0")
     port = int(prometheus.await_output(r'"Listening on".* address=127\.0\.0\.1:(\d+)')[1])
 
-    def await_target(instance: str, *healths: str) -> None:
+    def await_target(instance: str, *accepted_health: str) -> None:
         def is_the_only_target() -> bool:
             with ReplicaClient("127.0.0.1", port) as client:
                 reply = client.request("GET", "/api/v1/targets")
@@ -21,7 +21,7 @@ def test_prometheus_scrapes_the_target_of_a_key_and_follows_a_change(store: Secu
             targets = reply.json()["data"]["activeTargets"]
             labels = {"job": "from-the-store", "team": "shop", "instance": instance}
             assert [target["labels"] for target in targets] == [labels]
-            return targets[0]["health"] in healths
+            return targets[0]["health"] in accepted_health
 
         wait_until(is_the_only_target, what=f"the target {instance}", timeout_seconds=WAIT_SECONDS)
 

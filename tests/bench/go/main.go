@@ -72,7 +72,7 @@ func main() {
 	flag.Float64Var(&s.warmUp, "warm-up", 1, "seconds before that, not counted")
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys, of 20 bytes, from which each request takes one at random")
 	flag.IntVar(&s.valueBytes, "value-bytes", 100, "size of a value")
-	flag.StringVar(&s.prefix, "keys-prefix", "", "observe: what the names of its keys begin with")
+	flag.StringVar(&s.prefix, "keys-prefix", "", "observe: prefix of the written keys")
 	flag.DurationVar(&s.pause, "pause", 10*time.Millisecond, "observe: from an answer to the next request")
 	flag.Parse()
 

@@ -19,7 +19,7 @@ type compareAndSwap struct {
 
 // A transactor has a connection to a server.
 type transactor interface {
-	// putIf puts the key if `revision` wrote it last. It has no condition if `revision` is 0.
+	// putIf puts the key if its last write has this revision. It has no condition if `revision` is 0.
 	putIf(key string, revision int64) (outcome, error)
 	close()
 }

@@ -25,7 +25,7 @@ func measureVisibility(s settings) (visibility, error) {
 	var visible, roundTrip []time.Duration
 	begin := time.Now()
 	for count := 0; time.Since(begin).Seconds() < s.warmUp+s.seconds; count++ {
-		// A load that runs at the same time writes the keys below s.keys.
+		// Use key numbers from s.keys on, because a concurrent load writes the lower ones.
 		path, value := keyPath(keyName(s.keys+count%s.keys)), []byte(fmt.Sprintf("%0*d", s.valueBytes, count))
 		if err := writer.send(http.MethodPut, path, value); err != nil {
 			return visibility{}, err

@@ -115,7 +115,7 @@ func (w *httpWatcher) next() ([]string, error) {
 
 func (w *httpWatcher) close() { _ = w.body.Close() }
 
-// delivery tells when the events of steady writes reached the watchers. It leaves out the writes of the warm-up.
+// delivery holds the latencies from the writes to their events. It leaves out the writes of the warm-up.
 type delivery struct {
 	Events          int     `json:"events"`  // that arrived, at all watchers together
 	Missing         int     `json:"missing"` // events that did not arrive, also those of the warm-up
@@ -184,8 +184,8 @@ func measureDelivery(s settings, output io.Writer) (delivery, error) {
 	return d, nil
 }
 
-// send carries out all writes, and calls begun after the warm-up. It has a connection for each write of a second. So a
-// slow answer does not delay the next write, and does not lower the load.
+// send carries out all writes, and calls begun after the warm-up. It opens s.rate connections, so an answer that
+// takes up to a second does not delay the next write, and does not lower the load.
 func (c *schedule) send(s settings, begun func()) error {
 	s.operation = "put"
 	due := make(chan int, len(c.sent))
