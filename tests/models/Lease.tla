@@ -7,10 +7,11 @@ In this model, "lease" means a lease of keys. The lease of Election.tla is calle
 TLC tries every order of events, and checks two promises:
 
 - A lease never expires early. It lasts for its TTL from the time at which a confirmed grant or keepalive was sent.
-- A key goes in the same transaction as the lease that it has at this time, and with no other lease.
+- The transaction that ends a lease deletes the keys that the lease has at this time, and no other keys.
 
 Grants and the ends of leases are in the log. Keepalives are not: they move a deadline in the leader's memory. The leader
-plans all operations in the order of its write queue, in *rounds*, and only while no batch is in flight.
+plans all operations in the order of its write queue, and only while no batch is in flight. A *round* is the operations
+that it plans and answers together, with one batch or with none.
 
 Six rules keep the promises:
 
@@ -36,8 +37,8 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 Left out:
 
-- The time that a request spends on its way and in the queue. A request that was sent earlier is promised less. So here
-  the planner may take any request at any time, and only expiries wait in the queue.
+- The time that a request spends in the network and in the queue. The TTL counts from the sending, so a delay only
+  weakens the promise. Here the planner may take any request at any time, and only expiries wait in the queue.
 - The rules that Election.tla checks. Here the log refuses a deposed leader, and a new leader has the newest state.
 - Keys without a lease, leases that end with their last key, and repeated requests.
 - The drift between clocks. All clocks tick together.
@@ -64,7 +65,7 @@ variables == <<store, epoch, replicas, promised>>
 Max(a, b) == IF a > b THEN a ELSE b
 Has(rule) == Without # rule
 
-(* All times are given in ticks until their end. *)
+(* Each time is a countdown: the number of ticks that remain. *)
 NoTimes == [l \in Leases |-> 0]
 CountDown(times) == [l \in Leases |-> Max(0, times[l] - 1)]
 

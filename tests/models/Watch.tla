@@ -16,10 +16,10 @@ Five rules keep the promises:
 
 1. "trim": when the window drops a transaction of the range, `feed.oldest` rises to this transaction. It does not rise
    for other transactions.
-2. "restart": after a gap that may hide compaction, the window and all feeds begin again at the replica's revision.
+2. "restart": after an offset gap that may hide compaction, the window and all feeds begin again at the replica's revision.
 3. "gone": a cursor below `feed.oldest` reads the window. A cursor that is also below `oldest` gets `history-gone`.
 4. "caught-up": a progress line is sent only if the cursor has all events of the replica.
-5. "maximum": a progress line names the cursor if the replica's revision is lower.
+5. "maximum": a progress line names the higher of the cursor and the replica's revision.
 
 The constant `Without` switches off the rule with this name. TLC must then find a broken promise.
 

@@ -29,7 +29,10 @@ TIMEOUT_SECONDS: Final = 600.0
 NO_FAULT: Final = "no fault"
 FAULT: Final = "a fault"
 RESULTS: Final = {0: NO_FAULT, 12: FAULT, 13: FAULT}
-"""By exit status of TLC. Any other status means that TLC could not check the model. Source: `tlc2.output.EC`."""
+"""By exit status of TLC: 12 for a broken invariant, 13 for a broken temporal property.
+
+Any other status means that TLC could not check the model. Source: `tlc2.output.EC`.
+"""
 
 
 def fetch_tlc() -> None:

@@ -1,7 +1,7 @@
 """The planner and the map carry out transactions and leases exactly as a plain model does.
 
-Each run draws what happens to a leader: batches of random transactions, repeated requests, batches that fail, timers
-that run out, and failovers to a replica that has replayed the compacted log.
+Each run is a random sequence of events at a leader: batches of random transactions, repeated requests, batches that
+fail, timers that run out, and failovers to a replica that has replayed the compacted log.
 """
 
 from random import Random
@@ -72,7 +72,7 @@ class Leader:
         self.queue.insert(self.random.randint(0, len(self.queue)), transaction)
 
     def run_timers(self) -> None:
-        """Let time pass, and queue the expiries. Each overdue lease is returned, at once and then again and again."""
+        """Let time pass, and queue the expiries. The timers must report each overdue lease at once, and repeat it."""
         self.now += self.random.choice((0.25, 1.0, 2.0))
         expired = self.store.leases.timers.poll_expired(self.now, limit=100)
         overdue = self.model.overdue_leases(self.now)
@@ -104,7 +104,7 @@ class Leader:
         assert self.revisions.revision == self.model.revision
 
     def _adopt_later_deadlines(self) -> None:
-        """A keepalive that is not confirmed may move a deadline, but never to an earlier time."""
+        """Copy the map's deadlines to the model. An unconfirmed keepalive may extend a deadline, but not shorten it."""
         for name, lease in self.model.leases.items():
             deadline = self.store.leases.timers.deadline(name)
             if lease.deadline is not None:
@@ -114,7 +114,7 @@ class Leader:
 
     def _plan(self, planner: BatchPlanner, transaction: Transaction) -> bool:
         """Plan a transaction as `WriteQueue` does, and compare it with the model. Return False if the batch is full."""
-        request, known = transaction.request, len(planner.entries)
+        request, entries_before = transaction.request, len(planner.entries)
         after, expected = self._expect(transaction)
         result: WriteResult | type[ReplicaError] | None
         try:
@@ -128,9 +128,9 @@ class Leader:
         else:
             assert result == expected, f"{transaction} on {self.model}"
         if after is self.model:
-            assert len(planner.entries) == known
+            assert len(planner.entries) == entries_before
         else:
-            self._check_records(planner.entries[known:], after)
+            self._check_records(planner.entries[entries_before:], after)
             if request is not None and isinstance(result, TransactionResult):
                 self.completed[request.id] = request, result
         self.model = after
@@ -150,13 +150,16 @@ class Leader:
             return self.model, type(error)
 
     def _may_exceed_batch(self, transaction: Transaction) -> bool:
-        """The model does not know the sizes of records. A single key and the end of a lease fit every batch."""
+        """Return whether the planner may refuse the transaction as too large for a batch.
+
+        The model does not know the sizes of records. A single put and the end of a lease fit every batch.
+        """
         branches = (transaction.then, transaction.otherwise)
         is_large = any(len(branch) > 1 or any(isinstance(each, Delete) for each in branch) for branch in branches)
         return is_large and self.room_bytes == SMALL_ROOM_BYTES
 
     def _check_records(self, entries: list[Entry], after: StoreModel) -> None:
-        """Each changed key has one record, and all of them have the next revision."""
+        """Check that each changed key has one record, and that all records have the next revision."""
         before = self.model
         changed = {key for key in before.keys | after.keys if before.keys.get(key) != after.keys.get(key)}
         records = [(entry.key, revision_of(entry.rev)) for entry in entries if entry.rev is not None]
@@ -174,7 +177,7 @@ class Leader:
         self.model.leases = {name: lease._replace(deadline=None) for name, lease in self.model.leases.items()}
 
     def check_map(self) -> None:
-        """The map has the model's keys with their headers, its size, its leases, and the keys of each lease."""
+        """Compare the map with the model: the keys and their headers, the size, the leases, and their keys."""
         store, model = self.store, self.model
         assert list(store.scan(b"", None)) == list(model.stored.items())
         assert store.size_bytes == model.size_bytes
@@ -204,7 +207,7 @@ def test_transactions_and_leases_have_the_results_and_effects_of_the_model(seed:
 @given(st.integers(0, 3), st.integers(0, 3), st.integers(0, 3))
 @settings(max_examples=25)
 def test_a_read_of_a_prefix_is_complete_or_refused(surplus: int, deleted: int, created: int) -> None:
-    """The planner stops its search at the limit. Earlier changes of the same batch count, too."""
+    """A read of more than `READ_LIMIT_KEYS` keys is refused. Earlier changes in the same batch affect the count."""
     keys = [b"k%04d" % number for number in range(READ_LIMIT_KEYS - 1 + surplus)]
     new_keys = [b"k%04dx" % number for number in range(created)]
     store = Store()

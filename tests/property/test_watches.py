@@ -1,6 +1,6 @@
 """Watches and past reads show the true history of the store, or fail with `HistoryGone`.
 
-Each run draws a kind of log, and what happens to it and to two replicas: writes, compaction, outages, errors of the
+Each run has a log and two replicas, and a random sequence of events: writes, compaction, outages, errors of the log's
 reader, and new replicas. Clients watch random ranges, read at their own pace, and move between the replicas.
 tests/models/Watch.tla is the model of these rules.
 """
@@ -35,14 +35,23 @@ BOUNDS = (b"", b"a", b"a/1", b"a/2", b"a/3", b"a0", b"b", b"c")
 
 @dataclass(frozen=True)
 class Scenario:
-    """The kind of a run. A `calm` run has no outages and no small histories, so that no watch may fail."""
+    """The events that may happen in a run.
+
+    Attributes:
+        is_led: a leader numbers the changes at first.
+        has_short_lag: the compaction lag is so short that a watch may merge transactions.
+        compacts: compaction removes records.
+        has_foreign_records: another program writes to the log.
+        changes_numbering: the store is taken over, or changes its write mode.
+        is_fault_free: the replicas have no faults and no small histories, so no watch may fail.
+    """
 
     is_led: bool
     has_short_lag: bool = False
     compacts: bool = False
     has_foreign_records: bool = False
     changes_numbering: bool = False
-    is_calm: bool = False
+    is_fault_free: bool = False
 
 
 class Replica:
@@ -53,7 +62,7 @@ class Replica:
         self.log = BreakingLog(world.broker, Random(random.random()))
         self.follower = Follower(self.log, now=lambda: Moment(loop.time(), int(loop.time() * 1000)))
         self.history, self.watches = self.follower.recorder.history, self.follower.recorder.watches
-        if not world.scenario.is_calm:
+        if not world.scenario.is_fault_free:
             self.history.limit_bytes = random.choice((2000, 10_000, DEFAULT_LIMIT_BYTES, DEFAULT_LIMIT_BYTES))
         self.task = asyncio.create_task(self.follower.run())
 
@@ -109,13 +118,13 @@ class Client:
         self.replica = self.watch = None
 
     def read(self) -> None:
-        """Read once. The event loop would only log an exception, so the world keeps it."""
+        """Read once. Save failures in `world.failures`, because the event loop would only log an exception."""
         if not self.is_reading or self.replica is None or self.watch is None:
             return
         try:
             self._check(self.replica.watches.read(self.watch), self.watch.revision)
         except (HistoryGone, NotReady) as error:
-            if self.world.scenario.is_calm:
+            if self.world.scenario.is_fault_free:
                 self.world.failures.append(error)
             self.disconnect()
         except AssertionError as error:
@@ -125,7 +134,7 @@ class Client:
     def _check(self, lines: list[Changes], progress: int) -> None:
         assert self.replica is not None
         assert self.revision <= progress <= max(self.revision, self.replica.history.revision)
-        crossed = [each for each in self.world.log.breaks if self.revision < each <= progress]
+        crossed = [each for each in self.world.log.discontinuities if self.revision < each <= progress]
         assert not crossed, f"the watch went from {self.revision} to {progress}"
         for line in lines:
             self._check_line(line)
@@ -135,7 +144,10 @@ class Client:
         self.revision = progress
 
     def _check_line(self, line: Changes) -> None:
-        """The line has each key that has changed since the last line, once. Only a short lag merges transactions."""
+        """Check that the line has each key that has changed since the last line, exactly once.
+
+        A line may merge several transactions only if the compaction lag is short.
+        """
         log, place = self.world.log, f"{line} after {self.revision}"
         assert line.revision > self.revision, place
         assert self.world.scenario.has_short_lag or not self.changed_keys(line.revision - 1), place
@@ -187,7 +199,7 @@ class World:
         return [replica for replica in self.replicas if replica.follower.readiness.ready]
 
     def change_log(self) -> None:
-        """Let one thing happen to the log."""
+        """Apply one random event to the log."""
         random, scenario, log = self.random, self.scenario, self.log
         match random.choices(("write", "marker", "compact", "foreign", "claim", "numbering"), (30, 1, 6, 6, 1, 2))[0]:
             case "marker":
@@ -211,7 +223,7 @@ class World:
         """Take the store over, or change the write mode.
 
         Left out: compaction of a log that a leader numbers for the second time. A replica that has read the first
-        numbering may miss its end, and then takes the records in between for foreign ones.
+        numbering may miss its end, and then treats the records between the two numberings as foreign.
         """
         log = self.log
         if self.random.random() < 0.2:
@@ -223,7 +235,7 @@ class World:
             self._was_led = True
 
     async def disturb_replica(self) -> None:
-        """Let one thing happen to a replica."""
+        """Apply one random fault to a replica."""
         replica = self.random.choice(self.replicas)
         match self.random.choice(("outage", "error", "replacement")):
             case "outage":
@@ -281,7 +293,7 @@ class World:
         assert [item for item in view.scan_visible(start, end) if item[0] not in skipped] == page, place
 
     def check_end(self) -> None:
-        """The replicas have the same map, and a history from the last gap on. The watches have got every event."""
+        """Check that the replicas have equal maps and a history since the last gap, and the watches have all events."""
         first, second = (replica.follower for replica in self.replicas)
         assert list(first.store.scan_visible(b"", None)) == list(second.store.scan_visible(b"", None))
         for replica in self.replicas:
@@ -289,7 +301,7 @@ class World:
             assert replica.history.size_bytes <= replica.history.limit_bytes
             if replica.history.limit_bytes == DEFAULT_LIMIT_BYTES and not self.scenario.changes_numbering:
                 gapless_from = max(self._find_ends_of_gaps(), default=START)
-                revisions = [revision for offset, revision in self.log.starts if offset >= gapless_from]
+                revisions = [revision for offset, revision in self.log.appends if offset >= gapless_from]
                 assert replica.history.oldest_revision <= min(revisions, default=self.log.revision)
         for client in self.clients:
             if client.watch is not None and client.is_reading:
@@ -318,7 +330,7 @@ async def run(random: Random, scenario: Scenario) -> None:
                     world.change_log()
                 case "client":
                     world.move_client()
-                case "replica" if not scenario.is_calm:
+                case "replica" if not scenario.is_fault_free:
                     await world.disturb_replica()
                 case _:
                     await asyncio.sleep(random.choice((0.0, 0.0, 0.05, 0.5, 2.0)))
@@ -334,7 +346,7 @@ async def run(random: Random, scenario: Scenario) -> None:
 
 
 def check(random: Random, scenario: Scenario) -> None:
-    """Run a scenario. Small limits let a short run fill the feeds, and need several reads."""
+    """Run a scenario. With small limits, even a short run fills the feeds, and a watch needs several reads."""
     with patch.multiple(feeds, FEED_EVENTS=random.choice((2, 256)), READ_EVENTS=random.choice((1, 3, 1000))):
         virtual_time.run(run(random, scenario))
 
@@ -343,12 +355,12 @@ def check(random: Random, scenario: Scenario) -> None:
 @settings(max_examples=20)
 def test_no_watch_fails_while_the_replicas_follow_the_log(seed: int) -> None:
     random = Random(seed)
-    check(random, Scenario(is_led=random.random() < 0.7, compacts=True, has_foreign_records=True, is_calm=True))
+    check(random, Scenario(is_led=random.random() < 0.7, compacts=True, has_foreign_records=True, is_fault_free=True))
 
 
 @given(SEEDS)
 @settings(max_examples=60)
-def test_a_watch_gets_every_event_once_and_in_order_or_is_told(seed: int) -> None:
+def test_a_watch_gets_every_event_once_and_in_order_or_fails(seed: int) -> None:
     random = Random(seed)
     is_led, compacts, has_foreign_records = (random.random() < share for share in (0.7, 0.7, 0.4))
     check(random, Scenario(is_led, compacts=compacts, has_foreign_records=has_foreign_records))

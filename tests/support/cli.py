@@ -19,7 +19,10 @@ def build_environ(**variables: str) -> dict[str, str]:
 
 
 def list_examples(*, of_plugin: bool) -> list[tuple[str, str]]:
-    """Return the command and the output of each example. A line that begins with `> ` continues a command."""
+    """Return the command and the output of each example of `kubectl slkv` (`of_plugin`) or of `slkv`.
+
+    A line that begins with `> ` continues a command.
+    """
     sessions = re.findall(r"^```console\n(.*?)^```$", DOCUMENT, re.DOTALL | re.MULTILINE)
     examples = re.findall(r"^\$ (.*\n(?:> .*\n)*)((?:(?!\$ ).*\n)*)", "".join(sessions), re.MULTILINE)
     return [

@@ -1,4 +1,4 @@
-"""Replica processes for the tests of the Python client, and ways to reach and watch them."""
+"""Replica processes for the tests of the Python client, and helpers for connections and watches."""
 
 import asyncio
 import json

@@ -79,9 +79,9 @@ class MemoryBroker(MemoryPartition):
         self.wake()
 
     def compact_below(self, end: Position) -> None:
-        """Compact only the records below `end`, as Kafka's cleaner has done in the middle of its work.
+        """Compact only the records below `end`, like a pass of Kafka's cleaner that is not finished.
 
-        Only a newer record that is older than the compaction lag replaces a record.
+        A record is replaced only by a later record of its key that is itself older than the compaction lag.
         """
         now_ms, stored = self._now_ms(), list(zip(self._records, self._timestamps_ms, strict=True))
         young_ms, dead_ms = now_ms - self.compaction_lag_seconds * 1000, now_ms - self.tombstone_seconds * 1000

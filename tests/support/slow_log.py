@@ -52,7 +52,7 @@ class SlowLog(FaultyLog):
 
 
 class BreakingLog(SlowLog):
-    """Delivers records in small parts, and fails now and then.
+    """Delivers records in small parts of random size, and fails on request.
 
     Attributes:
         breaks: set it to make the reader fail once.

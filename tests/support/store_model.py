@@ -72,7 +72,7 @@ class StoreModel:
 
     @property
     def size_bytes(self) -> int:
-        """The size that `max_bytes` limits."""
+        """The size that `max_bytes` limits, with a fixed overhead for each key and each lease."""
         return sum(len(key) + len(found.value) + 300 for key, found in self.keys.items()) + 600 * len(self.leases)
 
     @property

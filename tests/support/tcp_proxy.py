@@ -35,7 +35,7 @@ class TcpProxy:
         hold_requests: while True, the proxy holds all data from clients. A connection that has sent data meanwhile
             stays held, also after the client has closed it. `deliver_held` delivers the data.
         lose_answers_to: number of a request (API key) whose answers are dropped; None to drop none.
-        answers_to_cut: number of the next answers that are dropped by breaking their connection; for any protocol.
+        answers_to_cut: number of answers still to drop, each by closing its connection. Works with any protocol.
         is_closing: while True, the proxy closes each new connection at once.
         lost_answers: number of dropped answers.
         damaged_answers: number of answers with a damaged byte.

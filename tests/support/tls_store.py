@@ -34,7 +34,7 @@ class TlsStore(LedStore):
             }
 
     def mount(self, certificate: Certificate, *authorities: Certificate) -> None:
-        """Write the Secret. `replace_secret` also waits for running replicas."""
+        """Write the Secret's files. Unlike `replace_secret`, do not wait until the replicas have reloaded them."""
         bundle = "".join(authority.pem for authority in authorities)
         access = json.dumps({"users": [build_user("admin", "admin"), build_user("shop", "read", "write")]})
         mount_secret(self._secret, {**certificate.entries, "ca.crt": bundle, "access.json": access})

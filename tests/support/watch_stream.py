@@ -1,4 +1,4 @@
-"""A client that reads a watch line by line. It checks the framing, the order of the revisions, and openapi.yaml."""
+"""A client that reads a watch line by line. It checks the framing, the revisions' order, and each line's schema."""
 
 import asyncio
 from importlib.resources import files
@@ -63,6 +63,7 @@ class WatchStream:
         line: Line = orjson.loads(text)
         _LINE_SCHEMA.validate(line)
         if "error" not in line:
+            # A line with events needs a higher revision. A progress line may repeat the last one.
             assert line["revision"] >= self.revision + ("events" in line), f"{line} after revision {self.revision}"
             self.revision = line["revision"]
         return line

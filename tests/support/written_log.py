@@ -38,21 +38,22 @@ class WrittenLog:
     Attributes:
         revision: revision of the store.
         transactions: all transactions in order, after an empty one with the revision 0.
-        breaks: revisions at which the store was taken over, or offsets began to number its changes.
-        foreign: the foreign records that the leader has not written again.
+        discontinuities: revisions at which the store was taken over, or began to number its changes by offsets.
+            No watch may continue across them.
+        foreign: offset and value of each foreign record that the leader has not written again, by key.
         foreign_keys: all keys that ever had a foreign record.
         is_led: True while a leader numbers the changes.
-        starts: for each append that tells a revision, its first offset and the revision after it.
+        appends: first offset and resulting revision of each append, except claims and foreign records.
     """
 
     def __init__(self, broker: MemoryBroker, random: Random) -> None:
         self.revision = 0
         self.transactions = [TrueTransaction(0, [], {})]
-        self.breaks: list[int] = []
+        self.discontinuities: list[int] = []
         self.foreign: dict[bytes, tuple[Offset, bytes | None]] = {}
         self.foreign_keys: set[bytes] = set()
         self.is_led = False
-        self.starts: list[tuple[Offset, int]] = []
+        self.appends: list[tuple[Offset, int]] = []
         self._broker = broker
         self._random = random
         self._keys: dict[bytes, ModelValue] = {}
@@ -81,17 +82,17 @@ class WrittenLog:
         self.is_led = False
         self._append([], OffsetNumbering())
         self._commit([])
-        self.breaks.append(self.revision)
+        self.discontinuities.append(self.revision)
 
     def name_owner(self, *, takes_over: bool) -> None:
         """Append the record about the owner."""
         self.revision += TAKE_OVER_REVISIONS if takes_over and self.is_led else 0
         self._append([], Ownership("", self._broker.log_id, f"store-{self._broker.end}"))
         if takes_over:
-            self.breaks.append(self.revision)
+            self.discontinuities.append(self.revision)
 
     def add_marker(self) -> None:
-        """Use an offset without a record."""
+        """Skip an offset, as the marker at the end of a Kafka transaction does."""
         self._broker.skip(1)
         self.revision = self.revision if self.is_led else self._broker.end
 
@@ -150,10 +151,10 @@ class WrittenLog:
     ) -> tuple[Offset, list[Entry]]:
         entries = [*map(encode_control_record, control), *entries]
         if self.is_led:
-            number, revision = len(self.starts) + 1, Revision(self.revision)
+            number, revision = len(self.appends) + 1, Revision(self.revision)
             header = BatchHeader(self._term, number, len(entries), revision, rewrites_below=rewrites_below)
             entries.insert(0, encode_control_record(header))
         first = self._broker.append(entries)
         self.revision = self.revision if self.is_led else self._broker.end
-        self.starts.append((first, self.revision))
+        self.appends.append((first, self.revision))
         return first, entries
