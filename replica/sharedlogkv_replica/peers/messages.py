@@ -18,6 +18,7 @@ decoded ends its connection.
 """
 
 import struct
+from collections import deque
 from collections.abc import Iterator
 from typing import Final, TypeAlias
 
@@ -231,38 +232,41 @@ class FrameSplitter:
 
 
 class Outbox:
-    """Collects the messages of one turn of the event loop, and encodes them into frames."""
+    """Collects messages, and groups them into frames. It is true while it has a message.
 
-    __slots__ = ("_frames", "_messages", "_size_bytes")
+    A frame is encoded only when it is taken. Until then, its messages share their keys and values with the map.
+    """
+
+    __slots__ = ("_frames", "_last_frame_bytes")
 
     def __init__(self) -> None:
-        self._messages: list[PeerMessage] = []
-        self._size_bytes = 0
-        self._frames: list[bytearray] = []
+        self._frames: deque[list[PeerMessage]] = deque()
+        self._last_frame_bytes = 0
+
+    def __bool__(self) -> bool:
+        return bool(self._frames)
 
     def add(self, message: PeerMessage, size_bytes: int = MESSAGE_OVERHEAD_BYTES) -> bool:
-        """Append `message`, and return True if it is the first one since `pop_frames`.
+        """Append `message`, and return True if the outbox was empty.
 
         `size_bytes` is an upper bound of the encoded size.
         """
-        first = not self._messages and not self._frames
-        if self._messages and self._size_bytes + size_bytes > FRAME_TARGET_BYTES:
-            self._seal()
-        self._messages.append(message)
-        self._size_bytes += size_bytes
-        return first
+        was_empty = not self._frames
+        if was_empty or self._last_frame_bytes + size_bytes > FRAME_TARGET_BYTES:
+            self._frames.append([])
+            self._last_frame_bytes = 0
+        self._frames[-1].append(message)
+        self._last_frame_bytes += size_bytes
+        return was_empty
+
+    def pop_frame(self) -> bytearray:
+        """Remove the oldest frame, and return it as bytes to send."""
+        return encode_frame(self._frames.popleft())
 
     def pop_frames(self) -> bytes | bytearray:
         """Return all collected messages as bytes to send, and empty the outbox."""
-        if self._messages:
-            self._seal()
-        frames, self._frames = self._frames, []
+        frames = [self.pop_frame() for _ in range(len(self._frames))]
         return frames[0] if len(frames) == 1 else b"".join(frames)
-
-    def _seal(self) -> None:
-        self._frames.append(encode_frame(self._messages))
-        self._messages = []
-        self._size_bytes = 0
 
 
 def response_bound_bytes(response: PeerResponse) -> int:

@@ -8,7 +8,8 @@ Invariants:
     1. No request is decoded before the client has proved the secret.
     2. The number and size of open requests are limited. Beyond the limits the server reads no more from the connection.
        A client keeps to the same limits, so its reports are always read and answered.
-    3. All responses of one turn of the event loop are sent in one write.
+    3. All responses of one turn of the event loop are sent in one write, if they fit one frame. No frame is encoded
+       while the write buffer is full, because thousands of small requests may each have a result of megabytes.
     4. A write that was started is completed, even if its client has disconnected.
 """
 
@@ -121,8 +122,12 @@ class PeerServerConnection(asyncio.Protocol):
         self._pause_or_resume_reading()
 
     def resume_writing(self) -> None:
-        """Read requests again: the client has read its responses."""
+        """Continue in the next turn of the loop, because the transport may call this method during a write."""
         self._write_paused = False
+        asyncio.get_running_loop().call_soon(self._resume)
+
+    def _resume(self) -> None:
+        self._flush()
         self._pause_or_resume_reading()
 
     # --- handshake ---
@@ -225,11 +230,10 @@ class PeerServerConnection(asyncio.Protocol):
             asyncio.get_running_loop().call_soon(self._flush)
 
     def _flush(self) -> None:
-        data = self._outbox.pop_frames()
-        if self._ended or self._transport.is_closing():
-            return
-        self._counters.sent_bytes += len(data)
-        self._transport.write(data)
+        while self._outbox and not (self._write_paused or self._ended or self._transport.is_closing()):
+            frame = self._outbox.pop_frame()
+            self._counters.sent_bytes += len(frame)
+            self._transport.write(frame)
 
     def _pause_or_resume_reading(self) -> None:
         """Read from the connection only while the open requests and the client's speed allow it."""

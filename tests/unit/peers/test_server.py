@@ -7,11 +7,13 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from sharedlogkv_replica.core.records import Offset, Position
+from sharedlogkv_replica.core.records import Offset, Position, Revision
+from sharedlogkv_replica.core.transactions import TransactionResult
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, ClientHandshake, Hello, PeerIdentity
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
+    FRAME_TARGET_BYTES,
     PROTOCOL_VERSION,
     ErrorResponse,
     FrameSplitter,
@@ -292,6 +294,25 @@ async def test_a_peer_that_reads_no_responses_is_paused_and_then_disconnected() 
         service.tick(5)
         await asyncio.sleep(0.1)
         assert service.failures == {PeerFault.SLOW: 1}
+
+
+async def test_large_results_are_encoded_only_as_fast_as_the_peer_reads_them() -> None:
+    value = bytes(FRAME_TARGET_BYTES)
+    result = TransactionResult(Revision(1), results=([(b"key", b"1", value)],))
+    async with serving() as service:
+        client = await service.peer()
+        service.leader.keeps = True
+        client.ask(*[put(n) for n in range(10)])
+        await eventually(lambda: len(service.leader.kept) == 10)
+        client.transport.pause_reading()
+        for pending in service.leader.kept:
+            pending.set_result(result)
+        buffered_bytes = client.transport.other.get_write_buffer_size
+        await eventually(lambda: buffered_bytes() > 0)
+        assert buffered_bytes() < 2 * len(value)
+        client.transport.resume_reading()
+        assert await client.responses(10) == [WriteResponse(n, result) for n in range(10)]
+        await eventually(client.transport.other.is_reading)
 
 
 async def test_reading_pauses_above_the_limit_of_open_requests() -> None:
