@@ -74,7 +74,7 @@ SCAN_LIMIT_KEYS: Final = 50_000
 overlapping prefixes could visit the same keys a hundred times."""
 
 BATCH_SCAN_KEYS: Final = 10_000
-"""A batch takes no further transaction once its planning has visited this many keys."""
+"""A batch takes no further transaction once its planning has visited this many keys, in the map or in the batch."""
 
 LEASE_LIMIT_BYTES: Final = 512 << 10
 """Limit of `Draft.deletion_bytes`. The keys of a lease disappear at one revision, so they must fit one batch."""
@@ -149,7 +149,7 @@ class BatchPlanner:
         draft, request = self._draft, transaction.request
         if request is not None and request.id in self._requests:
             return self._repeat(request)
-        if draft.scanned_keys >= BATCH_SCAN_KEYS:
+        if draft.scanned_keys + draft.scanned_changes >= BATCH_SCAN_KEYS:
             return None
         request_bytes = 0 if request is None else request_bound_bytes(request)
         records_before, size_before = len(draft.entries), draft.size_bytes

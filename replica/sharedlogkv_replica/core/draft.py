@@ -19,6 +19,7 @@ class Draft:
         entries: the records to append.
         entries_bytes: upper bound of the size of these records.
         scanned_keys: number of keys of the map that `find_keys` and `keys_of_lease` have visited. It never falls.
+        scanned_changes: the same for the keys that this batch has changed, even if the change was undone.
         size_bytes: `Store.size_bytes` after the batch.
         creates_key_or_lease: True if a change since `begin` has created a key or a lease.
         leases_that_lost_keys: the leases that a key has left since `begin`.
@@ -27,7 +28,7 @@ class Draft:
     def __init__(self, store: Store) -> None:
         self.entries: Final[list[Entry]] = []
         self.entries_bytes = 0
-        self.scanned_keys = 0
+        self.scanned_keys = self.scanned_changes = 0
         self.size_bytes = store.size_bytes
         self.creates_key_or_lease = False
         self.leases_that_lost_keys: Final[list[LeaseId]] = []
@@ -48,6 +49,7 @@ class Draft:
 
     def find_keys(self, prefix: bytes, *, limit: int) -> list[bytes]:
         """Return the keys with this prefix in byte order. If there are more than `limit`, some may be missing."""
+        self.scanned_changes += len(self._keys)
         keys = [key for key, found in self._keys.items() if found is not None and key.startswith(prefix)]
         for key, _ in self._store.scan(prefix, prefix_end(prefix)):
             if len(keys) > limit:
@@ -66,6 +68,7 @@ class Draft:
         keys = [key for key in self._store.leases.keys.get(lease_id, ()) if key not in self._keys]
         self.scanned_keys += len(keys)
         if lease_id in self._deletion_bytes:  # otherwise no change of this batch concerns the lease
+            self.scanned_changes += len(self._keys)
             keys += [key for key, found in self._keys.items() if found is not None and lease_of(found[0]) == lease_id]
         return sorted(keys)
 

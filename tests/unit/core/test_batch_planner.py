@@ -172,3 +172,9 @@ def test_a_transaction_may_not_visit_the_same_keys_again_and_again() -> None:
 def test_a_batch_takes_no_more_transactions_after_it_has_visited_many_keys() -> None:
     planner, read = plan_with_keys(BATCH_SCAN_KEYS // 10), Transaction((Get(b"k/", is_prefix=True),))
     assert [planner.add(read) is None for _ in range(11)] == [False] * 10 + [True]
+
+
+def test_the_changes_of_the_batch_count_as_visited_keys_but_refuse_no_transaction() -> None:
+    planner, read = plan_with_keys(1000), Transaction((Get(b"other/", is_prefix=True),) * 100)
+    planner.add(Transaction((Delete(b"k/", is_prefix=True),)))
+    assert [planner.add(read) is None for _ in range(2)] == [False, True]
