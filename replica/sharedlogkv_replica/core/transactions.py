@@ -191,15 +191,20 @@ def check_transaction(transaction: Transaction) -> None:
         TransactionTooLarge: there are too many conditions or operations.
         InvalidTransaction: a branch changes a key twice, so the key would have two values at one revision.
     """
-    longest = max(len(transaction.conditions), len(transaction.then), len(transaction.otherwise))
-    if longest > MAX_OPERATIONS:
-        raise TransactionTooLarge(
-            f"the transaction has a list of {longest} conditions or operations; the limit is {MAX_OPERATIONS}"
-        )
+    check_lengths(transaction.conditions, transaction.then, transaction.otherwise)
     for branch in (transaction.then, transaction.otherwise):
         key = _find_key_changed_twice(branch) if len(branch) > 1 else None
         if key is not None:
             raise InvalidTransaction(f"one branch changes the key {key[:80]!r} twice; change each key once")
+
+
+def check_lengths(*lists: Sequence[object]) -> None:
+    """Raise `TransactionTooLarge` if one of the lists of a transaction has too many conditions or operations."""
+    longest = max(len(each) for each in lists)
+    if longest > MAX_OPERATIONS:
+        raise TransactionTooLarge(
+            f"the transaction has a list of {longest} conditions or operations; the limit is {MAX_OPERATIONS}"
+        )
 
 
 def _find_key_changed_twice(branch: Sequence[Operation]) -> bytes | None:

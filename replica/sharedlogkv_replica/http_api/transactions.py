@@ -19,6 +19,7 @@ from sharedlogkv_replica.core.transactions import (
     OperationResult,
     Put,
     Transaction,
+    check_lengths,
     check_transaction,
 )
 from sharedlogkv_replica.http_api.guard import Guard
@@ -97,11 +98,13 @@ def parse_transaction(request: Request) -> tuple[Transaction, bool]:
 
     Raises:
         RequestRefused: the body is not a valid transaction.
+        TransactionTooLarge: a list is too long. This is checked first, because parsing it would block the event loop.
     """
     try:
         document = _DECODER.decode(request.body)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise RequestRefused("bad-request", f"the body is not a transaction: {str(error)[:200]}") from None
+    check_lengths(document.conditions, document.then, document.otherwise or ())
     conditions = [_parse_condition(each, f"if[{at}]") for at, each in enumerate(document.conditions)]
     then = [_parse_operation(each, f"then[{at}]", request) for at, each in enumerate(document.then)]
     otherwise = [_parse_operation(each, f"else[{at}]", request) for at, each in enumerate(document.otherwise or ())]

@@ -218,6 +218,10 @@ async def test_each_list_takes_128_entries(client: Client) -> None:
     assert (await client.transact(largest)).json["results"] == [{"version": 2}] * 128
 
 
+async def test_a_long_list_is_refused_before_its_entries_are_checked(client: Client) -> None:
+    await assert_refused(client, {"then": [{}] * 129}, "transaction-too-large")
+
+
 async def test_a_large_body_is_refused_before_it_is_sent(client: Client) -> None:
     reply = await client.ask("POST", "/v1/txn", content_length=str(2**20 + 1), expect="100-continue")
     assert reply.problem == "value-too-large"
