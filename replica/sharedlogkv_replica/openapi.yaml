@@ -211,6 +211,7 @@ paths:
           description: One page.
           headers: &page-headers
             Date: {$ref: "#/components/headers/Date"}
+            SLKV-Filter: {$ref: "#/components/headers/Filter"}
             SLKV-Token: {$ref: "#/components/headers/ReadToken"}
             SLKV-Lag-Ms: {$ref: "#/components/headers/Lag"}
             Cache-Control: {$ref: "#/components/headers/Revalidate"}
@@ -323,6 +324,7 @@ paths:
           description: A stream of lines.
           headers:
             Date: {$ref: "#/components/headers/Date"}
+            SLKV-Filter: {$ref: "#/components/headers/Filter"}
             SLKV-Token: {$ref: "#/components/headers/ReadToken"}
             SLKV-Lag-Ms: {$ref: "#/components/headers/Lag"}
           content:
@@ -749,6 +751,12 @@ components:
       schema: {$ref: "#/components/schemas/Duration"}
 
   headers:
+    Filter:
+      description: |
+        A hash of the parts of the range that the caller may read. Absent if the caller may read the whole range. Pages
+        and watches of a range only fit together if it is equal.
+      schema:
+        type: string
     Lease:
       description: The id of the lease. Absent if the key has none.
       schema: {$ref: "#/components/schemas/LeaseId"}

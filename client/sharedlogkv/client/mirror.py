@@ -7,7 +7,7 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping
 from typing import Self
 
-from sharedlogkv.client.errors import LogChanged, StoreError
+from sharedlogkv.client.errors import LogChanged, StoreError, Unavailable
 from sharedlogkv.client.model import Change, Snapshot, parse_token, to_bytes, to_key
 from sharedlogkv.client.transport import backoff_seconds, logger
 from sharedlogkv.client.watch import Watch
@@ -93,10 +93,12 @@ class Mirror(Mapping[str, bytes]):
     async def _load(self) -> Watch:
         """Replace the content, and return the watch that continues it.
 
-        The watch starts before the list, so that it also reports permissions that change during the list.
+        Watch and list may reach different replicas, and only one of them may have loaded new access rules.
         """
         watch = await self._watch_stack.enter_async_context(self._create_watch())
         snapshot = await self._load_snapshot()
+        if snapshot.access_filter != watch.access_filter:
+            raise Unavailable("the rules for the mirrored keys are changing; try again")
         self._values = {self._strip_prefix(item.key): item.value for item in snapshot}
         self._log_id, _ = parse_token(watch.token)
         self.revision, self.error = snapshot.revision, None

@@ -33,10 +33,14 @@ class Written:
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The items of a range at one revision, ordered by the bytes of their keys. Iterating yields the items."""
+    """The items of a range at one revision, ordered by the bytes of their keys. Iterating yields the items.
+
+    `access_filter` identifies the parts of the range that the caller may read. It is None if that is the whole range.
+    """
 
     revision: int
     items: tuple[Item, ...]
+    access_filter: str | None = None
 
     def __iter__(self) -> Iterator[Item]:
         return iter(self.items)

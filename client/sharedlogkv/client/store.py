@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final, Self
 
-from sharedlogkv.client.errors import HistoryGone, Refused, Unsupported
+from sharedlogkv.client.errors import HistoryGone, Refused, Unavailable, Unsupported
 from sharedlogkv.client.leases import Leases
 from sharedlogkv.client.mirror import Mirror
 from sharedlogkv.client.model import Consistency, Item, Snapshot, Written, parse_item, to_bytes, to_key
@@ -209,12 +209,15 @@ class Store:
 
     async def _read_pages(self, query: Mapping[str, str | bytes | int | None], limit: int | None) -> Snapshot:
         items: list[Item] = []
-        cursor = None
+        cursor = access_filter = None
         while True:
-            page = (await self._transport.call(Request("GET", "/v1/kv", {**query, "cursor": cursor}))).json()
+            answer = await self._transport.call(Request("GET", "/v1/kv", {**query, "cursor": cursor}))
+            if cursor is not None and answer.headers.get("SLKV-Filter") != access_filter:
+                raise Unavailable("the rules for the listed keys changed between two pages; list again")
+            page, access_filter = answer.json(), answer.headers.get("SLKV-Filter")
             items.extend(map(parse_item, page["items"]))
             if (cursor := page.get("cursor")) is None or (limit is not None and len(items) >= limit):
-                return Snapshot(page["revision"], tuple(items[:limit]))
+                return Snapshot(page["revision"], tuple(items[:limit]), access_filter)
 
     async def transaction(
         self,

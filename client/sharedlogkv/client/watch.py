@@ -9,7 +9,7 @@ from typing import Final, Self
 
 import aiohttp
 
-from sharedlogkv.client.errors import OutcomeUnknown, Unauthenticated, Unavailable, build_error
+from sharedlogkv.client.errors import Forbidden, OutcomeUnknown, Unauthenticated, Unavailable, build_error
 from sharedlogkv.client.model import Change, Json, parse_event, parse_token
 from sharedlogkv.client.transport import Request, Transport, backoff_seconds, logger
 
@@ -77,6 +77,7 @@ class Watch:
     Attributes:
         revision: all changes up to this revision have been delivered. A new watch can continue `after` it.
         complete: False if a change may merge several transactions, because the topic's compaction lag is short.
+        access_filter: as in `Snapshot`. A watch only continues a list with the same value.
     """
 
     def __init__(
@@ -98,6 +99,7 @@ class Watch:
         self._pauses = backoff_seconds()
         self.revision = 0
         self.complete = True
+        self.access_filter: str | None = None
 
     @property
     def staleness_seconds(self) -> float:
@@ -176,6 +178,10 @@ class Watch:
         request = Request("GET", "/v1/watch", query)
         stream, first = await self._transport.send(request, read, self._transport.timeout_seconds, is_pooled=False)
         self._stream = stream
+        access_filter = stream.response.headers.get("SLKV-Filter")
+        if self._is_open and access_filter != self.access_filter:
+            raise Forbidden("the rules for the watched keys have changed; list the keys again, and begin a new watch")
+        self.access_filter = access_filter
         self._log_id, _ = parse_token(stream.response.headers["SLKV-Token"])
         self.revision = first["revision"]
         self.complete = self.complete and first["complete"]

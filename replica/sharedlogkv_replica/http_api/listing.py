@@ -9,6 +9,7 @@ one.
 
 import base64
 import binascii
+import hashlib
 import itertools
 from collections.abc import Mapping
 from dataclasses import dataclass
@@ -99,6 +100,17 @@ def decode_cursor(cursor: bytes) -> tuple[Revision, bytes]:
     if not 0 < len(last) <= KEY_LIMIT_BYTES or encode_cursor(revision, last).encode() != cursor:
         raise RequestRefused("bad-request", "the cursor is not one that a listing gave; pass it on unchanged")
     return revision, last
+
+
+def filter_header(caller: Caller, key_range: KeyRange) -> bytes:
+    """Return a hash of the readable parts of a range as a header line; nothing if `caller` may read the whole range.
+
+    Rules change, and replicas load them at different times. Pages and watches only fit together if their hash is equal.
+    """
+    ranges = allowed_ranges(caller, Action.READ, *key_range)
+    if ranges == [key_range]:
+        return b""
+    return b"SLKV-Filter: %b\r\n" % hashlib.sha256(repr(ranges).encode()).hexdigest()[:16].encode()
 
 
 def render_page(store: Store | PastView, page: KeyPageQuery, caller: Caller, *, revision: Revision) -> bytes:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Final
 
-from sharedlogkv_replica.core.authorization import Action
+from sharedlogkv_replica.core.authorization import Action, KeyRange
 from sharedlogkv_replica.core.past_view import PastView
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
@@ -172,7 +172,8 @@ class DataHandler:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
         parameters = parse_query(query, _LISTING_PARAMETERS)
         page = listing.parse_key_page_query(parameters)
-        return self._admit_read(request, parameters, functools.partial(self._render_page, request, page), page.revision)
+        render = functools.partial(self._render_page, request, page, listing.parse_range(parameters))
+        return self._admit_read(request, parameters, render, page.revision)
 
     def _route_lease_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
@@ -275,11 +276,12 @@ class DataHandler:
         )
         return PendingResponse(poll.ended, finish, abandonable=True, interrupt=poll.end)
 
-    def _render_page(self, request: Request, page: listing.KeyPageQuery) -> Response:
-        replica = self._replica
+    def _render_page(self, request: Request, page: listing.KeyPageQuery, whole_range: KeyRange) -> Response:
+        replica, caller = self._replica, request.require_caller()
         revision = replica.revision if page.revision is None else page.revision
-        body = listing.render_page(self._store_at(revision), page, request.require_caller(), revision=revision)
-        return Response(200, FRESHNESS + JSON_TYPE + state_headers(replica), body)
+        body = listing.render_page(self._store_at(revision), page, caller, revision=revision)
+        headers = state_headers(replica) + listing.filter_header(caller, whole_range)
+        return Response(200, FRESHNESS + JSON_TYPE + headers, body)
 
     # --- fast path ---
 

@@ -25,6 +25,7 @@ from sharedlogkv_replica.errors import AccessDenied, DenialReason, HistoryGone, 
 from sharedlogkv_replica.http_api.counters import HttpCounters
 from sharedlogkv_replica.http_api.handler import Handler
 from sharedlogkv_replica.http_api.items import JsonObject, add_value, describe_key
+from sharedlogkv_replica.http_api.listing import filter_header
 from sharedlogkv_replica.http_api.messages import NO_STORE, Request, Response
 from sharedlogkv_replica.http_api.problems import report_error
 from sharedlogkv_replica.http_api.state_headers import state_headers
@@ -71,7 +72,8 @@ class WatchEndpoint:
         ranges = _readable_ranges(request, options)
         stream = WatchStream(self, request, options, ranges, after=self._find_start(options))
         content_type = _EVENT_STREAM_TYPE if options.is_event_stream else _JSON_LINES_TYPE
-        return Response(200, _NO_BUFFERING + content_type + state_headers(self.replica), stream=stream)
+        headers = state_headers(self.replica) + filter_header(request.require_caller(), options.key_range)
+        return Response(200, _NO_BUFFERING + content_type + headers, stream=stream)
 
     def _find_start(self, options: WatchOptions) -> Revision:
         after, history, log_id = options.after, self.replica.history, self.replica.log_id

@@ -1,6 +1,7 @@
 """Watches and mirrors of the Python client."""
 
 import asyncio
+import itertools
 import json
 import time
 from pathlib import Path
@@ -9,7 +10,7 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from sharedlogkv.client import Change, Delete, Event, HistoryGone, Item, LogChanged, Put, Store
+from sharedlogkv.client import Change, Delete, Event, Forbidden, HistoryGone, Item, LogChanged, Put, Store, Unavailable
 from tests.support.access import build_user, token_of
 from tests.support.client_stores import leading, mount_access_file, next_change, proxied, url_of
 from tests.support.eventually import eventually
@@ -183,16 +184,45 @@ async def test_the_staleness_of_a_mirror_covers_a_write_that_it_has_missed(repli
         assert mirror == {"k": b"1"}
 
 
-async def test_a_mirror_follows_a_change_of_permissions(tmp_path: Path) -> None:
+async def test_a_mirror_follows_a_change_of_permissions_also_while_disconnected(tmp_path: Path) -> None:
     writer = build_user("writer", "write")
     path = mount_access_file(tmp_path, writer, build_user("reader", "read", prefix="a"))
     with running("--access-file", path) as replica:
         async with Store(url_of(replica), bearer_token=token_of("writer")) as store:
             await store.put("a", "1")
             await store.put("b", "2")
-        async with Store(url_of(replica), bearer_token=token_of("reader")) as reader:
-            reader.observe(store.token)
-            async with reader.mirror() as mirror:
-                assert mirror == {"a": b"1"}
+        async with (
+            Store(url_of(replica), bearer_token=token_of("reader")) as near,
+            proxied(replica) as (proxy, url),
+            Store(url, bearer_token=token_of("reader")) as distant,
+        ):
+            near.observe(store.token)
+            distant.observe(store.token)
+            async with near.mirror() as connected, distant.mirror() as disconnected, distant.watch() as watch:
+                assert connected == disconnected == {"a": b"1"}
+                proxy.is_closing = True
+                proxy.cut()
                 mount_access_file(tmp_path, writer, build_user("reader", "read", prefix="b"))
-                await eventually(lambda: mirror == {"b": b"2"}, timeout_seconds=30)
+                await eventually(lambda: connected == {"b": b"2"}, timeout_seconds=30)
+                proxy.is_closing = False
+                await eventually(lambda: disconnected == {"b": b"2"}, timeout_seconds=30)
+                with pytest.raises(Forbidden):
+                    await next_change(watch)
+
+
+async def test_answers_under_different_rules_are_not_combined() -> None:
+    filters = map(str, itertools.count())
+
+    async def answer(request: web.BaseRequest) -> web.Response:
+        document = {"revision": 1, "complete": True, "items": []}
+        if request.query["prefix"] == "paged/" and "cursor" not in request.query:
+            document["cursor"] = "next"
+        headers = {"SLKV-Token": "log:1", "SLKV-Filter": next(filters)}
+        return web.Response(text=f"{json.dumps(document)}\n", headers=headers)
+
+    async with RawTestServer(answer) as server, Store(str(server.make_url("/"))) as store:
+        with pytest.raises(Unavailable, match="rules"):
+            await store.list("paged/")
+        with pytest.raises(Unavailable, match="rules"):
+            async with store.mirror("small/"):
+                pass

@@ -99,6 +99,20 @@ async def test_the_past_has_only_readable_keys(client: Client) -> None:
     assert (await client.ask("GET", "/v1/kv/inbox/a?revision=2", authorization=SHOP)).problem == "forbidden"
 
 
+async def test_pages_and_watches_name_the_readable_part_of_their_range(leader: Service, client: Client) -> None:
+    async def read_filter(query: str) -> str | None:
+        return (await client.ask("GET", f"/v1/kv?{query}", authorization=SHOP)).header("slkv-filter")
+
+    cursor = (await client.ask("GET", "/v1/kv?limit=1", authorization=SHOP)).json["cursor"]
+    watch = await open_watch(await leader.connect(), authorization=SHOP)
+    all_keys, shop = await read_filter(""), await read_filter("prefix=shop")
+    assert all_keys == await read_filter(f"cursor={cursor}") == watch.head.header("slkv-filter")
+    assert await read_filter("prefix=shop/") is None
+    set_rules(leader, RULES[:1])
+    assert await read_filter("") not in (all_keys, None)
+    assert await read_filter("prefix=shop") == shop
+
+
 @pytest.mark.parametrize(
     ("query", "rules", "slug"),
     [
