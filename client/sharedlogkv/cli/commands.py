@@ -1,6 +1,5 @@
 """The commands that read and write data. Each takes an open client and its arguments, and prints its result."""
 
-import asyncio
 import contextlib
 from argparse import Namespace
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
@@ -10,7 +9,6 @@ from sharedlogkv.cli import results, streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.text import escape_text, format_table
 from sharedlogkv.client import Consistency, Delete, Refused, ResultsLost, Store, Unavailable, Watch
-from sharedlogkv.client.leases import KEEPALIVE_FRACTION
 
 _T = TypeVar("_T")
 
@@ -167,14 +165,10 @@ async def _grant_lease(store: Store, arguments: Namespace) -> None:
 
 
 async def _keep_lease_alive(store: Store, arguments: Namespace) -> None:
-    loop = asyncio.get_running_loop()
-    while True:
-        sent_at = loop.time()
-        lease = await store.leases.keep_alive(arguments.lease)
+    async for lease in store.leases.renewals(arguments.lease):
         _show(arguments, [f"renewed for {lease.ttl_seconds}s"], {"id": lease.id, "ttl": lease.ttl_seconds})
         if arguments.once:
             return
-        await asyncio.sleep(sent_at + lease.ttl_seconds * KEEPALIVE_FRACTION - loop.time())
 
 
 async def _show_lease(store: Store, arguments: Namespace) -> None:

@@ -79,7 +79,7 @@ class Leases:
         if not lease.remaining_seconds:
             raise LeaseLost(f"the lease {lease.id} may be lost: the grant took most of its time to live")
         timeout = asyncio.timeout_at(lease._trusted_until)
-        keepalives = asyncio.create_task(self._send_keepalives(lease, timeout))
+        keepalives = asyncio.create_task(self._postpone_timeout(lease, timeout))
         try:
             async with timeout:
                 yield lease
@@ -96,28 +96,55 @@ class Leases:
             if remaining_seconds > 0:
                 await self._try_revoke(lease, remaining_seconds)
 
-    async def _send_keepalives(self, lease: HeldLease, timeout: asyncio.Timeout) -> None:
+    async def _postpone_timeout(self, lease: HeldLease, timeout: asyncio.Timeout) -> None:
         """Postpone `timeout` after each confirmed keepalive. Trigger it at once if the lease has ended."""
-        loop = asyncio.get_running_loop()
-        pauses = backoff_seconds()
+        try:
+            while True:
+                await self._renew(lease)
+                if timeout.expired():
+                    break
+                timeout.reschedule(lease._trusted_until)
+        except StoreError as error:
+            lease._error = error
+        lease._has_ended = True
+        if not timeout.expired():
+            timeout.reschedule(asyncio.get_running_loop().time())
+
+    async def renewals(self, lease_id: str) -> AsyncIterator[Lease]:
+        """Keep an existing lease alive while the caller iterates, and yield it after each confirmed keepalive.
+
+        Unlike `hold`, this neither interrupts the caller nor revokes the lease.
+
+        Raises:
+            LeaseNotFound: the lease has ended.
+            StoreError: the first keepalive failed, or none was confirmed for the TTL and at least the client's timeout.
+        """
+        sent_at = asyncio.get_running_loop().time()
+        lease = await self.keep_alive(lease_id)
+        held = HeldLease(lease, sent_at)
         while True:
-            await asyncio.sleep(lease._confirmed_at + lease.ttl_seconds * KEEPALIVE_FRACTION - loop.time())
+            yield lease
+            await self._renew(held)
+
+    async def _renew(self, lease: HeldLease) -> None:
+        """Wait until the next keepalive is due, and send it until it is confirmed. Raises as `renewals` does."""
+        loop, timeout_seconds = asyncio.get_running_loop(), self._transport.timeout_seconds
+        await asyncio.sleep(lease._confirmed_at + lease.ttl_seconds * KEEPALIVE_FRACTION - loop.time())
+        # A lease outlasts its TTL during a failover, so a short TTL does not end the attempts.
+        deadline = lease._confirmed_at + max(lease.ttl_seconds, timeout_seconds)
+        for pause_seconds in backoff_seconds():
             sent_at = loop.time()
             try:
-                await self._keep_alive(lease.id, min(lease.ttl_seconds, self._transport.timeout_seconds))
-            except LeaseNotFound as error:
-                lease._error, lease._has_ended = error, True
+                await self._keep_alive(lease.id, min(lease.ttl_seconds, timeout_seconds))
             except StoreError as error:
+                if isinstance(error, LeaseNotFound) or loop.time() >= deadline:
+                    raise
                 lease._error = error
-                await asyncio.sleep(next(pauses))
-                continue
-            if timeout.expired():
+                logger.debug("retrying a request: %s", error)
+                await asyncio.sleep(pause_seconds)
+            else:
+                lease._confirmed_at, lease._error = sent_at, None
                 return
-            if lease._has_ended:
-                timeout.reschedule(loop.time())
-                return
-            lease._confirmed_at, lease._error, pauses = sent_at, None, backoff_seconds()
-            timeout.reschedule(lease._trusted_until)
 
     async def _try_revoke(self, lease: HeldLease, remaining_seconds: float) -> None:
         """Revoke a lease. A failure is only logged, because the lease then expires."""

@@ -1,5 +1,6 @@
 """`slkv` with real replicas. Tests of TLS, pipes, terminals and signals start a process; the others call `run`."""
 
+import asyncio
 import json
 import os
 import pty
@@ -12,6 +13,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
+from aiohttp import web
+from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
@@ -25,6 +28,7 @@ from tests.support.tls_store import TlsStore
 from tests.support.waiting import wait_until
 
 CLOSED_URL = "http://127.0.0.1:1"
+PROBLEM_TYPE = "application/problem+json"
 
 
 @dataclass(frozen=True)
@@ -140,6 +144,19 @@ def test_keepalive_renews_a_lease_until_it_is_revoked(settings: dict[str, str], 
             assert keepalive.wait(timeout=30) == ExitStatus.NOT_FOUND
         finally:
             keepalive.kill()
+
+
+@pytest.mark.asyncio
+async def test_keepalive_continues_after_a_failed_renewal(slkv: Slkv) -> None:
+    answers = [web.json_response({"id": "a", "ttl": 2}), web.Response(status=401)]
+
+    async def answer(_: web.BaseRequest) -> web.Response:
+        problem = {"type": "/lease-not-found"}
+        return answers.pop(0) if answers else web.json_response(problem, status=404, content_type=PROBLEM_TYPE)
+
+    async with RawTestServer(answer) as server:
+        result = await asyncio.to_thread(slkv, "lease", "keepalive", "a", SLKV_URL=str(server.make_url("/")))
+    assert (result.status, result.output) == (ExitStatus.NOT_FOUND, "renewed for 2s\n")
 
 
 def test_a_failed_condition_has_status_4_also_if_else_runs(slkv: Slkv, tmp_path: Path) -> None:
