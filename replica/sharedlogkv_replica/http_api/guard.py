@@ -4,6 +4,7 @@ No permission is stored with a connection. Each request is checked against the p
 and an expiry also apply to open connections.
 """
 
+from collections.abc import Callable
 from typing import Final, final
 
 from sharedlogkv_replica.core.access_policy import NO_LIMITS, AccessPolicy
@@ -29,11 +30,13 @@ class Guard:
         audit: the audit log.
         is_open: whether requests need no credentials.
         unlimited_caller: the anonymous caller if the port is open and has no limits, otherwise None.
+        policy_listeners: called after each change of the policy.
     """
 
     def __init__(self, policy: AccessPolicy, *, clock: CoarseClock, audit: AuditLog) -> None:
         self.clock = clock
         self.audit = audit
+        self.policy_listeners: list[Callable[[], None]] = []
         self._cache: dict[Credentials, Authenticated] = {}  # only valid credentials, the oldest first
         self._usages: dict[str, Usage] = {}
         self._unauthenticated: dict[Session, float] = {}  # connections with the time of their start, the oldest first
@@ -52,6 +55,8 @@ class Guard:
             usage.set_limits(policy.limits.get(name, NO_LIMITS))
         if self.is_open:
             self._unauthenticated.clear()
+        for listener in self.policy_listeners:
+            listener()
 
     # --- connections ---
 

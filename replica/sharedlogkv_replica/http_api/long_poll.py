@@ -37,18 +37,24 @@ class LongPoll:
         key: the key.
         revision: revision of the map.
         wait_seconds: longest time to wait.
-        is_unchanged: returns whether the key still has a version that the client knows.
+        keeps_waiting: returns False once the key or the access rules have changed.
 
     Attributes:
-        ended: ends when the key has changed, when the time is over, or with `end`. The caller may cancel it.
+        ended: ends when `keeps_waiting` is False, after the time, or with `end`. The caller may cancel it.
     """
 
     def __init__(
-        self, watches: Watches, key: bytes, *, revision: Revision, wait_seconds: float, is_unchanged: Callable[[], bool]
+        self,
+        watches: Watches,
+        key: bytes,
+        *,
+        revision: Revision,
+        wait_seconds: float,
+        keeps_waiting: Callable[[], bool],
     ) -> None:
         loop = asyncio.get_running_loop()
         self._watches = watches
-        self._is_unchanged = is_unchanged
+        self._keeps_waiting = keeps_waiting
         self._watch = watches.open(((key, key_end(key)),), after=revision, with_previous=False, on_ready=self._check)
         self._timer = loop.call_later(wait_seconds, self.end)
         self.ended: asyncio.Future[None] = loop.create_future()
@@ -67,7 +73,7 @@ class LongPoll:
             self._watch.revision = Revision(gone.oldest_revision)
         except NotReady:
             self.end()
-        if not self._is_unchanged():
+        if not self._keeps_waiting():
             self.end()
 
     def _close(self, _: "asyncio.Future[None]") -> None:

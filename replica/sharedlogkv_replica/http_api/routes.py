@@ -95,6 +95,7 @@ class DataHandler:
         self._read_defaults = read_defaults
         self._writes = Writes(replica, counters=counters, clock=guard.clock)
         self._watch = watch.WatchEndpoint(replica, self, counters)
+        guard.policy_listeners.append(replica.watches.wake_all)  # watches and long polls then check their caller
         self._openapi = importlib.resources.files("sharedlogkv_replica").joinpath("openapi.yaml").read_bytes()
         self._allows_fast_get = read_defaults.level is ConsistencyLevel.EVENTUAL
         self._fast_head = b""
@@ -261,6 +262,9 @@ class DataHandler:
         def is_unchanged() -> bool:
             return values.is_known_version(request, self._get(key))
 
+        def keeps_waiting() -> bool:
+            return self.guard.is_still_admitted(request) and is_unchanged()
+
         def finish(*_: object) -> Response:
             self.authorize(request)  # as in `_finish_read`
             replica.require_ready()
@@ -272,7 +276,7 @@ class DataHandler:
         if not is_unchanged():
             return self._render_value(request, key, formats, None)
         poll = long_poll.LongPoll(
-            replica.watches, key, revision=replica.revision, wait_seconds=wait_seconds, is_unchanged=is_unchanged
+            replica.watches, key, revision=replica.revision, wait_seconds=wait_seconds, keeps_waiting=keeps_waiting
         )
         return PendingResponse(poll.ended, finish, abandonable=True, interrupt=poll.end)
 

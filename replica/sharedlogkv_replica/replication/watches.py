@@ -105,6 +105,12 @@ class Watches:
         self._woken[watch] = None
         self._schedule()
 
+    def wake_all(self) -> None:
+        """Call `on_ready` of every watch in the next round."""
+        if self._watches:
+            self._changed_feeds.update(self._watches)
+            self._schedule()
+
     # --- for the follower ---
 
     def add(self, events: list[Event]) -> None:
@@ -120,9 +126,7 @@ class Watches:
     def history_restarted(self) -> None:
         """Note that the history may have missed events. Each watch learns whether it is affected."""
         self._feeds.restart()
-        if self._watches:
-            self._changed_feeds.update(self._watches)
-            self._schedule()
+        self.wake_all()
 
     def map_lost(self) -> None:
         """End all watches, because the map was dropped."""

@@ -160,10 +160,10 @@ async def begin_poll(service: Service, authorization: str) -> Client:
     return client
 
 
-async def test_a_long_poll_follows_the_new_rules(leader: Service, client: Client) -> None:
-    poll = await begin_poll(leader, SHOP)
+async def test_new_rules_end_long_polls_at_once(leader: Service) -> None:
+    poll, allowed = await begin_poll(leader, SHOP), await begin_poll(leader, ADMIN)
     set_rules(leader, RULES[1:])
-    await write_keys(client, KEYS)
+    assert (await allowed.reply()).status == 304
     reply = await poll.reply()
     assert (reply.problem, reply.header("etag"), reply.header("slkv-token")) == ("forbidden", None, None)
 
