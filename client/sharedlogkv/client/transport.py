@@ -279,6 +279,8 @@ class Transport:
                 try:
                     if "SLKV-Token" in response.headers:
                         self.observe(response.headers["SLKV-Token"])
+                    elif response.status < 300:  # for example the login page of a proxy
+                        raise OutcomeUnknown(f"the answer of {url} has no SLKV-Token; check the URL and any proxy")
                     if (lag_ms := response.headers.get("SLKV-Lag-Ms", "")).isdecimal():
                         self.lag_seconds = int(lag_ms) / 1000
                     if response.status < 300:

@@ -148,7 +148,7 @@ def test_keepalive_renews_a_lease_until_it_is_revoked(settings: dict[str, str], 
 
 @pytest.mark.asyncio
 async def test_keepalive_continues_after_a_failed_renewal(slkv: Slkv) -> None:
-    answers = [web.json_response({"id": "a", "ttl": 2}), web.Response(status=401)]
+    answers = [web.json_response({"id": "a", "ttl": 2}, headers={"SLKV-Token": "log:1"}), web.Response(status=401)]
 
     async def answer(_: web.BaseRequest) -> web.Response:
         problem = {"type": "/lease-not-found"}

@@ -216,6 +216,14 @@ async def test_tokens_and_certificates_authenticate_over_tls(tmp_path: Path) -> 
                 await distrustful.get("k")
 
 
+async def test_the_success_of_another_server_is_not_taken_for_an_answer(replica: Running) -> None:
+    async def answer(_: web.BaseRequest) -> web.Response:
+        return web.Response(text="<h1>Maintenance</h1>", headers={"ETag": '"7"'})
+
+    async with RawTestServer(answer) as page, Store([str(page.make_url("/")), url_of(replica)]) as store:
+        assert await store.get("never/written") is None
+
+
 async def test_a_token_file_that_is_missing_for_a_moment_is_read_again() -> None:
     reads: list[str] = []
 
@@ -226,7 +234,7 @@ async def test_a_token_file_that_is_missing_for_a_moment_is_read_again() -> None
         return "secret"
 
     async def answer(_: web.BaseRequest) -> web.Response:
-        return web.Response(body=b"value", headers={"ETag": '"7"'})
+        return web.Response(body=b"value", headers={"ETag": '"7"', "SLKV-Token": "log:7"})
 
     async with RawTestServer(answer) as server, Store(str(server.make_url("/")), bearer_token=read_token) as store:
         assert await store.get("key") == Item("key", b"value", 7)
