@@ -1013,7 +1013,7 @@ components:
     WatchLine:
       description: |
         The first line has `complete`. A transaction has `events`. A progress line has only `revision` and
-        `stalenessMs`. A line with `error` is the last one.
+        `stalenessMs`, and lacks `stalenessMs` while the watch catches up. A line with `error` is the last one.
       type: object
       additionalProperties: false
       properties:

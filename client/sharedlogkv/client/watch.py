@@ -130,7 +130,7 @@ class Watch:
             if "events" in line:
                 self._transport.observe(self.token)
                 return Change(self.revision, tuple(map(parse_event, line["events"])))
-            if self._yields_progress:
+            if self._yields_progress and "stalenessMs" in line:  # Without it, the watch has not caught up yet.
                 return Change(self.revision, ())
 
     async def _read_line(self) -> Json:
@@ -152,7 +152,7 @@ class Watch:
                 self._is_open = False
                 self._disconnect()
                 raise
-            if "events" not in line:
+            if "stalenessMs" in line:
                 self._handle_progress(stream, line)
             return line
         raise RuntimeError("the watch is not running; use it inside `async with store.watch(...) as watch`")

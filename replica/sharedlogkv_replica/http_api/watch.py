@@ -4,6 +4,7 @@
 |---|---|
 | `{"revision":7,"complete":true}` | first |
 | `{"revision":8,"events":[...]}` | for each transaction with a key in the range |
+| `{"revision":8}` | at regular intervals while the watch catches up and finds no event |
 | `{"revision":9,"stalenessMs":730}` | when the watch has first caught up with the map, and then at regular intervals |
 | `{"error":{...}}` | last, if the watch can't continue |
 
@@ -11,6 +12,7 @@ A progress line is made in the same call as the events before it, so it never ov
 """
 
 import asyncio
+import time
 from collections.abc import Callable
 from typing import Final
 
@@ -118,6 +120,7 @@ class WatchStream:
             ranges, after=after, with_previous=options.with_previous, on_ready=lambda: None
         )
         self._is_first_line_due = self._is_progress_due = True
+        self._revision_due_at = time.monotonic() + options.progress_seconds
         self._timer: asyncio.TimerHandle | None = None
 
     def start(self, on_ready: Callable[[], None]) -> None:
@@ -139,7 +142,9 @@ class WatchStream:
             return first_line + _encode_line({"error": orjson.Fragment(report_error(error).body)}, options)
         part = first_line + b"".join([endpoint.encode(watch.feed, each, options) for each in changes])
         endpoint.counters.watch_deliveries += bool(changes)
-        if self._is_progress_due and self._watches.is_current(watch):
+        if not self._watches.is_current(watch):
+            return part or self._report_revision()
+        if self._is_progress_due:
             part += _encode_line(self._take_progress(), options)
         return part
 
@@ -158,6 +163,17 @@ class WatchStream:
         if self._watches.is_current(self._watch) and not self._watch.has_lost_map:
             line |= self._take_progress()
         return _encode_line(line, self._options)
+
+    def _report_revision(self) -> bytes:
+        """Return a line with only the revision, if one is due.
+
+        A search of the history can take long. A client would leave a silent watch, and begin the same search again.
+        """
+        now = time.monotonic()
+        if now < self._revision_due_at:
+            return b""
+        self._revision_due_at = now + self._options.progress_seconds
+        return _encode_line({"revision": self._watch.revision}, self._options)
 
     def _take_progress(self) -> JsonObject:
         """Return the progress line, and start the timer of the next one."""

@@ -96,6 +96,19 @@ async def test_a_progress_line_that_has_waited_counts_from_when_it_was_due() -> 
         assert watch.staleness_seconds > 0.39
 
 
+async def test_a_watch_reports_no_progress_before_it_has_caught_up() -> None:
+    async def answer(_: web.BaseRequest) -> web.Response:
+        lines = [{"revision": 1, "complete": True}, {"revision": 2}, {"revision": 3, "stalenessMs": None}]
+        return web.Response(text="".join(f"{json.dumps(line)}\n" for line in lines), headers={"SLKV-Token": "log:3"})
+
+    async with (
+        RawTestServer(answer) as server,
+        Store(str(server.make_url("/"))) as store,
+        store.watch(after=1, progress=True) as watch,
+    ):
+        assert await next_change(watch) == Change(3, ())
+
+
 async def test_a_timeout_of_the_caller_loses_no_change(store: Store) -> None:
     async with store.watch("patient/") as watch:
         with pytest.raises(TimeoutError):

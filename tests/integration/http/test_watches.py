@@ -6,6 +6,7 @@ import socket
 import orjson
 import pytest
 
+from sharedlogkv_replica.core.feeds import READ_EVENTS
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.limits import Limits
@@ -112,6 +113,18 @@ async def test_watches_that_begin_during_writes_miss_nothing(leader: Service, cl
     for watch in watches:
         revisions = [line["revision"] for line in await watch.transactions(until=101)]
         assert revisions == list(range(watch.first["revision"] + 1, 102))
+
+
+async def test_a_watch_reports_its_revision_while_it_searches_the_history(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("sharedlogkv_replica.http_api.watch_options.DEFAULT_PROGRESS_SECONDS", 1e-9)
+    async with serving(write_mode=WriteMode.READ_ONLY) as service:
+        service.broker.append([Entry(b"other", b"")] * 2 * READ_EVENTS)
+        await service.put("a", b"1")
+        watch = await open_watch(await service.connect(), "key=a&from=0")
+        line = await watch.line() or {}
+        assert line.keys() == {"revision"}
+        assert watch.first["revision"] < line["revision"] < service.broker.end
+        assert changes_of(await watch.transactions(until=service.broker.end)) == [(service.broker.end, "a", "1")]
 
 
 async def test_staleness_grows_while_the_log_is_unreachable() -> None:
