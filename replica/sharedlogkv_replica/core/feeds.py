@@ -113,6 +113,7 @@ class Feeds:
     def close(self, feed: Feed) -> None:
         """Remove a feed that no watch uses any more."""
         del self._feeds[feed.ranges]
+        feed.events.clear()  # a cache of encoded lines may still refer to the feed
         for start, end in feed.ranges:
             first = bisect_right(self._bounds, start) - 1
             last = len(self._bounds) if end is None else bisect_right(self._bounds, end) - 1

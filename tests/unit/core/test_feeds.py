@@ -114,3 +114,11 @@ def test_a_full_index_refuses_only_new_ranges() -> None:
     assert index.open(A_KEYS) is index.open(A_KEYS)
     with pytest.raises(Overloaded):
         index.open(((b"b", None),))
+
+
+def test_a_closed_feed_keeps_no_values_in_memory() -> None:
+    index = Feeds(History())
+    feed = index.open(((b"", None),))
+    index.add([(b"a", b"1", b"value", None)])
+    index.close(feed)
+    assert feed.events == []
