@@ -35,6 +35,8 @@ OUTPUT_SECONDS = 0.2
 INTERRUPTED = 130
 RESULTS: Mapping[int, Literal["ok", "interrupted"]] = {0: "ok", INTERRUPTED: "interrupted"}
 """By exit status; any other is a failure."""
+REASON_CHARACTERS = 600
+"""The report of a failure cuts each line of pytest's summary to this length."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -263,6 +265,12 @@ def format_table(outcomes: Sequence[Outcome]) -> str:
     return "\n".join(f"{name:16} {result:11} {seconds}" for name, result, seconds in [*rows, total])
 
 
+def find_failed_tests(output: str) -> list[str]:
+    """Return the lines of pytest's summary that name a failed test and its reason."""
+    _, _, summary = output.partition(" short test summary info ")
+    return [line[:REASON_CHARACTERS] for line in summary.splitlines() if line.startswith(("FAILED ", "ERROR "))]
+
+
 def execute_stage(stage: Stage, signals: list[int]) -> int:
     """Run a stage, copy its output to ours, and return its exit status.
 
@@ -331,6 +339,8 @@ def main() -> int:
         print(
             f"\n`make {target}`: {outcome.stage.name} {result}. Its output is in {outcome.stage.log}", file=sys.stderr
         )
+        for line in find_failed_tests(outcome.stage.log.read_text(errors="replace")):
+            print(line, file=sys.stderr)
     return 1 if failed else 0
 
 

@@ -160,6 +160,22 @@ def test_the_table_shows_each_stage_that_ran_with_its_seconds_and_the_sum() -> N
     ]
 
 
+def test_the_failed_tests_are_found_in_the_output_of_pytest(tmp_path: Path) -> None:
+    (tmp_path / "test_a.py").write_text(
+        "def test_passes(): pass\n"
+        "def test_fails(): print('FAILED in the captured output'); raise OSError('why')\n"
+        "def test_lacks_a_fixture(absent): pass\n"
+    )
+    configuration = ("--config-file", str(pipeline.REPOSITORY / "pyproject.toml"), "--rootdir=.")
+    command = [sys.executable, "-m", "pytest", *configuration, "test_a.py"]
+    environ = {"PYTEST_PLUGINS": "pytest_asyncio.plugin,pytest_timeout", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    output = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True, check=False).stdout
+    assert pipeline.find_failed_tests(output) == [
+        "ERROR test_a.py::test_lacks_a_fixture",
+        "FAILED test_a.py::test_fails - OSError: why",
+    ]
+
+
 def test_the_output_of_a_stage_is_shown_and_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
