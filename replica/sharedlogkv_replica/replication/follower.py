@@ -459,6 +459,8 @@ class Follower:
         if completeness.needs_end:
             self._end_wanted.set()
         if completeness.may_lack_deletions:
+            # The held records may end inside a transaction, and `ask_end` would show them while the reader closes.
+            self._held.clear()
             raise LogTruncated(
                 "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
                 "missed a deletion; the replica reads the log again"

@@ -9,7 +9,7 @@ import pytest
 
 from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
-from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position, Revision
+from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, Revision
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.follower import Follower
@@ -69,6 +69,21 @@ class SilentLog(SlowLog):
     async def _find_end(self) -> Position:
         await self.answers.wait()
         return await super()._find_end()
+
+
+class SlowlyClosingLog(SlowLog):
+    """Delivers the batches that are put into `batches`. Its reader takes a second to close, as Kafka's may."""
+
+    def __init__(self, broker: MemoryBroker) -> None:
+        super().__init__(broker)
+        self.batches: asyncio.Queue[Batch] = asyncio.Queue()
+
+    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
+        try:
+            while True:
+                yield await self.batches.get()
+        finally:
+            await asyncio.sleep(1)
 
 
 class LogWithoutClock(SlowLog):
@@ -253,6 +268,25 @@ async def test_records_that_were_held_back_are_dropped_with_the_map() -> None:
         assert len(follower.store) == 0
         await ready(follower)
         assert follower.store.get(b"lost") is None
+
+
+async def test_half_of_a_batch_stays_hidden_while_the_follower_gives_up_its_map() -> None:
+    """The other half arrives after a long outage, together with a gap that may hide a deletion."""
+    broker = MemoryBroker(tombstone_seconds=HOUR, compaction_lag_seconds=COMPACTION_LAG_SECONDS, now_ms=now_ms)
+    log = SlowlyClosingLog(broker)
+    async with following(log) as follower:
+        await ready(follower)
+        broker.append(led_batch("batch", 2))
+        broker.skip(1)
+        whole = broker.fetch(START)
+        assert whole is not None
+        log.batches.put_nowait(Batch(whole.records[:2], Position(2), now_ms()))
+        log.is_connected.clear()
+        await asyncio.sleep(2 * HOUR)
+        log.is_connected.set()
+        log.batches.put_nowait(Batch(whole.records[2:], broker.end, now_ms()))
+        await eventually(lambda: not follower.readiness.ready)
+        assert follower.records == 0
 
 
 async def test_records_that_are_read_again_after_an_error_are_held_back_until_the_map_is_complete() -> None:
