@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import ExitStack, asynccontextmanager, closing
 from typing import Final
@@ -65,10 +66,17 @@ async def robustness_traffic(scene: Scene, *, seed: int) -> AsyncIterator[Observ
             )
             # The validator checks the effect of a write only through later reads, so read each group once more.
             for group in sorted({txn.group for txn in seen.transactions}):
-                is_read = await reader.read(Keys(group, is_prefix=True), None, is_linearizable=True)
-                assert is_read, f"{group} can't be listed"
+                await _read_group(reader, group)
             last = max(topic.revision, scene.clients.token or 0)
             await _settle(scene, lambda: all(w.revision >= last for w in watchers), f"watchers at revision {last}")
+
+
+async def _read_group(reader: SnapshotReader, group: str) -> None:
+    """List a group of keys. A linearizable read may be refused during an election, so wait for an answer."""
+    deadline = time.monotonic() + RECOVERY_SECONDS
+    while not await reader.read(Keys(group, is_prefix=True), None, is_linearizable=True):
+        assert time.monotonic() < deadline, f"{group} can't be listed"
+        await asyncio.sleep(0.1)
 
 
 async def _observe_empty_store(scene: Scene) -> Observations:

@@ -22,7 +22,7 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-const linearizationTimeout = time.Minute
+const linearizationTimeout = 5 * time.Minute
 
 // verdict counts operations and events only if their check has succeeded, because the validator may skip a check
 // without reporting an error.
