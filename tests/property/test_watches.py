@@ -20,6 +20,7 @@ from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.feeds import Changes, Ranges
 from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.records import START, Position, Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.errors import HistoryGone, NotReady
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.watches import Watch
@@ -283,9 +284,13 @@ class World:
             self._check_read(replica, gone.oldest_revision, start, end)
 
     def _check_read(self, replica: Replica, revision: int, start: bytes, end: bytes | None) -> None:
-        view, state = replica.follower.recorder.past_views.at(Revision(revision), now=0.0), self.log.state_at(revision)
-        is_present = revision == replica.history.revision
-        skipped = set(replica.follower.store.foreign.pending) if is_present else self.uncertain_keys
+        view = replica.follower.recorder.past_views.at(Revision(revision), now=0.0)
+        state, skipped = self.log.visible_state_at(revision), set(self.uncertain_keys)
+        if self.log.state_at(revision) is self.log.state_at(replica.history.revision):
+            # The replica may not have read all foreign records after its last transaction yet.
+            pending = replica.follower.store.foreign.pending
+            unread = {key for key, found in state.items() if found[0] == FOREIGN_REV}
+            skipped = {*pending, *unread, *(self.log.state_at(revision).keys() - state.keys())}
         keys = [key for key in KEYS if key not in skipped]
         place = f"at revision {revision} of {replica.history.revision}"
         assert [view.get_visible(key) for key in keys] == [state.get(key) for key in keys], place

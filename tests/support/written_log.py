@@ -17,6 +17,7 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.ownership import TAKE_OVER_REVISIONS
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.core.store import Versioned
 from tests.support.memory import MemoryBroker
 from tests.support.store_model import KEYS, ModelValue
@@ -25,11 +26,15 @@ State: TypeAlias = dict[bytes, Versioned]
 
 
 class TrueTransaction(NamedTuple):
-    """The keys that a transaction has written or deleted, and the state after it."""
+    """The keys that a transaction has written or deleted, and the state after it.
+
+    `foreign` has the values of the foreign records that wait for their rewrite when the next transaction begins.
+    """
 
     revision: int
     keys: list[bytes]
     state: State
+    foreign: dict[bytes, bytes | None]
 
 
 class WrittenLog:
@@ -48,7 +53,7 @@ class WrittenLog:
 
     def __init__(self, broker: MemoryBroker, random: Random) -> None:
         self.revision = 0
-        self.transactions = [TrueTransaction(0, [], {})]
+        self.transactions = [TrueTransaction(0, [], {}, {})]
         self.discontinuities: list[int] = []
         self.foreign: dict[bytes, tuple[Offset, bytes | None]] = {}
         self.foreign_keys: set[bytes] = set()
@@ -62,7 +67,16 @@ class WrittenLog:
 
     def state_at(self, revision: int) -> State:
         """Return the keys at a revision, without foreign records."""
-        return self.transactions[bisect_right(self.transactions, revision, key=lambda each: each.revision) - 1].state
+        return self._transaction_at(revision).state
+
+    def visible_state_at(self, revision: int) -> State:
+        """Return the keys at a revision as reads show them, with the foreign records."""
+        _, _, state, foreign = self._transaction_at(revision)
+        kept = {key: found for key, found in state.items() if key not in foreign}
+        return kept | {key: (FOREIGN_REV, value) for key, value in foreign.items() if value is not None}
+
+    def _transaction_at(self, revision: int) -> TrueTransaction:
+        return self.transactions[bisect_right(self.transactions, revision, key=lambda each: each.revision) - 1]
 
     def claim(self) -> None:
         """Let a new leader begin."""
@@ -101,6 +115,7 @@ class WrittenLog:
         key, value = self._random.choice(KEYS[:3]), self._draw_value()
         self.foreign[key] = self._broker.append([Entry(key, value)]), value
         self.foreign_keys.add(key)
+        self.transactions[-1].foreign[key] = value
 
     def write(self) -> tuple[Offset, list[Entry]]:
         """Append a batch of transactions, of rewrites, or a heartbeat. Return its first offset and its records."""
@@ -144,7 +159,8 @@ class WrittenLog:
 
     def _commit(self, keys: list[bytes]) -> None:
         state = {key: self._keys[key].stored for key in sorted(self._keys)}
-        self.transactions.append(TrueTransaction(self.revision, keys, state))
+        foreign = {key: value for key, (_, value) in self.foreign.items()}
+        self.transactions.append(TrueTransaction(self.revision, keys, state, foreign))
 
     def _append(
         self, entries: list[Entry], *control: ControlRecord, rewrites_below: int = 0

@@ -16,7 +16,7 @@ from bisect import bisect_right
 from typing import Final, NamedTuple, TypeAlias, final
 
 from sharedlogkv_replica.core.authorization import KeyRange
-from sharedlogkv_replica.core.history import History, index_after, revision_of_event
+from sharedlogkv_replica.core.history import History, index_after, is_undo_only, revision_of_event
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Event
 from sharedlogkv_replica.errors import Overloaded
@@ -143,6 +143,8 @@ class Feeds:
         """Add new events of the history to their feeds. Return the feeds that got any."""
         changed: set[Feed] = set()
         for event in events:
+            if is_undo_only(event):
+                continue
             for feed in self._segments[bisect_right(self._bounds, event[0]) - 1]:
                 feed.events.append(event)
                 changed.add(feed)
@@ -184,7 +186,7 @@ class Feeds:
             if revision != reached and (at - first >= READ_EVENTS or size_bytes >= READ_BYTES):
                 break
             reached = revision
-            if is_in_feed or feed.contains(event[0]):
+            if is_in_feed or (feed.contains(event[0]) and not is_undo_only(event)):
                 if not found or found[-1].revision != revision:
                     found.append(Changes(own_revision, revision, []))
                 found[-1].events.append(event)

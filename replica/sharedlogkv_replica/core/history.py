@@ -22,9 +22,12 @@ the follower had caught up. The headers `slkv-rev` show whether it was the right
 time. There a running replica keeps its history. It merges all revisions that it applies at once across a gap, and
 watches show them as one transaction. So they show the differences between consistent states, but not every change.
 
-**Foreign records** have no revision, and so no event (`core/foreign_records.py`). The leader's rewrite has one.
-If compaction has replaced a value by a foreign record, a replica that reads the log later does not know this value.
-Its past reads lack the key until the rewrite, and the event of the rewrite has no previous value.
+**Foreign records** have no revision, so watches only show the leader's rewrite (`core/foreign_records.py`). But reads
+show a foreign record at once, and the later pages of a list must not lose it. So past reads count it as a part of the
+last transaction before it. The history has *undo-only events* for this purpose, which watches skip.
+
+Compaction may remove a foreign record, or the value before it. A replica that reads the log later does not know the
+removed value. Its past reads may lack the key until the rewrite, and the rewrite's event has no previous value.
 """
 
 from bisect import bisect_left, bisect_right
@@ -33,7 +36,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.revisions import is_successor, revision_of
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_successor, revision_of
 from sharedlogkv_replica.core.store import Event, Versioned
 from sharedlogkv_replica.errors import HistoryGone
 
@@ -43,6 +46,7 @@ EVENT_OVERHEAD_BYTES: Final = 300
 """Approximate memory of an event, beside its key and its previous value. The new value belongs to the map, or to the
 next event of the key."""
 
+_UNDO_ONLY: Final = b" undo"  # follows the revision, in place of the rest of the header `slkv-rev`
 _TRIM_SHARE: Final = 64  # a full history drops this part of its limit at once, so that it does not drop for each batch
 
 
@@ -62,6 +66,11 @@ def revision_of_event(event: Event) -> Revision:
     return revision_of(event[1])
 
 
+def is_undo_only(event: Event) -> bool:
+    """Return whether an event only serves past reads."""
+    return event[1].endswith(_UNDO_ONLY)
+
+
 def index_after(events: Sequence[Event], revision: Revision) -> int:
     """Return the index of the first event after `revision`."""
     return bisect_right(events, revision, key=revision_of_event)
@@ -75,6 +84,7 @@ class History:
         limit_bytes: limit of `size_bytes`.
         has_every_change: False if the topic has a short compaction lag, so that revisions may be merged.
         events: the events. Readers ignore those at or below `oldest_revision`.
+        dropped_events: number of events that were removed from the front of `events`.
         size_bytes: approximate memory of the events.
         revision: revision of the map.
         oldest_revision: the history has all events after this revision.
@@ -87,7 +97,7 @@ class History:
         self.limit_bytes = limit_bytes
         self.has_every_change = True
         self.events: Final[list[Event]] = []
-        self.size_bytes = 0
+        self.dropped_events = self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
         self.hidden_by_foreign: Final[dict[bytes, Versioned | None]] = {}
         self.restarts = 0
@@ -144,20 +154,33 @@ class History:
 
     def verify_previous(self, events: list[Event]) -> None:
         """Check the previous values of a leader's events, applied while the map may have lacked records."""
-        for _, rev, value, previous in reversed(events):
-            if not is_successor(rev, None if previous is None else previous[0], deletes=value is None):
+        for event in reversed(events):
+            _, rev, value, previous = event
+            previous_rev = None if previous is None else previous[0]
+            if is_undo_only(event) or not is_successor(rev, previous_rev, deletes=value is None):
                 self.previous_unreliable_through = max(self.previous_unreliable_through, revision_of(rev))
                 return
 
-    def without_foreign(self, events: list[Event], is_foreign: Sequence[bool]) -> list[Event]:
-        """Return the events that have a revision. Their previous values skip the foreign records."""
-        numbered: list[Event] = []
+    def convert_foreign(self, events: list[Event], is_foreign: Sequence[bool]) -> list[Event]:
+        """Return the next events of the map in the form that `add` needs.
+
+        A foreign record becomes an undo-only event. A write that replaces a foreign record becomes two events: an
+        undo-only event with the foreign value as its previous value, and an ordinary event with the value before that.
+        """
+        hidden, converted = self.hidden_by_foreign, list[Event]()
+        revision = max(self.oldest_revision, revision_of_event(self.events[-1]) if self.events else 0)
+        undo_only_rev = b"%d%b" % (revision, _UNDO_ONLY)
         for (key, rev, value, previous), foreign in zip(events, is_foreign, strict=True):
-            if foreign:
-                self.hidden_by_foreign.setdefault(key, previous)
-            else:
-                numbered.append((key, rev, value, self.hidden_by_foreign.pop(key, previous)))
-        return numbered
+            if not foreign:
+                undo_only_rev = b"%d%b" % (revision_of(rev), _UNDO_ONLY)
+            if key in hidden:
+                converted.append((key, undo_only_rev, value, None if previous is None else (FOREIGN_REV, previous[1])))
+            elif foreign:
+                converted.append((key, undo_only_rev, value, previous))
+                hidden[key] = previous
+            if not foreign:
+                converted.append((key, rev, value, hidden.pop(key, previous)))
+        return converted
 
     def trim(self) -> None:
         """Drop the oldest transactions if the history exceeds its limit."""
@@ -176,12 +199,14 @@ class History:
         for event in self.events[:count]:
             self.size_bytes -= _size_bytes(event)
         del self.events[:count]
+        self.dropped_events += count
         del self._merged[: bisect_right(self._merged, revision, key=itemgetter(1))]
         self.oldest_revision = max(self.oldest_revision, revision)
 
     def restart(self, revision: Revision) -> None:
         """Drop all events, and begin again at `revision`, which the map has now."""
         self.restarts += 1
+        self.dropped_events += len(self.events)
         self.events.clear()
         self._merged.clear()
         self.size_bytes = 0

@@ -32,7 +32,8 @@ class PastView:
     def __init__(self, store: Store, history: History, revision: Revision) -> None:
         self._store = store
         self._history = history
-        self._updated_at = revision
+        self._revision = revision
+        self._seen_events = 0  # includes the events that the history has dropped
         self._changed: dict[bytes, Versioned | None] = {}  # the old values
         self._deleted: list[bytes] = []  # keys that the map may lack, in byte order
 
@@ -41,30 +42,30 @@ class PastView:
 
     def count_new_events(self) -> int:
         """Return the number of events that `update` would undo."""
-        return len(self._history.events) - index_after(self._history.events, self._updated_at)
+        return len(self._history.events) - self._find_first_new_event()
+
+    def _find_first_new_event(self) -> int:
+        history = self._history
+        return max(index_after(history.events, self._revision), self._seen_events - history.dropped_events)
 
     def update(self) -> None:
         """Undo the events since the last call."""
-        events, deleted_before = self._history.events, len(self._deleted)
-        for key, _, value, previous in events[index_after(events, self._updated_at) :]:
+        history, deleted_before = self._history, len(self._deleted)
+        for key, _, value, previous in history.events[self._find_first_new_event() :]:
             if self._changed.setdefault(key, previous) is not None and value is None:
                 self._deleted.append(key)
         if len(self._deleted) > deleted_before:
             self._deleted.sort()
-        self._updated_at = self._history.revision
+        self._seen_events = history.dropped_events + len(history.events)
 
     def get_visible(self, key: bytes) -> Versioned | None:
-        """Return header and value of a key; None if it did not exist."""
-        if key in self._changed:
-            return self._changed[key]
-        hidden = self._history.hidden_by_foreign
-        return hidden[key] if key in hidden else self._store.get(key)
+        """Return header and value of a key, as `Store.get_visible` does; None if it did not exist."""
+        return self._changed[key] if key in self._changed else self._store.get_visible(key)
 
     def scan_visible(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, Versioned]]:
         """Yield the keys of a range with their values, as `Store.scan_visible` does."""
         present = (key for key, _ in self._store.scan(start, end))
-        absent = [_slice(keys, start, end) for keys in (self._deleted, sorted(self._history.hidden_by_foreign))]
-        for key, _ in itertools.groupby(heapq.merge(present, *absent)):
+        for key, _ in itertools.groupby(heapq.merge(present, _slice(self._deleted, start, end))):
             found = self.get_visible(key)
             if found is not None:
                 yield key, found
@@ -93,7 +94,7 @@ class PastViews:
             HistoryGone: the history does not reach back to this revision.
             Overloaded: other reads have used up `UNDO_EVENTS_PER_SECOND`.
         """
-        if revision == self._history.revision:  # only here, pending foreign records are visible
+        if revision == self._history.revision:
             return self._store
         self._history.require_events(revision, with_previous=True)
         view = self._views.get(revision)

@@ -2,9 +2,6 @@
 
 A cursor contains the revision of the first page, and the last key of its own page. So all pages show the same revision,
 and every replica accepts the cursor as long as its history reaches back to this revision.
-
-Foreign records have no revision (`core/foreign_records.py`). A page shows them only while its revision is the present
-one.
 """
 
 import base64

@@ -14,7 +14,7 @@ from sharedlogkv_replica.core.authorization import Action, KeyRange
 from sharedlogkv_replica.core.past_view import PastView
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
-from sharedlogkv_replica.core.revisions import lease_of
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import WaitTimeout
@@ -251,7 +251,8 @@ class DataHandler:
         found = self._get(key) if revision is None or is_present else self._store_at(revision).get_visible(key)
         if found is None:
             return values.render_missing(is_unchanged=False, state=state)
-        return values.render_value(request, found, formats, is_foreign=is_present and key in self._foreign, state=state)
+        is_foreign = key in self._foreign if is_present else found[0] == FOREIGN_REV
+        return values.render_value(request, found, formats, is_foreign=is_foreign, state=state)
 
     def _store_at(self, revision: Revision) -> Store | PastView:
         return self._replica.past_views.at(revision, now=time.monotonic())

@@ -538,7 +538,7 @@ class Follower:
                 self.foreign_records += count
             if leader_offset is not None:
                 is_foreign = find_foreign(batch.records, leader_offset=leader_offset)
-                events = self.recorder.history.without_foreign(events, is_foreign)
+                events = self.recorder.history.convert_foreign(events, is_foreign)
         return control_records, events
 
     async def ask_end(self) -> Position:

@@ -100,7 +100,7 @@ async def test_a_foreign_record_gets_one_event_when_the_leader_rewrites_it(
     event = {"type": "put", "key": "foreign", "value": "1", "version": revision, "previous": None}
     assert await watch.transactions(until=revision) == [{"revision": revision, "events": [event]}]
     past = await (await connect(follower)).ask("GET", f"/v1/kv/foreign?revision={revision - 1}")
-    assert past.problem == "key-not-found"
+    assert (past.body, past.header("etag")) == (b"1", 'W/"0"')
 
 
 async def test_watches_and_leases_outlast_the_leader(store: LedStore, connect: Connect) -> None:

@@ -106,16 +106,37 @@ def test_no_state_is_known_before_the_history_or_inside_a_step_that_may_lack_rec
             views.at(Revision(revision), now=0.0)
 
 
-def test_a_foreign_record_is_in_no_past_view_and_is_not_the_previous_value_of_its_rewrite() -> None:
-    made, events = RecordedStore(), list[Event]()
+def write_foreign(made: RecordedStore, key: bytes, value: bytes | None) -> None:
+    events = list[Event]()
+    made.store.apply([(Offset(50), key, value, None)], events)
+    made.history.add(made.history.convert_foreign(events, [True]), made.history.revision)
+
+
+def test_past_views_count_a_foreign_record_as_a_part_of_the_last_revision_before_it() -> None:
+    made = RecordedStore()
     views = PastViews(made.store, made.history)
     made.commit({b"a": b"1", b"b": b"1"})
     made.commit({b"c": b"2"})
-    made.store.apply([(Offset(50), b"a", b"foreign", None), (Offset(51), b"b", None, None)], events)
-    assert made.history.without_foreign(events, [True, True]) == []
     assert content_at(views, 1) == [b"a=1", b"b=1"]
-    rewrite = (b"a", b"3", b"foreign", made.store.get(b"a"))
-    assert made.history.without_foreign([rewrite], [False]) == [(b"a", b"3", b"foreign", (b"1", b"1"))]
+    write_foreign(made, b"a", b"foreign")
+    write_foreign(made, b"b", None)
+    made.commit({b"d": b"3"})
+    write_foreign(made, b"a", b"later")
+    assert content_at(views, 1) == [b"a=1", b"b=1"]
+    assert content_at(views, 2) == [b"a=foreign", b"c=2"]
+
+
+def test_watches_skip_a_foreign_record_also_as_the_previous_value_of_its_rewrite() -> None:
+    made = RecordedStore()
+    made.commit({b"a": b"1"})
+    write_foreign(made, b"a", b"foreign")
+    rewrite = (b"a", b"2", b"foreign", made.store.get(b"a"))
+    made.history.add(made.history.convert_foreign([rewrite], [False]), Revision(2))
+    found, _ = made.feeds.read(made.feeds.open(((b"", None),)), Revision(0), with_previous=True)
+    assert [changes.events for changes in found] == [
+        [(b"a", b"1", b"1", None)],
+        [(b"a", b"2", b"foreign", (b"1", b"1"))],
+    ]
 
 
 def test_reads_far_in_the_past_are_refused_above_their_rate(monkeypatch: pytest.MonkeyPatch) -> None:
