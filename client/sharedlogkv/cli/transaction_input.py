@@ -41,7 +41,7 @@ def parse_transaction(data: bytes) -> Transaction:
         )
     except json.JSONDecodeError as error:
         raise CommandFailed(f"the transaction is not JSON: {error}", ExitStatus.USAGE) from error
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise CommandFailed(f"the transaction is not valid: {error}", ExitStatus.USAGE) from error
 
 

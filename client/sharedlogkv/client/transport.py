@@ -129,6 +129,11 @@ class Transport:
             raise ValueError("a store needs at least one URL, and each must begin with http:// or https://")
         if any(url.user or url.password or url.query_string for url in parsed):
             raise ValueError("the URL of a store has no credentials and no query; use bearer_token")
+        for host in (url.raw_host or "" for url in parsed):
+            try:
+                host.encode("idna")  # as the resolver does later
+            except UnicodeError as error:
+                raise ValueError(f"{host!r} is not a host name: a part between dots is empty or too long") from error
         self._urls = [str(url).rstrip("/") for url in parsed]
         self._endpoint = 0
         self._bearer_token = bearer_token

@@ -60,6 +60,7 @@ def test_wrong_arguments_end_with_status_2(words: list[str]) -> None:
     [
         ({}, "set SLKV_URL"),
         ({"SLKV_URL": "localhost:8080"}, "must begin with http"),
+        ({"SLKV_URL": "http://a..b"}, "'a..b' is not a host name"),
         ({**URL, "SLKV_TOKEN": "s3cret\nword"}, "SLKV_TOKEN must contain only the token"),
         ({**URL, "SLKV_TOKEN_FILE": "/no/file"}, "can't read the token from /no/file"),
         ({**URL, "SLKV_CA_FILE": __file__}, "can't load"),
@@ -100,6 +101,7 @@ def test_a_transaction_has_the_form_of_the_http_api() -> None:
     ("document", "message"),
     [
         (b"", "not JSON"),
+        pytest.param(b"[" * 100_000, "not valid", id="nested too deeply"),
         (b"[]", "expected an object"),
         (b'{"iff": []}', "'iff' is not expected"),
         (b'{"if": [{"key": "a", "exists": true}], "if": []}', "repeats"),
