@@ -692,7 +692,7 @@ components:
       in: query
       description: |
         Wait at most this long, up to `5m`, until the key differs from `If-None-Match`. Needs that header, in which
-        `"0"` stands for a missing key. Not together with `revision`.
+        `"0"` stands for a missing key. Not together with `revision`. A change of the access rules ends the wait early.
       schema: {$ref: "#/components/schemas/Duration"}
     format:
       name: format
@@ -753,8 +753,8 @@ components:
   headers:
     Filter:
       description: |
-        A hash of the parts of the range that the caller may read. Absent if the caller may read the whole range. Pages
-        and watches of a range only fit together if it is equal.
+        A hash of the parts of the range that the caller may read. Absent if the caller may read the whole range. If it
+        differs between two pages, or between a list and its watch, the access rules have changed: list again.
       schema:
         type: string
     Lease:
@@ -1012,8 +1012,8 @@ components:
                 items: {$ref: "#/components/schemas/Item"}
     WatchLine:
       description: |
-        The first line has `complete`. A transaction has `events`. A progress line has only `revision` and
-        `stalenessMs`, and lacks `stalenessMs` while the watch catches up. A line with `error` is the last one.
+        The first line has `complete`. A transaction has `events`. A progress line has `revision`, and also
+        `stalenessMs` once the watch has caught up. A line with `error` is the last one.
       type: object
       additionalProperties: false
       properties:

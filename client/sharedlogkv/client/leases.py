@@ -97,7 +97,7 @@ class Leases:
                 await self._try_revoke(lease, remaining_seconds)
 
     async def _postpone_timeout(self, lease: HeldLease, timeout: asyncio.Timeout) -> None:
-        """Postpone `timeout` after each confirmed keepalive. Trigger it at once if the lease has ended."""
+        """Postpone `timeout` after each confirmed keepalive. Trigger it at once if the renewal fails for good."""
         try:
             while True:
                 await self._renew(lease)
@@ -117,7 +117,8 @@ class Leases:
 
         Raises:
             LeaseNotFound: the lease has ended.
-            StoreError: the first keepalive failed, or none was confirmed for the TTL and at least the client's timeout.
+            StoreError: the first keepalive failed, or none was confirmed for the TTL or the client's timeout, whichever
+                is longer.
         """
         sent_at = asyncio.get_running_loop().time()
         lease = await self.keep_alive(lease_id)
@@ -130,7 +131,7 @@ class Leases:
         """Wait until the next keepalive is due, and send it until it is confirmed. Raises as `renewals` does."""
         loop, timeout_seconds = asyncio.get_running_loop(), self._transport.timeout_seconds
         await asyncio.sleep(lease._confirmed_at + lease.ttl_seconds * KEEPALIVE_FRACTION - loop.time())
-        # A lease outlasts its TTL during a failover, so a short TTL does not end the attempts.
+        # A failover extends leases, so keep trying after a short TTL.
         deadline = lease._confirmed_at + max(lease.ttl_seconds, timeout_seconds)
         for pause_seconds in backoff_seconds():
             sent_at = loop.time()

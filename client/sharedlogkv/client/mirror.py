@@ -93,6 +93,7 @@ class Mirror(Mapping[str, bytes]):
     async def _load(self) -> Watch:
         """Replace the content, and return the watch that continues it.
 
+        The watch starts before the list, so that it also reports permissions that change during the list.
         Watch and list may reach different replicas, and only one of them may have loaded new access rules.
         """
         watch = await self._watch_stack.enter_async_context(self._create_watch())

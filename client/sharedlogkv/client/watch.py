@@ -77,7 +77,7 @@ class Watch:
     Attributes:
         revision: all changes up to this revision have been delivered. A new watch can continue `after` it.
         complete: False if a change may merge several transactions, because the topic's compaction lag is short.
-        access_filter: as in `Snapshot`. A watch only continues a list with the same value.
+        access_filter: compare it with `Snapshot.access_filter`. If they differ, the rules have changed: list again.
     """
 
     def __init__(

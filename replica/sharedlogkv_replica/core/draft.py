@@ -19,7 +19,7 @@ class Draft:
         entries: the records to append.
         entries_bytes: upper bound of the size of these records.
         scanned_keys: number of keys of the map that `find_keys` and `keys_of_lease` have visited. It never falls.
-        scanned_changes: the same for the keys that this batch has changed, even if the change was undone.
+        scanned_changes: number of this batch's changed keys that these methods have visited, including undone ones.
         size_bytes: `Store.size_bytes` after the batch.
         creates_key_or_lease: True if a change since `begin` has created a key or a lease.
         leases_that_lost_keys: the leases that a key has left since `begin`.

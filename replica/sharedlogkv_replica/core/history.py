@@ -84,7 +84,7 @@ class History:
         limit_bytes: limit of `size_bytes`.
         has_every_change: False if the topic has a short compaction lag, so that revisions may be merged.
         events: the events. Readers ignore those at or below `oldest_revision`.
-        dropped_events: number of events that were removed from the front of `events`.
+        dropped_event_count: number of events that were removed from the front of `events`.
         size_bytes: approximate memory of the events.
         revision: revision of the map.
         oldest_revision: the history has all events after this revision.
@@ -97,7 +97,7 @@ class History:
         self.limit_bytes = limit_bytes
         self.has_every_change = True
         self.events: Final[list[Event]] = []
-        self.dropped_events = self.size_bytes = 0
+        self.dropped_event_count = self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
         self.hidden_by_foreign: Final[dict[bytes, Versioned | None]] = {}
         self.restarts = 0
@@ -153,7 +153,10 @@ class History:
         self._merged.append(merged)
 
     def verify_previous(self, events: list[Event]) -> None:
-        """Check the previous values of a leader's events, applied while the map may have lacked records."""
+        """Check the previous values of a leader's events, applied while the map may have lacked records.
+
+        An undo-only event always fails the check, because a foreign record has no header that names its predecessor.
+        """
         for event in reversed(events):
             _, rev, value, previous = event
             previous_rev = None if previous is None else previous[0]
@@ -164,8 +167,14 @@ class History:
     def convert_foreign(self, events: list[Event], is_foreign: Sequence[bool]) -> list[Event]:
         """Return the next events of the map in the form that `add` needs.
 
-        A foreign record becomes an undo-only event. A write that replaces a foreign record becomes two events: an
-        undo-only event with the foreign value as its previous value, and an ordinary event with the value before that.
+        | the record | replaces | undo-only event, with the previous value | ordinary event, with the previous value |
+        |---|---|---|---|
+        | foreign | an ordinary value | the replaced value | none |
+        | foreign | a foreign value | the foreign value | none |
+        | ordinary | a foreign value | the foreign value | the last ordinary value |
+        | ordinary | an ordinary value | none | the replaced value |
+
+        An undo-only event has the revision of its own record, or else of the last ordinary record before it.
         """
         hidden, converted = self.hidden_by_foreign, list[Event]()
         revision = max(self.oldest_revision, revision_of_event(self.events[-1]) if self.events else 0)
@@ -199,14 +208,14 @@ class History:
         for event in self.events[:count]:
             self.size_bytes -= _size_bytes(event)
         del self.events[:count]
-        self.dropped_events += count
+        self.dropped_event_count += count
         del self._merged[: bisect_right(self._merged, revision, key=itemgetter(1))]
         self.oldest_revision = max(self.oldest_revision, revision)
 
     def restart(self, revision: Revision) -> None:
         """Drop all events, and begin again at `revision`, which the map has now."""
         self.restarts += 1
-        self.dropped_events += len(self.events)
+        self.dropped_event_count += len(self.events)
         self.events.clear()
         self._merged.clear()
         self.size_bytes = 0

@@ -46,7 +46,7 @@ class PastView:
 
     def _find_first_new_event(self) -> int:
         history = self._history
-        return max(index_after(history.events, self._revision), self._seen_events - history.dropped_events)
+        return max(index_after(history.events, self._revision), self._seen_events - history.dropped_event_count)
 
     def update(self) -> None:
         """Undo the events since the last call."""
@@ -56,7 +56,7 @@ class PastView:
                 self._deleted.append(key)
         if len(self._deleted) > deleted_before:
             self._deleted.sort()
-        self._seen_events = history.dropped_events + len(history.events)
+        self._seen_events = history.dropped_event_count + len(history.events)
 
     def get_visible(self, key: bytes) -> Versioned | None:
         """Return header and value of a key, as `Store.get_visible` does; None if it did not exist."""

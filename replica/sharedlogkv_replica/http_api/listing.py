@@ -102,7 +102,7 @@ def decode_cursor(cursor: bytes) -> tuple[Revision, bytes]:
 def filter_header(caller: Caller, key_range: KeyRange) -> bytes:
     """Return a hash of the readable parts of a range as a header line; nothing if `caller` may read the whole range.
 
-    Rules change, and replicas load them at different times. Pages and watches only fit together if their hash is equal.
+    Rules change, and replicas load them at different times. Clients compare the hash to detect this.
     """
     ranges = allowed_ranges(caller, Action.READ, *key_range)
     if ranges == [key_range]:

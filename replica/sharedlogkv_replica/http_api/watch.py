@@ -167,7 +167,7 @@ class WatchStream:
     def _report_revision(self) -> bytes:
         """Return a line with only the revision, if one is due.
 
-        A search of the history can take long. A client would leave a silent watch, and begin the same search again.
+        A search of the history can take long. Without lines, a client would time out, and begin the search again.
         """
         now = time.monotonic()
         if now < self._revision_due_at:

@@ -232,7 +232,7 @@ class FrameSplitter:
 
 
 class Outbox:
-    """Collects messages, and groups them into frames. It is true while it has a message.
+    """Collects messages, and groups them into frames. An empty outbox is falsy.
 
     A frame is encoded only when it is taken. Until then, its messages share their keys and values with the map.
     """
