@@ -165,16 +165,13 @@ class History:
                 return
 
     def convert_foreign(self, events: list[Event], is_foreign: Sequence[bool]) -> list[Event]:
-        """Return the next events of the map in the form that `add` needs.
+        """Return the next events of the map, with undo-only events in place of the foreign records.
 
-        | the record | replaces | undo-only event, with the previous value | ordinary event, with the previous value |
-        |---|---|---|---|
-        | foreign | an ordinary value | the replaced value | none |
-        | foreign | a foreign value | the foreign value | none |
-        | ordinary | a foreign value | the foreign value | the last ordinary value |
-        | ordinary | an ordinary value | none | the replaced value |
+        A foreign record becomes an undo-only event at the revision of the last ordinary record.
 
-        An undo-only event has the revision of its own record, or else of the last ordinary record before it.
+        An ordinary record that replaces a foreign value becomes two events. Past reads use the first, which is
+        undo-only and has the foreign value as its previous value. Watches use the second, which has the last ordinary
+        value instead.
         """
         hidden, converted = self.hidden_by_foreign, list[Event]()
         revision = max(self.oldest_revision, revision_of_event(self.events[-1]) if self.events else 0)
