@@ -147,9 +147,10 @@ class PeerClientConnection(asyncio.Protocol):
         if not self._is_authenticated or self._is_aborted or transport is None or transport.is_closing():
             return
         self._sent = self._next
-        data = self._outbox.pop_frames()
-        self._counters.sent_bytes += len(data)
-        transport.write(data)
+        while self._outbox:
+            frame = self._outbox.pop_frame()
+            self._counters.sent_bytes += len(frame)
+            transport.write(frame)
 
     def _close_if_idle(self) -> None:
         if self._is_closing and not self._handlers and self._transport is not None:

@@ -263,11 +263,6 @@ class Outbox:
         """Remove the oldest frame, and return it as bytes to send."""
         return encode_frame(self._frames.popleft())
 
-    def pop_frames(self) -> bytes | bytearray:
-        """Return all collected messages as bytes to send, and empty the outbox."""
-        frames = [self.pop_frame() for _ in range(len(self._frames))]
-        return frames[0] if len(frames) == 1 else b"".join(frames)
-
 
 def response_bound_bytes(response: PeerResponse) -> int:
     """Return an upper bound of the encoded size of `response`."""

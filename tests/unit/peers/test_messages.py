@@ -249,7 +249,10 @@ def test_an_outbox_makes_no_frame_above_the_limit_of_the_peer() -> None:
     for size in sizes:
         write = put(bytes(4096), bytes(size))
         outbox.add(WriteRequest(write, timeout_seconds=1), transaction_bound_bytes(write))
-    frames = payloads(outbox.pop_frames(), limit_bytes=frame_limit_bytes(1 << 20))
+    data = b""
+    while outbox:
+        data += outbox.pop_frame()
+    frames = payloads(data, limit_bytes=frame_limit_bytes(1 << 20))
     assert sum(len(decode_requests(frame)) for frame in frames) == len(sizes)
     assert sum(len(frame) > FRAME_TARGET_BYTES for frame in frames) == 1
 
@@ -258,5 +261,5 @@ def test_add_returns_whether_the_outbox_was_empty() -> None:
     outbox = Outbox()
     assert outbox.add(ReadIndexRequest())
     assert not outbox.add(ReadIndexRequest())
-    outbox.pop_frames()
+    outbox.pop_frame()
     assert outbox.add(ReadIndexRequest())
