@@ -69,7 +69,8 @@ def evaluate(snapshot: Snapshot) -> Decision | None:
     backoff = min(MAX_BACKOFF_SECONDS, max(FIRST_BACKOFF_SECONDS, 2 * snapshot.state.backoff_seconds))
     message = (
         f"scaling from {trial.origin} to {trial.target} replicas did not relieve the older replicas: scaling back, "
-        f"with no new attempt for {backoff:.0f} s. Do clients spread their connections over all replicas?"
+        f"with no new attempt for {backoff:.0f} s. Let clients open new connections regularly. If most clients are in "
+        "one zone, set spec.service.trafficDistribution to None"
     )
     state = replace(snapshot.state, trial=None, backoff_seconds=backoff, blocked_until=snapshot.now + backoff)
     fresh = [pod for pod in snapshot.observation.pods if pod.name not in trial.pods and not pod.is_leader]
