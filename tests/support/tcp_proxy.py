@@ -11,7 +11,8 @@ from dataclasses import dataclass, field
 from typing import Final
 
 PRODUCE: Final = 0
-"""The number of the request that appends. Source: the Kafka protocol guide, "API Keys"."""
+FETCH: Final = 1
+"""The numbers of the requests that append and read. Source: the Kafka protocol guide, "API Keys"."""
 
 
 @dataclass(eq=False)

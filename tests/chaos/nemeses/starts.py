@@ -14,7 +14,7 @@ from tests.chaos.history import operations
 from tests.chaos.replicas import Replica
 from tests.chaos.scene import TOPIC_CONFIG, NoEffect, Scene
 from tests.chaos.sessions import Sessions
-from tests.support.tcp_proxy import TcpProxy, tcp_proxy
+from tests.support.tcp_proxy import FETCH, TcpProxy, tcp_proxy
 from tests.support.waiting import DeadlinePassed
 from tests.testbed import layout, network
 
@@ -26,21 +26,23 @@ _KEYS_IN_USE: Final = 40
 
 
 async def start_slow_replica(scene: Scene) -> str:
-    """Start a replica that gets little processor time, and none until compaction has overtaken its replay."""
+    """Start a replica, stop it until compaction has overtaken its replay, and then give it little processor time."""
     replica, sessions = scene.spare, Sessions(scene.clients, scene.replicas)
     await sessions.write()
-    scene.note(f"start {replica.name} with a fifth of the processor time")
-    replica.start()
-    async with _stopping_at_end(scene, replica):
-        async with _slowed(replica):
-            await scene.until(lambda: replica.has_logged("replay started"), "a replay", every_seconds=0.005)
-        scene.note(f"  SIGSTOP {replica.name} as its replay begins")
-        replica.signal(signal.SIGSTOP)
-        await sessions.overwrite()
-        await scene.until_compacted(sessions.values)
-        async with sessions.reading_at(replica), _slowed(replica):
-            await _use(scene, replica)
-        seconds = replica.status()["replay"]["seconds"]
+    async with _proxy_to_brokers(scene, replica) as (proxy, launcher):
+        proxy.lose_answers_to = FETCH  # Otherwise the replay could end before the signal arrives.
+        scene.note(f"start {replica.name}, and SIGSTOP it as its replay begins")
+        replica.start(launcher=launcher)
+        async with _stopping_at_end(scene, replica):
+            await scene.until(lambda: replica.has_logged("replay started"), "a replay")
+            replica.signal(signal.SIGSTOP)
+            proxy.lose_answers_to = None
+            await sessions.overwrite()
+            await scene.until_compacted(sessions.values)
+            scene.note(f"  {replica.name} continues with a fifth of the processor time")
+            async with sessions.reading_at(replica), _slowed(replica):
+                await _use(scene, replica)
+            seconds = replica.status()["replay"]["seconds"]
     if seconds < _COMPACTION_LAG_SECONDS:
         raise NoEffect(f"the replay took only {seconds:.1f} s")
     return f"compaction removed records during a replay of {seconds:.0f} s"
