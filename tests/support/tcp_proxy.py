@@ -1,6 +1,7 @@
 """A TCP proxy between a client and a broker or a replica. It loses, holds back, cuts or damages what they send.
 
-`lose_answers_to` needs a client that has only one request in flight on each connection, like the replica's writer.
+`lose_answers_to` attributes each answer to the latest request of its connection. This is exact for the replica's
+writer, which has one request in flight. It is nearly exact for a consumer, which sends little besides Fetch.
 """
 
 import asyncio
@@ -10,9 +11,9 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from typing import Final
 
+# Kafka's API keys. Source: the Kafka protocol guide, "API Keys".
 PRODUCE: Final = 0
 FETCH: Final = 1
-"""The numbers of the requests that append and read. Source: the Kafka protocol guide, "API Keys"."""
 
 
 @dataclass(eq=False)

@@ -1,9 +1,9 @@
 """Client side of one connection between replicas: the handshake, then requests out and responses in.
 
-All requests of one turn of the event loop are sent in one write. Each response is passed directly to its handler,
-without a task or a future. The callers watch their own deadlines. A connection without a received byte for
-`PeerLimits.idle_ticks` is closed. The report that is sent at each tick makes sure that a healthy peer has something to
-answer.
+The requests of one turn of the event loop are grouped into frames, and sent at its end. Each response is passed
+directly to its handler, without a task or a future. The callers watch their own deadlines. A connection without a
+received byte for `PeerLimits.idle_ticks` is closed. The report that is sent at each tick makes sure that a healthy peer
+has something to answer.
 
 Requests are sent only while `is_ready`, except for the reports. Each handler is called once: with the response, or when
 the connection ends.

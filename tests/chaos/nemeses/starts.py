@@ -26,11 +26,15 @@ _KEYS_IN_USE: Final = 40
 
 
 async def start_slow_replica(scene: Scene) -> str:
-    """Start a replica, stop it until compaction has overtaken its replay, and then give it little processor time."""
+    """Start a replica, and pause it until compaction has removed records that it has not read. Then resume it slowly.
+
+    Until the pause, a proxy drops the answers to Fetch, so that the replay can't finish earlier. After the pause, the
+    replica's request has timed out, and it fetches again.
+    """
     replica, sessions = scene.spare, Sessions(scene.clients, scene.replicas)
     await sessions.write()
     async with _proxy_to_brokers(scene, replica) as (proxy, launcher):
-        proxy.lose_answers_to = FETCH  # Otherwise the replay could end before the signal arrives.
+        proxy.lose_answers_to = FETCH
         scene.note(f"start {replica.name}, and SIGSTOP it as its replay begins")
         replica.start(launcher=launcher)
         async with _stopping_at_end(scene, replica):
@@ -40,7 +44,7 @@ async def start_slow_replica(scene: Scene) -> str:
             await sessions.overwrite()
             await scene.until_compacted(sessions.values)
             scene.note(f"  {replica.name} continues with a fifth of the processor time")
-            async with sessions.reading_at(replica), _slowed(replica):
+            async with sessions.reading_at(replica), _slowed(replica):  # sends SIGCONT
                 await _use(scene, replica)
             seconds = replica.status()["replay"]["seconds"]
     if seconds < _COMPACTION_LAG_SECONDS:

@@ -1,7 +1,8 @@
 """Verifies that a scale-up relieved the older replicas, and undoes it otherwise.
 
-A scale-up only helps if requests spread to the new replicas. It fails if clients keep their connections, or if the
-bottleneck is elsewhere. After a failed trial, scale-ups back off exponentially.
+A scale-up only helps if requests spread to the new replicas. It fails if clients keep their connections, if the
+Service keeps their traffic in one zone, or if the bottleneck is elsewhere. After a failed trial, scale-ups back off
+exponentially.
 """
 
 from dataclasses import replace
@@ -70,7 +71,7 @@ def evaluate(snapshot: Snapshot) -> Decision | None:
     message = (
         f"scaling from {trial.origin} to {trial.target} replicas did not relieve the older replicas: scaling back, "
         f"with no new attempt for {backoff:.0f} s. Let clients open new connections regularly. If most clients are in "
-        "one zone, set spec.service.trafficDistribution to None"
+        'one zone, set spec.service.trafficDistribution to "None"'
     )
     state = replace(snapshot.state, trial=None, backoff_seconds=backoff, blocked_until=snapshot.now + backoff)
     fresh = [pod for pod in snapshot.observation.pods if pod.name not in trial.pods and not pod.is_leader]
