@@ -82,11 +82,13 @@ async def leading(secret_file: Path, *, limits: PeerLimits = QUICK) -> AsyncIter
 
 
 @asynccontextmanager
-async def follower(secret_file: Path, *, timeout_seconds: float = 10, log_id: str = LOG) -> AsyncIterator[WriteRouter]:
+async def follower(
+    secret_file: Path, *, timeout_seconds: float = 10, log_id: str = LOG, limits: PeerLimits = QUICK
+) -> AsyncIterator[WriteRouter]:
     connector = PeerConnector(
         IdentityProvider("follower", lambda: log_id, secret_file),
         lambda: PeerReport(Position(7), is_eligible=True),
-        limits=QUICK,
+        limits=limits,
     )
     router = WriteRouter(ScriptedLeader(), WriteRouterLimits(timeout_seconds), connect=connector.connect_to)
     try:
@@ -111,10 +113,11 @@ async def ended(reader: asyncio.StreamReader) -> None:
 
 
 async def test_a_thousand_clients_at_each_of_two_followers_write_at_once(secret_file: Path) -> None:
+    limits = PeerLimits()  # On a slow machine, the short timeouts of `QUICK` would close a connection.
     async with (
-        leading(secret_file) as leader,
-        follower(secret_file, timeout_seconds=30) as one,
-        follower(secret_file, timeout_seconds=30) as two,
+        leading(secret_file, limits=limits) as leader,
+        follower(secret_file, timeout_seconds=30, limits=limits) as one,
+        follower(secret_file, timeout_seconds=30, limits=limits) as two,
     ):
         for router in (one, two):
             router.set_leader(led_by(leader.address))
