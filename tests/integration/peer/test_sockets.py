@@ -135,6 +135,15 @@ async def test_large_values_pass_both_ways_of_pressure(secret_file: Path) -> Non
         assert set(leader.service.taken) == {put(n, size=1 << 20) for n in range(60)}
 
 
+async def test_writes_that_need_several_frames_are_all_sent_without_a_tick(secret_file: Path) -> None:
+    limits = PeerLimits(tick_seconds=3600)
+    async with leading(secret_file, limits=limits) as leader, follower(secret_file, limits=limits) as router:
+        router.set_leader(led_by(leader.address))
+        assert await router.write(put(0)) == written(1)
+        results = await asyncio.gather(*(router.write(put(n, size=1 << 20)) for n in (1, 2, 3)))
+        assert results == [written(2), written(3), written(4)]
+
+
 async def test_a_leader_that_comes_back_at_its_address_gets_what_waited(secret_file: Path) -> None:
     async with leading(secret_file) as leader, follower(secret_file) as router:
         router.set_leader(led_by(leader.address))
