@@ -10,6 +10,16 @@ delivers the same committed records, only later. No rule of the replica depends 
 comes from the partition's leader, and a late heartbeat only makes a new leader wait longer. If the broker lacks our
 position, librdkafka asks the partition's leader before it reports lost records.
 
+A consumer checks whether a new leader of the partition has lost the last record that was read (KIP-320). For this it
+needs the record's leader epoch, so the reader passes the epoch on to its next consumer. A new reader has no epoch until
+it has read a record.
+
+librdkafka can deadlock if a broker leaves the cluster during this check
+(https://github.com/confluentinc/librdkafka/issues/5476). Any call to that consumer may then block forever. A watchdog
+abandons the thread, the reader raises `LogUnavailable`, and the follower creates a new reader. `Consumer.position` and
+`Consumer.assign` hold the GIL while they block, which would freeze the whole process. So the reader never calls
+`position`, and calls `assign` only on a consumer that is new or has just delivered a message.
+
 The consumer is assigned its partition directly. librdkafka requires a group id, so it gets one, but it never joins this
 group and never commits offsets. Errors about the group are therefore ignored.
 """
@@ -17,6 +27,7 @@ group and never commits offsets. Errors about the group are therefore ignored.
 import asyncio
 import collections
 import concurrent.futures
+import contextlib
 import logging
 import math
 import threading
@@ -62,6 +73,11 @@ connection. This helps if the record was damaged on its way. If it is damaged on
 lead by then."""
 DAMAGE_PAUSE_SECONDS: Final = 0.2
 
+HANG_CHECK_SECONDS: Final = 1.0
+MISSED_CHECKS_LIMIT: Final = 5
+"""The thread is abandoned after this many checks in a row in which it has neither finished a poll nor waited for the
+event loop. The watchdog counts checks instead of seconds, because the clock also advances in a suspended process."""
+
 
 class KafkaReader:
     """One pass through one partition. Create a new reader for each pass.
@@ -105,9 +121,10 @@ class KafkaReader:
         self._stopping = threading.Event()
         self._ended: concurrent.futures.Future[BaseException | None] = concurrent.futures.Future()
         self._is_unreachable = False
+        self._was_thread_active = False  # set by the thread, cleared by `_run_watchdog`
         # used by the thread:
         self._stalls = StallDetector()
-        self._last_read = TopicPartition(topic, PARTITION)  # position and leader epoch of the previous consumer
+        self._resume_at: tuple[int, int | None] | None = None  # the offset after the last record, and its leader epoch
         self._has_failed = False  # an error came, and no record since
         self._damaged_offset = -1  # the last record that could not be decoded
         self._damaged_since = math.inf  # the time of the first attempt to read it
@@ -119,7 +136,7 @@ class KafkaReader:
         Raises:
             LogTruncated: the log does not have the next position.
             LogRefused: the topic is gone, or we lack the rights.
-            LogUnavailable: the client or its thread failed. A new reader may succeed.
+            LogUnavailable: the client or its thread failed, or the thread hangs. A new reader may succeed.
         """
         thread = threading.Thread(target=self._run, name=f"read {self._topic}", daemon=True)
         try:
@@ -128,6 +145,8 @@ class KafkaReader:
             raise LogUnavailable(f"the log can't be read: {error}") from error
         ended = asyncio.wrap_future(self._ended)
         ended.add_done_callback(lambda _: self._arrived.set())
+        watchdog = asyncio.create_task(self._run_watchdog(), name="reader-watchdog")
+        ended.add_done_callback(lambda _: watchdog.cancel())
         try:
             while not self._stopping.is_set():
                 while self._handed_over and not self._stopping.is_set():
@@ -159,6 +178,21 @@ class KafkaReader:
         if self._is_unreachable:
             self._is_unreachable = False
             logger.info("the log is reachable again", extra={"topic": self._topic})
+
+    async def _run_watchdog(self) -> None:
+        """End the reading with an error once the thread hangs. A thread can't be killed, so it is left behind."""
+        missed_checks = 0
+        while missed_checks < MISSED_CHECKS_LIMIT:
+            self._was_thread_active = False
+            await asyncio.sleep(HANG_CHECK_SECONDS)
+            missed_checks = 0 if self._was_thread_active else missed_checks + 1
+        logger.warning("the Kafka consumer hangs and is abandoned", extra={"topic": self._topic})
+        self._end(TimeoutError("the Kafka consumer hangs"))
+
+    def _end(self, failure: BaseException | None) -> None:
+        """Tell `batches` that no more batches will come. Only the first call has an effect."""
+        with contextlib.suppress(concurrent.futures.InvalidStateError):
+            self._ended.set_result(failure)
 
     def _count(self, decoded: Decoded) -> Batch | None:
         """Count a decoded batch; return it, or None if the position has not moved."""
@@ -193,7 +227,7 @@ class KafkaReader:
         except BaseException as error:  # `batches` raises it to its caller
             failure = error
             logger.warning("reading failed", extra={"topic": self._topic}, exc_info=error)
-        self._ended.set_result(failure)
+        self._end(failure)
 
     def _consume(self) -> None:
         position = self._position
@@ -211,10 +245,11 @@ class KafkaReader:
         consumer = Consumer({**PROPERTIES, **own, **self._security.client_properties(credentials)}, logger=_Quiet())
         self._has_failed = False
         try:
-            self._seek(consumer, position)
+            self._assign(consumer, *(self._resume_at or (position, None)))
             begins_later = False
             while not self._stopping.is_set() and zone == self._choose_zone():
                 first = consumer.poll(POLL_SECONDS)
+                self._was_thread_active = True
                 if first is None:
                     if self._has_failed and self._security.has_changed_since(credentials):
                         logger.info("the Kafka credentials have changed", extra={"topic": self._topic})
@@ -230,10 +265,13 @@ class KafkaReader:
                 if isinstance(decoded.failure, LogTruncated) and position == START and not begins_later:
                     # Offset 0 is gone, so seek to the log's beginning. Doing this at once would delay every start by
                     # half a second, for which the client itself waits.
-                    self._seek(consumer, OFFSET_BEGINNING)
+                    self._assign(consumer, OFFSET_BEGINNING)
                     begins_later = True
                     continue
                 position = decoded.batch.position
+                if decoded.batch.records:
+                    last_offset, _, _, _ = decoded.batch.records[-1]
+                    self._resume_at = last_offset + 1, decoded.last_leader_epoch
                 if decoded.undecodable is None:
                     self._hand_over(decoded)
                     continue
@@ -244,10 +282,8 @@ class KafkaReader:
                 after = Batch(decoded.batch.records, Position(position + 1), decoded.batch.timestamp_ms)
                 self._hand_over(Decoded(after, f"{position}: {decoded.undecodable}", decoded.errors))
                 position = after.position
-                self._seek(consumer, position)
-            [last_read] = consumer.position([TopicPartition(self._topic, PARTITION)])
-            if last_read.offset >= 0:
-                self._last_read = last_read
+                self._resume_at = None  # otherwise the next consumer would read the skipped record again
+                self._assign(consumer, position)
         finally:
             try:
                 consumer.close()
@@ -273,13 +309,13 @@ class KafkaReader:
         self._skipped_end = position + 1
         return True
 
-    def _seek(self, consumer: Consumer, offset: int) -> None:
-        # With the leader epoch, a new consumer notices if a new leader has other records below the offset (KIP-320).
-        continues = offset == self._last_read.offset
-        consumer.assign([self._last_read if continues else TopicPartition(self._topic, PARTITION, offset)])
+    def _assign(self, consumer: Consumer, offset: int, leader_epoch: int | None = None) -> None:
+        epoch = -1 if leader_epoch is None else leader_epoch  # the library does not accept None
+        consumer.assign([TopicPartition(self._topic, PARTITION, offset, leader_epoch=epoch)])
 
     def _hand_over(self, decoded: Decoded) -> None:
         while not self._room.acquire(timeout=POLL_SECONDS):
+            self._was_thread_active = True  # waiting for the event loop is not a hang
             if self._stopping.is_set():
                 return
         self._loop.call_soon_threadsafe(self._on_handed_over, decoded)

@@ -56,6 +56,12 @@ def test_the_end_of_the_partition_moves_the_position_past_invisible_entries() ->
     assert (decoded.batch.position, decoded.batch.records, decoded.batch.timestamp_ms) == (8, [], 0)
 
 
+def test_a_record_below_the_position_shows_that_the_log_was_truncated() -> None:
+    decoded = decode([record(8), record(9)], Position(9))
+    assert isinstance(decoded.failure, LogTruncated)
+    assert (decoded.batch.records, decoded.batch.position) == ([], 9)
+
+
 def test_records_after_a_reported_end_are_decoded() -> None:
     decoded = decode([event(KafkaError._PARTITION_EOF, 5), record(5), record(6)], Position(5))
     assert [offset for offset, *_ in decoded.batch.records] == [5, 6]

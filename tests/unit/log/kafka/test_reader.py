@@ -1,8 +1,9 @@
-"""If the client or its thread fails, reading ends with `LogUnavailable`."""
+"""The reader with a client that fails, hangs, stalls, or delivers damaged records."""
 
+import asyncio
 import logging
 import threading
-from collections.abc import Mapping, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import aclosing
 from pathlib import Path
 from typing import Never
@@ -10,14 +11,19 @@ from typing import Never
 import pytest
 from confluent_kafka import KafkaError, KafkaException, Message, TopicPartition
 
-from sharedlogkv_replica.core.records import START
+from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
+from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka import reader as kafka_reader
+from sharedlogkv_replica.log.kafka import stall_detector
 from sharedlogkv_replica.log.kafka.log import KafkaLocation, KafkaLog
 from sharedlogkv_replica.log.kafka.protocol import Address
-from sharedlogkv_replica.log.kafka.security import KafkaSecurity
+from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
+from tests.support.eventually import eventually
 
 LOCATION = KafkaLocation([Address("127.0.0.1", 1)], "t")
+TIMEOUT_SECONDS = 15.0
+HANG_SECONDS = 2 * TIMEOUT_SECONDS  # limited, so that a reader that waits for its thread fails the test
 
 
 class FailingConsumer:
@@ -40,9 +46,6 @@ class FailingConsumer:
     def consume(self, _count: int, _timeout: float) -> Sequence[Message]:
         self._call("consume")
         return []
-
-    def position(self, partitions: Sequence[TopicPartition]) -> Sequence[TopicPartition]:
-        return partitions
 
     def close(self) -> None:
         if self.close_fails:
@@ -142,14 +145,11 @@ class DamagedConsumer:
             return None
         error = KafkaError(KafkaError._BAD_MSG, "wrong checksum") if offset in self._damaged else None
         return Message(
-            topic="t", partition=0, offset=offset, key=b"%d" % offset, value=b"", timestamp=(2, 1), error=error
+            topic="t", partition=0, offset=offset, key=b"%d" % offset, timestamp=(2, 1), leader_epoch=1, error=error
         )
 
     def consume(self, _count: int, _timeout: float) -> Sequence[Message]:
         return []
-
-    def position(self, partitions: Sequence[TopicPartition]) -> Sequence[TopicPartition]:
-        return partitions
 
     def close(self) -> None:
         pass
@@ -177,7 +177,7 @@ async def test_a_damaged_record_is_read_again_and_skipped_only_if_it_stays_damag
     monkeypatch.setattr(DamagedConsumer, "clients", 0)
     log = KafkaLog(LOCATION)
     read_keys: list[bytes | None] = []
-    async with aclosing(log.read(START)) as reading:
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(log.read(START)) as reading:
         async for batch in reading:
             read_keys += [key for _, key, _, _ in batch.records]
             if batch.position == 5:
@@ -186,3 +186,120 @@ async def test_a_damaged_record_is_read_again_and_skipped_only_if_it_stays_damag
     assert log.counters.undecodable_records == 5 - len(keys)
     assert DamagedConsumer.clients > 1
     await log.close()
+
+
+def build_record(offset: int, *, leader_epoch: int) -> Message:
+    return Message(topic="t", partition=0, offset=offset, key=b"k", timestamp=(2, 1), leader_epoch=leader_epoch)
+
+
+def build_error(offset: int, code: int) -> Message:
+    return Message(topic="t", partition=0, offset=offset, error=KafkaError(code))
+
+
+class ScriptedConsumer:
+    """A consumer that delivers some messages, and then no more.
+
+    Attributes:
+        messages: the messages that were not delivered yet.
+        hanging_call: name of the call that blocks once all messages are delivered; empty if no call blocks.
+        released: ends the blocked call.
+        assignments: offset and leader epoch of each call of `assign`.
+    """
+
+    def __init__(self) -> None:
+        self.messages: list[Message] = []
+        self.hanging_call = ""
+        self.released = threading.Event()
+        self.assignments: list[tuple[int, int | None]] = []
+
+    def assign(self, partitions: Sequence[TopicPartition]) -> None:
+        self.assignments.append((partitions[0].offset, partitions[0].leader_epoch))
+
+    def poll(self, _seconds: float) -> Message | None:
+        if self.messages:
+            return self.messages.pop(0)
+        self.released.wait(HANG_SECONDS if self.hanging_call == "poll" else 0.001)
+        return None
+
+    def consume(self, count: int, _timeout: float) -> Sequence[Message]:
+        taken, self.messages = self.messages[:count], self.messages[count:]
+        return taken
+
+    def close(self) -> None:
+        if self.hanging_call == "close":
+            self.released.wait(HANG_SECONDS)
+
+
+@pytest.fixture
+def consumer(monkeypatch: pytest.MonkeyPatch) -> Iterator[ScriptedConsumer]:
+    """Return the consumer that the reader gets for each connection. Stalls and hangs are noticed sooner than usual."""
+    consumer = ScriptedConsumer()
+    monkeypatch.setattr(kafka_reader, "Consumer", lambda _properties, logger: consumer)
+    monkeypatch.setattr(kafka_reader, "POLL_SECONDS", 0.01)
+    monkeypatch.setattr(kafka_reader, "HANG_CHECK_SECONDS", 0.1)
+    monkeypatch.setattr(stall_detector, "FIRST_TIMEOUT_SECONDS", 0.01)
+    yield consumer
+    consumer.released.set()
+
+
+def build_reader(*, known_end: int) -> kafka_reader.KafkaReader:
+    """Return a reader that starts at offset 7. A `known_end` beyond the last message causes a stall."""
+    return kafka_reader.KafkaReader(
+        "", "t", start=Position(7), counters=LogCounters(), security=PLAINTEXT, known_end=lambda: Position(known_end)
+    )
+
+
+@pytest.mark.parametrize("hanging_call", ["poll", "close"])
+@pytest.mark.asyncio
+async def test_the_log_is_unavailable_if_the_consumer_hangs(consumer: ScriptedConsumer, hanging_call: str) -> None:
+    consumer.messages, consumer.hanging_call = [build_record(7, leader_epoch=3)], hanging_call
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=100).batches()) as batches:
+        assert (await anext(batches)).position == 8
+        with pytest.raises(LogUnavailable, match="the Kafka consumer hangs"):
+            await anext(batches)
+
+
+@pytest.mark.asyncio
+async def test_reading_can_be_stopped_although_the_consumer_hangs(consumer: ScriptedConsumer) -> None:
+    consumer.messages, consumer.hanging_call = [build_record(7, leader_epoch=3)], "close"
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=8).batches()) as batches:
+        assert (await anext(batches)).position == 8
+
+
+@pytest.mark.parametrize("records", [1, 2 * kafka_reader.HANDED_OVER_BATCHES], ids=["idle log", "slow caller"])
+@pytest.mark.asyncio
+async def test_a_thread_that_waits_for_records_or_for_the_caller_is_not_abandoned(
+    monkeypatch: pytest.MonkeyPatch, consumer: ScriptedConsumer, records: int
+) -> None:
+    monkeypatch.setattr(kafka_reader, "BATCH_RECORDS", 1)
+    consumer.messages = [build_record(7 + number, leader_epoch=3) for number in range(records)]
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=0).batches()) as batches:
+        await anext(batches)
+        await asyncio.sleep(3 * kafka_reader.MISSED_CHECKS_LIMIT * kafka_reader.HANG_CHECK_SECONDS)
+        consumer.messages.append(build_record(99, leader_epoch=3))
+        while (await anext(batches)).position != 100:
+            pass
+
+
+@pytest.mark.parametrize(
+    ("messages", "assignment"),
+    [
+        ([build_record(7, leader_epoch=3), build_record(8, leader_epoch=4)], (9, 4)),
+        ([build_record(7, leader_epoch=3), build_error(9, KafkaError._PARTITION_EOF)], (8, 3)),  # 8 is a marker
+        (
+            [build_record(7, leader_epoch=3), build_error(8, KafkaError._BAD_MSG), build_record(9, leader_epoch=4)],
+            (8, 3),
+        ),
+        ([build_error(9, KafkaError._PARTITION_EOF)], (9, None)),
+    ],
+    ids=["records", "a marker follows", "a damaged record follows", "no record"],
+)
+@pytest.mark.asyncio
+async def test_the_next_consumer_continues_after_the_last_record_with_its_leader_epoch(
+    consumer: ScriptedConsumer, messages: Sequence[Message], assignment: tuple[int, int | None]
+) -> None:
+    consumer.messages = list(messages)
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=100).batches()) as batches:
+        await anext(batches)
+        await eventually(lambda: len(consumer.assignments) > 1, what="the next consumer")
+    assert consumer.assignments[:2] == [(7, None), assignment]
