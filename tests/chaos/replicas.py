@@ -19,7 +19,7 @@ from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
 from tests.chaos.wall_clock import WallClock
 from tests.support.replica_http import ReplicaClient
 from tests.support.replica_program import replica_program
-from tests.support.waiting import wait_until
+from tests.support.waiting import DeadlinePassed, wait_until
 from tests.testbed import layout
 
 OWNER: Final = "testbed/chaos/store"
@@ -95,6 +95,7 @@ class Replica:
         """
         setting = self._setting
         variables = [f"{name}={value}" for name, value in self.clock.environment.items()]
+        variables.append("PYTHONFAULTHANDLER=1")  # print all stacks on SIGABRT
         there = [setting.testbed, "sh", "--host", self.host, *launcher, "env", *variables]
         environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_REPLICA_")}
         with self.output.open("ab") as output:
@@ -124,7 +125,7 @@ class Replica:
         return self._process is not None and self._process.poll() is None
 
     def await_ready(self) -> None:
-        """Return when the replica is Ready.
+        """Return when the replica is Ready. On a timeout, send SIGABRT, so that the replica prints its thread stacks.
 
         Raises:
             AssertionError: its process has ended, or it is not Ready in time.
@@ -137,7 +138,11 @@ class Replica:
             with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=2) as client:
                 return client.request("GET", "/readyz").status == 200
 
-        wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=_READY_SECONDS)
+        try:
+            wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=_READY_SECONDS)
+        except DeadlinePassed:
+            self.signal(signal.SIGABRT)
+            raise
 
     def await_position(self, position: int, *, timeout_seconds: float = 60.0) -> None:
         """Return once the replica has applied everything below `position`.
@@ -190,7 +195,7 @@ class Replica:
             return client.map(prefix=prefix.encode())
 
     def signal(self, number: signal.Signals) -> None:
-        """Send a signal to the replica. After SIGKILL and SIGTERM, wait until its process has ended.
+        """Send a signal to the replica. After SIGKILL, SIGTERM and SIGABRT, wait until its process has ended.
 
         Raises:
             subprocess.TimeoutExpired: the process did not end.
@@ -198,7 +203,7 @@ class Replica:
         assert self._process is not None
         assert self.runs, f"{self.name} does not run"
         self._process.send_signal(number)
-        if number in (signal.SIGKILL, signal.SIGTERM):
+        if number in (signal.SIGKILL, signal.SIGTERM, signal.SIGABRT):
             self._process.wait(_STOP_SECONDS)
 
     def end(self) -> None:
