@@ -1,27 +1,18 @@
 """Decodes a sequence of librdkafka's messages: records, and errors in place of records."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Protocol, cast
+from typing import TypeAlias, cast
 
-from confluent_kafka import KafkaError
+from confluent_kafka import KafkaError, Message
 
 from sharedlogkv_replica.core.records import Batch, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, ReplicaError
 from sharedlogkv_replica.log.base import REV_HEADER
 from sharedlogkv_replica.log.kafka.errors import ABSENT, DENIED, GROUP_ERRORS, TRUNCATED, UNDECODABLE, missing_acl
 
-
-class KafkaMessage(Protocol):
-    """A message of librdkafka: a record, or an error in place of a record."""
-
-    def error(self) -> KafkaError | None: ...  # noqa: D102 # the library's
-    def offset(self) -> int | None: ...  # noqa: D102 # the library's
-    def key(self) -> bytes | None: ...  # noqa: D102 # the library's
-    def value(self) -> bytes | None: ...  # noqa: D102 # the library's
-    def headers(self) -> Any: ...  # noqa: D102 # the library's: None, or a list of names and bytes
-    def timestamp(self) -> tuple[int, int]: ...  # noqa: D102 # the library's
-    def leader_epoch(self) -> int | None: ...  # noqa: D102 # the library's
+_Headers: TypeAlias = list[tuple[str, bytes | None]] | None
+"""Headers of a consumed record. The library's type is wider, and makes the compiled decoder slower."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,27 +34,29 @@ class Decoded:
     last_leader_epoch: int | None = None
 
 
-def decode(messages: Sequence[KafkaMessage], position: Position) -> Decoded:
+def decode(messages: Sequence[Message], position: Position) -> Decoded:
     """Return the records in `messages`, and the position after them. `position` is the one before them."""
-    has_errors = any(error is not None for error in map(type(messages[0]).error, messages))
+    has_errors = any(error is not None for error in map(Message.error, messages))
     decoded = _decode_with_errors(messages, position) if has_errors else _decode_records(messages)
     records = decoded.batch.records
-    if records and records[0][0] < position:  # a new consumer reads the markers after the last record again
+    # A new consumer starts after the last record, which may be below `position`. Only transaction markers and aborted
+    # records were in between. A record there shows that the log was truncated and written again.
+    if records and records[0][0] < position:
         failure = LogTruncated(f"the log has lost a transaction marker, and has a record at offset {records[0][0]} now")
         return Decoded(Batch([], position, 0), failure=failure)
     return decoded
 
 
-def _decode_records(messages: Sequence[KafkaMessage]) -> Decoded:
-    kind = type(messages[0])  # a replay would otherwise look up four methods for each record
-    revs = [_find_rev(headers) for headers in map(kind.headers, messages)]
-    columns = map(kind.offset, messages), map(kind.key, messages), map(kind.value, messages), revs
+def _decode_records(messages: Sequence[Message]) -> Decoded:
+    # With `map`, a replay does not look up four methods for each record.
+    revs = [_find_rev(headers) for headers in cast("Iterator[_Headers]", map(Message.headers, messages))]
+    columns = map(Message.offset, messages), map(Message.key, messages), map(Message.value, messages), revs
     records = cast("list[LogRecord]", list(zip(*columns, strict=True)))  # only an error may have no offset
     batch = Batch(records, Position(records[-1][0] + 1), messages[-1].timestamp()[1])
     return Decoded(batch, last_leader_epoch=messages[-1].leader_epoch())
 
 
-def _find_rev(headers: list[tuple[str, bytes | None]] | None) -> bytes | None:
+def _find_rev(headers: _Headers) -> bytes | None:
     """Return the value of the header `slkv-rev`; None if there is none."""
     if headers is not None:
         for name, value in headers:
@@ -72,7 +65,7 @@ def _find_rev(headers: list[tuple[str, bytes | None]] | None) -> bytes | None:
     return None
 
 
-def _decode_with_errors(messages: Sequence[KafkaMessage], position: Position) -> Decoded:
+def _decode_with_errors(messages: Sequence[Message], position: Position) -> Decoded:
     records: list[LogRecord] = []
     timestamp_ms = 0
     leader_epoch: int | None = None
@@ -82,7 +75,8 @@ def _decode_with_errors(messages: Sequence[KafkaMessage], position: Position) ->
     for message in messages:
         error, offset = message.error(), message.offset() or 0
         if error is None:
-            records.append((Offset(offset), message.key(), message.value(), _find_rev(message.headers())))
+            rev = _find_rev(cast("_Headers", message.headers()))
+            records.append((Offset(offset), message.key(), message.value(), rev))
             position = Position(offset + 1)
             timestamp_ms, leader_epoch = message.timestamp()[1], message.leader_epoch()
             continue

@@ -124,11 +124,12 @@ class KafkaReader:
         self._was_thread_active = False  # set by the thread, cleared by `_run_watchdog`
         # used by the thread:
         self._stalls = StallDetector()
-        self._resume_at: tuple[int, int | None] | None = None  # the offset after the last record, and its leader epoch
         self._has_failed = False  # an error came, and no record since
         self._damaged_offset = -1  # the last record that could not be decoded
         self._damaged_since = math.inf  # the time of the first attempt to read it
         self._skipped_end = -1  # the offset after the last record that was skipped
+        self._resume_at: tuple[int, int | None] | None = None
+        """Offset and leader epoch for the next consumer. With None, it starts at the position, without an epoch."""
 
     async def batches(self) -> AsyncGenerator[Batch, None]:
         """Yield batches until `stop`.
@@ -245,7 +246,8 @@ class KafkaReader:
         consumer = Consumer({**PROPERTIES, **own, **self._security.client_properties(credentials)}, logger=_Quiet())
         self._has_failed = False
         try:
-            self._assign(consumer, *(self._resume_at or (position, None)))
+            offset, leader_epoch = self._resume_at or (position, None)
+            self._assign(consumer, offset, leader_epoch)
             begins_later = False
             while not self._stopping.is_set() and zone == self._choose_zone():
                 first = consumer.poll(POLL_SECONDS)

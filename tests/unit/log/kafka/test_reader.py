@@ -23,7 +23,7 @@ from tests.support.eventually import eventually
 
 LOCATION = KafkaLocation([Address("127.0.0.1", 1)], "t")
 TIMEOUT_SECONDS = 15.0
-HANG_SECONDS = 2 * TIMEOUT_SECONDS  # limited, so that a reader that waits for its thread fails the test
+HANG_SECONDS = 2 * TIMEOUT_SECONDS  # a hang ends, so that a broken watchdog fails the test instead of blocking it
 
 
 class FailingConsumer:
@@ -303,3 +303,15 @@ async def test_the_next_consumer_continues_after_the_last_record_with_its_leader
         await anext(batches)
         await eventually(lambda: len(consumer.assignments) > 1, what="the next consumer")
     assert consumer.assignments[:2] == [(7, None), assignment]
+
+
+@pytest.mark.asyncio
+async def test_the_next_consumer_does_not_read_a_skipped_record_again(
+    monkeypatch: pytest.MonkeyPatch, consumer: ScriptedConsumer
+) -> None:
+    monkeypatch.setattr(kafka_reader, "DAMAGE_RETRY_SECONDS", 0.0)
+    consumer.messages = [build_record(7, leader_epoch=3), build_error(8, KafkaError._BAD_MSG)]
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=100).batches()) as batches:
+        await anext(batches)
+        await eventually(lambda: len(consumer.assignments) > 2, what="the next consumer")
+    assert consumer.assignments[:3] == [(7, None), (9, None), (9, None)]  # the start, the skip, the next consumer
