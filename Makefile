@@ -1,4 +1,4 @@
-# Everything that a developer types; `make help` lists it. What is more than a few lines is in tests/support/pipeline.py.
+# Everything that a developer types; `make help` lists it. What is more than a few lines is in tools/pipeline.py.
 #
 # The targets below "On a cluster" start a testbed. To use your own cluster instead, set KUBECONFIG, SLKV_KAFKA and IMAGE
 # (see CONTRIBUTING.md).
@@ -15,7 +15,7 @@ export IMAGE ?= localhost/sharedlogkv:0.1.0
 REGISTRY ?= localhost
 # Further arguments of pytest, as in `make unit ARGS="-k token -x"`.
 export ARGS ?=
-# KEEP=1 leaves the testbed running after the tests, so that you can use it with `tests/testbed/testbed sh`. The next
+# KEEP=1 leaves the testbed running after the tests, so that you can use it with `tools/testbed/testbed sh`. The next
 # run of the tests replaces it.
 export KEEP ?=
 # SECONDS is the duration of `make chaos` and `make fuzz`. SEED repeats an earlier run.
@@ -29,8 +29,8 @@ PYTEST := $(BIN)/python -m pytest
 PARALLEL := -n auto --maxprocesses 4 --dist loadfile
 # Tests marked `slow` run in `make test-all`, and when their own target is called.
 check test: export PYTEST_ADDOPTS = -m 'not slow'
-PIPELINE := $(PYTHON) -m tests.support.pipeline
-TESTBED := tests/testbed/testbed
+PIPELINE := $(PYTHON) -m tools.pipeline
+TESTBED := tools/testbed/testbed
 
 .PHONY: help
 help: ## List the targets
@@ -40,11 +40,11 @@ help: ## List the targets
 
 .PHONY: demo
 demo: ## Show the store on this machine, then the operator on a cluster, which keeps running
-	@$(PYTHON) -m tests.demo
+	@$(PYTHON) -m demo
 
 .PHONY: demo-down
 demo-down: ## Remove the demo's cluster (on your own cluster: the demo's namespace)
-	$(PYTHON) -m tests.demo remove
+	$(PYTHON) -m demo remove
 
 ##@ Set up
 
@@ -52,11 +52,11 @@ demo-down: ## Remove the demo's cluster (on your own cluster: the demo's namespa
 venv: $(VENV)/.installed ## Create .venv with the project and all that its tests need
 
 $(VENV)/.installed: pyproject.toml constraints.txt
-	tests/support/create-venv $(PYTHON) client,operator,replica,dev
+	tools/create-venv $(PYTHON) client,operator,replica,dev
 	touch $@ $(VENV)/.replica
 
 $(VENV)/.replica: pyproject.toml constraints.txt
-	tests/support/create-venv $(PYTHON) replica
+	tools/create-venv $(PYTHON) replica
 	touch $@
 
 ##@ Without a cluster
@@ -82,7 +82,7 @@ lint: venv ## Lint
 
 .PHONY: types
 types: venv ## Check the types
-	$(BIN)/mypy client operator replica tests
+	$(BIN)/mypy client operator replica demo tools
 
 .PHONY: layers
 layers: venv ## Check the import layers
@@ -90,7 +90,7 @@ layers: venv ## Check the import layers
 
 .PHONY: workflows
 workflows: ## Check the GitHub Actions workflows
-	"$$($(PYTHON) -c 'from tests.testbed import tools; print(tools.go())')" \
+	"$$($(PYTHON) -c 'from tools.testbed import toolchain; print(toolchain.go())')" \
 	  run -trimpath github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yaml
 
 .PHONY: unit
@@ -107,7 +107,7 @@ models: venv ## Check the TLA+ models of the election, compacted logs, watches a
 
 .PHONY: integration
 integration: venv ## Run the tests of the replica's servers, its processes, and its log on a real Kafka
-	$(BIN)/python -m tests.support.kafka_broker $(PYTEST) tests/integration $(ARGS)
+	$(BIN)/python -m tests.support.log.kafka_broker $(PYTEST) tests/integration $(ARGS)
 
 # The four recipes run at the same time, because they mostly wait.
 .PHONY: recipes
@@ -164,18 +164,18 @@ bench: ## Run the benchmarks against etcd and others
 
 .PHONY: release
 release: ## Build images, chart, install.yaml, SBOM and checksums in build/release (REGISTRY=; needs root)
-	tests/support/install-debian-packages arch-test binfmt-support buildah ca-certificates debian-archive-keyring \
+	tools/install-debian-packages arch-test binfmt-support buildah ca-certificates debian-archive-keyring \
 	  mmdebstrap python3-venv qemu-user-static
-	$(PYTHON) -m tests.support.release $(REGISTRY)
+	$(PYTHON) -m tools.release $(REGISTRY)
 
 ##@ Parts
 
 .PHONY: compiled
 compiled: venv ## Compile the replica into build/compiled, as tests and benchmarks start it
-	command -v gcc >/dev/null || tests/support/install-debian-packages gcc libc6-dev
+	command -v gcc >/dev/null || tools/install-debian-packages gcc libc6-dev
 	test -e "$$($(BIN)/python -c 'import sysconfig; print(sysconfig.get_path("include"))')/Python.h" \
-	  || tests/support/install-debian-packages libpython3-dev
-	$(BIN)/python -m tests.support.replica_program
+	  || tools/install-debian-packages libpython3-dev
+	$(BIN)/python -m tools.replica_program
 	PYTHONPATH=build/compiled $(BIN)/python -c 'from sharedlogkv_replica.replication.replica import COMPILED; assert COMPILED'
 
 .PHONY: image
@@ -198,7 +198,7 @@ testbed-build: ## Build the testbed, with helm for the tests of the chart (sever
 
 .PHONY: verify-testbed
 verify-testbed: venv testbed-build ## Check the testbed itself
-	$(PYTEST) tests/testbed/verify $(ARGS)
+	$(PYTEST) tests/testbed $(ARGS)
 
 .PHONY: clean
 clean: ## Remove what was built here (not the testbed's cache)

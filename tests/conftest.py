@@ -8,10 +8,10 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.replication.replica import COMPILED
-from tests.support.environment import Environment, EnvironmentIncomplete, parse_environment, parse_kafka
-from tests.support.kafka import KafkaCluster, KafkaSite
-from tests.support.replica_program import is_compiled
-from tests.support.secured_kafka import SecuredKafka
+from tests.support.log.kafka import KafkaCluster, KafkaSite
+from tests.support.log.secured_kafka import SecuredKafka
+from tools.environment import Environment, EnvironmentIncomplete, parse_environment, parse_kafka
+from tools.replica_program import is_compiled
 
 CRASH_CHARACTERS: Final = 200
 

@@ -25,7 +25,7 @@ jobs:
         with:
           persist-credentials: false
       # The testbed builds a Debian image, and the runner has only Ubuntu's keys.
-      - run: sudo tests/support/install-debian-packages debian-archive-keyring
+      - run: sudo tools/install-debian-packages debian-archive-keyring
       - run: sudo --preserve-env=CI make "$TARGET"
       - if: failure()
         uses: actions/upload-artifact@v6

@@ -41,8 +41,8 @@ from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, format_table, unmet
 from tests.bench.programs import find_program
 from tests.bench.site import Site
-from tests.support.commands import CommandFailed, run
-from tests.support.replica_program import replica_program, require_compiled
+from tools.commands import CommandFailed, run
+from tools.replica_program import replica_program, require_compiled
 
 MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "reads": reads.measure,
@@ -63,7 +63,7 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
 }
 RESULTS = Path("build/bench.jsonl")
 _PACKAGES = {"nginx": "nginx-light", "wrk": "wrk"}  # a program, and the Debian package that brings it
-_INSTALLER = Path(__file__).parents[1] / "support/install-debian-packages"
+_INSTALLER = Path(__file__).parents[2] / "tools/install-debian-packages"
 
 
 def main() -> int:
@@ -150,7 +150,7 @@ def _baseline_program(checkout: Path) -> list[str]:
         BenchError: The checkout has no current build.
     """
     script = (
-        "import shlex; from tests.support.replica_program import replica_program, require_compiled; "
+        "import shlex; from tools.replica_program import replica_program, require_compiled; "
         "require_compiled(); print(shlex.join(replica_program()))"
     )
     try:

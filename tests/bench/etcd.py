@@ -10,7 +10,7 @@ from typing import Self
 
 from tests.bench.errors import BenchError
 from tests.bench.programs import Program, free_port, require_program
-from tests.support.replica_http import ReplicaClient
+from tests.support.replica.client import ReplicaClient
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,7 @@ from tests.bench.load import Observer
 from tests.bench.replica import Replica
 from tests.bench.silence import Observation
 from tests.bench.site import Site
-from tests.support.replica_http import ReplicaClient
+from tests.support.replica.client import ReplicaClient
 
 SIZE: Final = 3
 CONNECTIONS: Final = 16

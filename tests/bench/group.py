@@ -10,7 +10,7 @@ from tests.bench.errors import BenchError
 from tests.bench.programs import free_port
 from tests.bench.replica import Replica
 from tests.bench.site import Site
-from tests.support.access import write_open_access_file
+from tests.support.replica.access import write_open_access_file
 from tests.support.waiting import wait_until
 
 _LEADER_SECONDS: Final = 60.0

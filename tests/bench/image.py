@@ -9,8 +9,8 @@ from typing import IO, Any, Final
 
 from tests.bench.figures import Figure
 from tests.bench.site import Site
-from tests.support.environment import DEFAULT_IMAGE
-from tests.testbed.images import archive_of
+from tools.environment import DEFAULT_IMAGE
+from tools.testbed.images import archive_of
 
 _PIECE_BYTES: Final = 1 << 20
 

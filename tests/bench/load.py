@@ -17,8 +17,8 @@ from tests.bench.programs import pinned
 from tests.bench.replica import Replica
 from tests.bench.silence import Observation
 from tests.bench.site import KEYS, VALUE_BYTES
-from tests.support.commands import run
 from tests.support.go_program import build_go, cached
+from tools.commands import run
 
 Operation: TypeAlias = Literal["put", "get", "get-linearizable", "transaction"]
 

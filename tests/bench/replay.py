@@ -12,7 +12,7 @@ from tests.bench.figures import Figure, Target, paired_ratio
 from tests.bench.programs import SERVER_CORE, pinned
 from tests.bench.replica import Replica
 from tests.bench.site import REPLAY_RECORDS, Site
-from tests.support.commands import run
+from tools.commands import run
 
 PAIRS: Final = 5
 TARGET: Final = Target("ratio", "at least", 0.30)

@@ -6,8 +6,8 @@ from typing import Any
 
 from tests.bench.programs import Program, free_port
 from tests.bench.site import Site
-from tests.support.access import ADMIN
-from tests.support.replica_http import ReplicaClient
+from tests.support.replica.access import ADMIN
+from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 
 _READY_SECONDS = 120.0

@@ -16,8 +16,8 @@ from tests.bench.programs import CLIENT_CORE, SERVER_CORE
 from tests.bench.reads import CONNECTIONS
 from tests.bench.replica import Replica
 from tests.bench.site import KEYS, Site
-from tests.support.access import build_user, token_of
 from tests.support.certificates import issue, mount_secret
+from tests.support.replica.access import build_user, token_of
 from tests.support.waiting import wait_until
 
 PAIRS: Final = 9

@@ -13,7 +13,7 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 
 from sharedlogkv_replica.log.base import REV_HEADER
 from tests.bench.errors import BenchError
-from tests.support.kafka import KafkaCluster
+from tests.support.log.kafka import KafkaCluster
 
 KEYS: Final = 1_000_000
 VALUE_BYTES: Final = 100

@@ -6,7 +6,7 @@ from pathlib import Path
 
 from tests.bench.errors import BenchError
 from tests.bench.programs import pinned, require_program
-from tests.support.commands import run
+from tools.commands import run
 
 _KEYS_SCRIPT = Path(__file__).with_name("keys.lua")
 _MILLISECONDS = {"us": 0.001, "ms": 1.0, "s": 1000.0, "m": 60_000.0}

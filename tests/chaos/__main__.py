@@ -27,7 +27,7 @@ from tests.chaos.nemeses.table import NEMESES
 from tests.chaos.nemesis_runner import Report
 from tests.chaos.robustness import validator
 from tests.chaos.run import Options, run
-from tests.support.replica_program import replica_program
+from tools.replica_program import replica_program
 
 RESULTS = Path("build/chaos")
 _SHOWN = 20

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
 
-from tests.support.commands import run
 from tests.support.go_program import build_go, cached
+from tools.commands import run
 
 SOURCE: Final = Path(__file__).with_name("go")
 PROGRAM: Final = cached("sharedlogkv-chaos/linearizable")

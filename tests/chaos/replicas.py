@@ -17,10 +17,10 @@ from typing import Any, Final
 
 from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
 from tests.chaos.wall_clock import WallClock
-from tests.support.replica_http import ReplicaClient
-from tests.support.replica_program import replica_program
+from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import DeadlinePassed, wait_until
-from tests.testbed import layout
+from tools.replica_program import replica_program
+from tools.testbed import layout
 
 OWNER: Final = "testbed/chaos/store"
 PEER_PORT: Final = 8081

@@ -31,9 +31,9 @@ from tests.chaos.samples import Samples
 from tests.chaos.scene import TOPIC_CONFIG, Scene
 from tests.chaos.workload import SharedState, Workload
 from tests.support.background import in_background
-from tests.support.kafka import KafkaCluster
-from tests.support.replica_program import replica_program
+from tests.support.log.kafka import KafkaCluster
 from tests.support.waiting import DeadlinePassed, wait_until
+from tools.replica_program import replica_program
 
 REPLICAS: Final = 3
 BROKERS: Final = 3

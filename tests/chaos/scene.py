@@ -15,10 +15,10 @@ from tests.chaos.history import Recorder
 from tests.chaos.log_watch import LogWatch
 from tests.chaos.replicas import Replica, leaders
 from tests.chaos.workload import SharedState
-from tests.support.commands import run
-from tests.support.kafka import KafkaCluster
+from tests.support.log.kafka import KafkaCluster
 from tests.support.waiting import DeadlinePassed, wait_until
-from tests.testbed import layout
+from tools.commands import run
+from tools.testbed import layout
 
 T = TypeVar("T")
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from tests.chaos import linearizability
+from tests.chaos.histories import Script
 from tests.chaos.history import encode
-from tests.support.histories import Script
 
 Story = Callable[[Script], None]
 

@@ -11,11 +11,11 @@ import pytest
 
 from sharedlogkv_replica.core.records import START, Batch, Entry
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from tests.support.commands import run
-from tests.support.environment import Environment
 from tests.support.eventually import eventually
-from tests.support.kafka import KafkaCluster, KafkaSite
-from tests.testbed import layout
+from tests.support.log.kafka import KafkaCluster, KafkaSite
+from tools.commands import run
+from tools.environment import Environment
+from tools.testbed import layout
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(300), pytest.mark.asyncio]
 

@@ -21,7 +21,7 @@ from tests.chaos.nemesis_runner import Report
 from tests.chaos.robustness import validator
 from tests.chaos.run import Options, run
 from tests.chaos.scene import Scene
-from tests.support.environment import Environment
+from tools.environment import Environment
 
 _SHOWN = 3
 STALE_READ = re.compile(

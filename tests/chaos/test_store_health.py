@@ -10,17 +10,17 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster import REPOSITORY, Cluster
-from tests.support.commands import run
+from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tests.support.cluster.kubernetes import KubeApi, Manifest, build_store, condition, connect, unique, until
+from tests.support.cluster.live_store import NO_NODE
+from tests.support.cluster.load import Load
+from tests.support.cluster.local_pods import local_pods
 from tests.support.credentials import Credentials
-from tests.support.environment import Environment
-from tests.support.kafka import KafkaCluster
-from tests.support.kubernetes import KubeApi, Manifest, build_store, condition, connect, unique, until
-from tests.support.live_store import NO_NODE
-from tests.support.load import Load
-from tests.support.local_pods import local_pods
-from tests.support.operator_process import running
-from tests.support.replica_http import ReplicaClient
+from tests.support.log.kafka import KafkaCluster
+from tests.support.operator.process import running
+from tests.support.replica.client import ReplicaClient
+from tools.commands import run
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(600), pytest.mark.asyncio]
 

@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-from tests.support.commands import run
 from tests.support.go_program import cached
+from tools.commands import run
 
 SOURCE: Final = Path(__file__).with_name("wall_clock.c")
 LIBRARY: Final = cached("sharedlogkv-chaos/wall_clock.so")

@@ -8,13 +8,13 @@ from collections.abc import Callable, Generator, Iterator
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from tests.support.breakage import Fault, breaking
-from tests.support.cluster import CHART, Cluster, image_settings
-from tests.support.diagnosis import sections
-from tests.support.environment import Environment
-from tests.support.session_recorder import SessionRecorder, record_session
-from tests.support.store import Store
-from tests.testbed.layout import CLIENT_IP, Instance
+from tests.e2e.session_recorder import SessionRecorder, record_session
+from tests.support.cluster.breakage import Fault, breaking
+from tests.support.cluster.kubectl import CHART, Cluster, image_settings
+from tests.support.cluster.store import Store
+from tools.diagnosis import sections
+from tools.environment import Environment
+from tools.testbed.layout import CLIENT_IP, Instance
 
 RELEASE = "sharedlogkv"
 OPERATOR_NAMESPACE = "sharedlogkv-system"
@@ -124,5 +124,7 @@ def pytest_runtest_makereport(
     found = getattr(item, "funcargs", {})
     if report.failed and "cluster" in found:
         where = found.get("namespace", "default")
-        report.sections += sections(found["cluster"], namespace=where, operator_namespace=OPERATOR_NAMESPACE)
+        report.sections += sections(
+            found["cluster"].environment, namespace=where, operator_namespace=OPERATOR_NAMESPACE
+        )
     return report

@@ -6,13 +6,13 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.cluster import REPOSITORY, Cluster, condition_of
-from tests.support.custom_metrics import METRIC, custom_metrics
-from tests.support.environment import Environment
-from tests.support.readers import Readers
-from tests.support.store import Store
+from tests.e2e.custom_metrics import METRIC, custom_metrics
+from tests.e2e.readers import Readers
+from tests.support.cluster.kubectl import REPOSITORY, Cluster, condition_of
+from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
-from tests.testbed.layout import CLIENT_IP
+from tools.environment import Environment
+from tools.testbed.layout import CLIENT_IP
 
 
 @pytest.mark.faults

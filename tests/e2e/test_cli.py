@@ -6,10 +6,10 @@ import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
-from tests.support.cli import build_environ, list_examples, run_in_one_shell
-from tests.support.commands import run
-from tests.support.store import Store
+from tests.support.cluster.store import Store
+from tests.support.replica.cli import build_environ, list_examples, run_in_one_shell
 from tests.support.waiting import wait_until
+from tools.commands import run
 
 
 def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(

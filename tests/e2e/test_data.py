@@ -5,10 +5,10 @@ import random
 import pytest
 from confluent_kafka import Producer
 
-from tests.support.environment import Environment
-from tests.support.replica_http import key_path
-from tests.support.store import Store
+from tests.support.cluster.store import Store
+from tests.support.replica.client import key_path
 from tests.support.waiting import wait_until
+from tools.environment import Environment
 
 MIB = 1 << 20
 LISTED = 100_000

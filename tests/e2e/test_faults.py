@@ -6,11 +6,11 @@ import json
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from tests.support.breakage import Fault
-from tests.support.cluster import ADMIN_PORT, Cluster, condition_of
-from tests.support.load import Load
-from tests.support.replica_http import ReplicaClient
-from tests.support.store import Store
+from tests.support.cluster.breakage import Fault
+from tests.support.cluster.kubectl import ADMIN_PORT, Cluster, condition_of
+from tests.support.cluster.load import Load
+from tests.support.cluster.store import Store
+from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 
 

@@ -7,9 +7,9 @@ from confluent_kafka import TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
 from sharedlogkv_replica.log.kafka.log import format_topic_id
-from tests.support.cluster import condition_of
-from tests.support.load import FRESH, Load
-from tests.support.store import Store
+from tests.support.cluster.kubectl import condition_of
+from tests.support.cluster.load import FRESH, Load
+from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 
 MANY = 10_000

@@ -1,6 +1,6 @@
 """The image runs without the operator."""
 
-from tests.support.cluster import Cluster, Pod, parse_pod
+from tests.support.cluster.kubectl import Cluster, Pod, parse_pod
 from tests.support.waiting import wait_until
 
 

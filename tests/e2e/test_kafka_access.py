@@ -6,11 +6,11 @@ from secrets import token_hex
 
 import pytest
 
-from tests.support.cluster import ADMIN_PORT, Cluster, condition_of
-from tests.support.commands import run
-from tests.support.secured_kafka import SecuredKafka, User
-from tests.support.store import Store
+from tests.support.cluster.kubectl import ADMIN_PORT, Cluster, condition_of
+from tests.support.cluster.store import Store
+from tests.support.log.secured_kafka import SecuredKafka, User
 from tests.support.waiting import wait_until
+from tools.commands import run
 
 KUBELET_SECONDS = 180
 """The time for a changed Secret to reach every pod. The kubelet syncs each pod every 60 to 90 s."""

@@ -9,10 +9,10 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from tests.support.breakage import Fault
-from tests.support.cluster import Cluster, Pod, condition_of
-from tests.support.replica_http import ReplicaClient
-from tests.support.store import Store
+from tests.support.cluster.breakage import Fault
+from tests.support.cluster.kubectl import Cluster, Pod, condition_of
+from tests.support.cluster.store import Store
+from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 
 

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.support.cluster import Cluster, condition_of
-from tests.support.load import Load
-from tests.support.store import Store
+from tests.support.cluster.kubectl import Cluster, condition_of
+from tests.support.cluster.load import Load
+from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 
 

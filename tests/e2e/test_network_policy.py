@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.store import Store
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 
 DATA, PEERS, SIDECAR, ADMIN = 8080, 8081, 8443, 9090

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.assigned_user import assigned_user
-from tests.support.cluster import CHART, Cluster
-from tests.support.store import Store
+from tests.support.cluster.assigned_user import assigned_user
+from tests.support.cluster.kubectl import CHART, Cluster
+from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 
 RELEASE = "sharedlogkv"

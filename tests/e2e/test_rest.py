@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster import Cluster, condition_of
-from tests.support.store import Store
+from tests.support.cluster.kubectl import Cluster, condition_of
+from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 
 Manifest = dict[str, Any]

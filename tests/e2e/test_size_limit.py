@@ -3,8 +3,8 @@
 import json
 from collections.abc import Callable
 
-from tests.support.cluster import condition_of
-from tests.support.store import Store
+from tests.support.cluster.kubectl import condition_of
+from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 
 VALUE = bytes(100_000)

@@ -10,11 +10,11 @@ import uuid
 
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.server import HttpServer
-from tests.support.access import bearer, build_policy, build_user
 from tests.support.eventually import eventually
-from tests.support.http import Service, request, serving
-from tests.support.scripted_connection import turn
-from tests.support.transport import RecordingTransport
+from tests.support.replica.access import bearer, build_policy, build_user
+from tests.support.replica.http import Service, request, serving
+from tests.support.replica.scripted_connection import turn
+from tests.support.replica.transport import RecordingTransport
 
 _PACKET_END = b"\xff\xff"
 """Divides an input into packets."""

@@ -22,9 +22,9 @@ from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.peers import messages
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, Challenge, ClientHandshake, Proof, Refusal
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
-from tests.support.peers import ScriptedLeader, identity, peer_server
-from tests.support.scripted_connection import turn
-from tests.support.transport import RecordingTransport
+from tests.support.replica.peers import ScriptedLeader, identity, peer_server
+from tests.support.replica.scripted_connection import turn
+from tests.support.replica.transport import RecordingTransport
 
 _LOOP = asyncio.new_event_loop()
 _CLIENT = ClientHandshake(identity(), nonce=bytes(NONCE_BYTES))

@@ -15,7 +15,7 @@ from jwt.utils import base64url_encode
 from sharedlogkv_replica.core.authentication import AUDIENCE, LEEWAY_SECONDS, authenticate
 from sharedlogkv_replica.core.token import parse_token
 from sharedlogkv_replica.errors import AccessDenied, InvalidToken
-from tests.support.access import Issuer, bearer, build_policy, build_user, token_of
+from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
 
 _NOW = 1000
 _KEY = ec.generate_private_key(ec.SECP256R1())

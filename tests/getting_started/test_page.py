@@ -13,10 +13,10 @@ from pathlib import Path
 import pytest
 
 from tests.getting_started.broker_image import TAG
-from tests.support.cluster import REPOSITORY, Cluster
-from tests.support.commands import run
-from tests.support.diagnosis import sections
-from tests.support.environment import Environment
+from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tools.commands import run
+from tools.diagnosis import sections
+from tools.environment import Environment
 
 PAGE = REPOSITORY / "docs/getting-started.md"
 
@@ -43,14 +43,14 @@ def read_commands(page: str) -> str:
 def diagnose() -> str:
     """Return the objects, events and logs of the store, the operator and the broker."""
     cluster = Cluster(Environment(os.environ["KUBECONFIG"], kafka="", image=""))
-    shown = dict(sections(cluster, namespace="default", operator_namespace="sharedlogkv-system"))
+    shown = dict(sections(cluster.environment, namespace="default", operator_namespace="sharedlogkv-system"))
     shown["broker"] = cluster.kubectl("describe", "pods", namespace="sharedlogkv-kafka")
     return "\n".join(f"--- {title}\n{text}" for title, text in shown.items())
 
 
 @pytest.mark.timeout(900)
 def test_the_commands_of_the_page_lead_to_a_store_that_serves(tmp_path: Path) -> None:
-    assert "TESTBED" in os.environ, "run `make getting-started`, or run this test inside `tests/testbed/testbed sh`"
+    assert "TESTBED" in os.environ, "run `make getting-started`, or run this test inside `tools/testbed/testbed sh`"
     run(os.environ["TESTBED"], "load", TAG, timeout_seconds=120)
     script = f"set -euxo pipefail\n{read_commands(PAGE.read_text())}"
     log = tmp_path / "log"

@@ -8,9 +8,9 @@ import os
 import pytest
 import yaml
 
-from tests.support.cluster import CHART, REPOSITORY, Cluster, image_settings
-from tests.support.commands import CommandFailed
-from tests.support.environment import DEFAULT_IMAGE, Environment
+from tests.support.cluster.kubectl import CHART, REPOSITORY, Cluster, image_settings
+from tools.commands import CommandFailed
+from tools.environment import DEFAULT_IMAGE, Environment
 
 CRD = "sharedlogkvs.sharedlog.dev"
 NAMESPACE = "uninstall"
@@ -19,7 +19,7 @@ RELEASE = ("sharedlogkv", "--namespace", NAMESPACE)
 
 @pytest.mark.timeout(600)
 def test_uninstall_is_refused_while_a_store_exists_and_then_removes_the_crd() -> None:
-    assert "TESTBED" in os.environ, "run `make getting-started`, or run this test inside `tests/testbed/testbed sh`"
+    assert "TESTBED" in os.environ, "run `make getting-started`, or run this test inside `tools/testbed/testbed sh`"
     image = os.environ.get("IMAGE") or DEFAULT_IMAGE
     cluster = Cluster(Environment(os.environ["KUBECONFIG"], kafka="", image=image))
     cluster.kubectl("create", "namespace", NAMESPACE)

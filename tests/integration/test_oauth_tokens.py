@@ -13,7 +13,7 @@ from sharedlogkv_operator.clients.oauth import TokenCache
 from sharedlogkv_operator.core.errors import TokenRefused, TokenUnavailable
 from sharedlogkv_operator.core.kafka_login import OAuthClient
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint, TokenRenewer
-from tests.support.token_server import CLIENT_ID, SCOPE, TokenServer, build_response, token_server
+from tests.support.log.token_server import CLIENT_ID, SCOPE, TokenServer, build_response, token_server
 
 pytestmark = pytest.mark.asyncio
 

@@ -16,8 +16,8 @@ import time
 from pathlib import Path
 from typing import Final
 
-from tests.testbed import build, layout, machine, tools
-from tests.testbed.errors import TestbedError
+from tools.testbed import build, layout, machine, toolchain
+from tools.testbed.errors import TestbedError
 
 FOLDER: Final = Path(__file__).parent
 JARS_FILE: Final = FOLDER / "jgo.toml"
@@ -41,7 +41,7 @@ def fetch_tlc() -> None:
     Raises:
         TestbedError: TLC can't be fetched.
     """
-    fetch = functools.partial(tools.fetch_jars, JARS_FILE)
+    fetch = functools.partial(toolchain.fetch_jars, JARS_FILE)
     step = build.Step("TLC", JARS, fetch, (JARS_FILE,), used_by_instances=False)
     if build.find_outdated([step]):
         build.build([step], running=machine.instances())
@@ -51,7 +51,7 @@ def check(model: Path, configuration: Path, *, expected: str) -> bool:
     """Check a model in one configuration, and print the result. Return whether it is the expected result."""
     begin = time.monotonic()
     with tempfile.TemporaryDirectory(prefix="sharedlogkv-tlc-") as scratch:
-        java = (tools.java(), "-XX:+UseParallelGC", f"-Djava.io.tmpdir={scratch}", "-cp", f"{JARS}/*", "tlc2.TLC")
+        java = (toolchain.java(), "-XX:+UseParallelGC", f"-Djava.io.tmpdir={scratch}", "-cp", f"{JARS}/*", "tlc2.TLC")
         options = ("-workers", "auto", "-metadir", scratch, "-config", configuration)
         try:
             done = subprocess.run(
@@ -79,7 +79,7 @@ def main() -> int:
     """Check all models, and return the exit status."""
     try:
         fetch_tlc()
-        tools.java()
+        toolchain.java()
     except TestbedError as error:
         print(error, file=sys.stderr)
         return 1

@@ -7,7 +7,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Rule
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.state import dump_state, load_state
-from tests.support.fleet import Fleet
+from tests.support.operator.fleet import Fleet
 
 cpu = st.floats(0.0, 1.0)
 rates = st.floats(0.0, 50_000.0)

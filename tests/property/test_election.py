@@ -13,9 +13,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.election_events import ElectionConfig
-from tests.support.election_cluster import Cluster
-from tests.support.election_network import CalmNetwork, RandomNetwork, RequestFate, ScriptedNetwork
-from tests.support.election_replica import SimulatedReplica
+from tests.support.replica.election_cluster import Cluster
+from tests.support.replica.election_network import CalmNetwork, RandomNetwork, RequestFate, ScriptedNetwork
+from tests.support.replica.election_replica import SimulatedReplica
 
 CALM_SECONDS = 25.0
 """Within which there is a leader once all is well: the deadline of a request of before, a pause after it, a silence, a

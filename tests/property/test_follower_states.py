@@ -16,8 +16,8 @@ from sharedlogkv_replica.core.records import START, Entry, Position, Revision
 from sharedlogkv_replica.core.store import Versioned
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support import virtual_time
-from tests.support.memory import MemoryBroker
-from tests.support.slow_log import BreakingLog
+from tests.support.log.memory import MemoryBroker
+from tests.support.log.slow_log import BreakingLog
 
 KEYS = (b"a", b"b", b"c", b"d")
 COMPACTION_LAG_SECONDS = 10.0

@@ -13,7 +13,7 @@ from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.messages import Request
 from sharedlogkv_replica.http_api.parser import IDLE, RequestParser
 from sharedlogkv_replica.http_api.server_state import ServerState
-from tests.support.scripted_connection import ScriptedHandler
+from tests.support.replica.scripted_connection import ScriptedHandler
 
 LIMITS = Limits(target_bytes=8)
 PLAIN = b" HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n"

@@ -18,11 +18,11 @@ from sharedlogkv_replica.http_api.server_state import ServerState
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import Replica
-from tests.support.access import open_guard
 from tests.support.eventually import eventually
-from tests.support.http import request
-from tests.support.memory import MemoryBroker
-from tests.support.transport import RecordingTransport
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.access import open_guard
+from tests.support.replica.http import request
+from tests.support.replica.transport import RecordingTransport
 
 CHUNKED = b"PUT /v1/kv/chunked HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n%b0\r\n\r\n"
 

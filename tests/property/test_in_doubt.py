@@ -16,8 +16,8 @@ from sharedlogkv_replica.errors import LogUnavailable, NoLeader, ReplicaError
 from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from tests.support import virtual_time
-from tests.support.sent_batches import OURS, TERM, Sent, SentBatches
-from tests.support.transactions import repeated, written
+from tests.support.replica.sent_batches import OURS, TERM, Sent, SentBatches
+from tests.support.replica.transactions import repeated, written
 
 PLAN = (written(21), repeated(21), written(22))
 

@@ -1,6 +1,6 @@
 """Under any faults, a batch of a fenced writer is in the term of its claim, or it is not in the log.
 
-The histories are judged against a model of the partition's leader (tests/support/model_partition.py).
+The histories are judged against a model of the partition's leader (tests/property/model_partition.py).
 """
 
 import asyncio
@@ -20,9 +20,9 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
+from tests.property.model_partition import ADDRESS, Happening, ModelPartition
 from tests.support import virtual_time
-from tests.support.fenced_contract import claim, write
-from tests.support.model_partition import ADDRESS, Happening, ModelPartition
+from tests.support.log.fenced_contract import claim, write
 
 TIMEOUT_SECONDS = 5.0
 

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.log.memory import MemoryLog
 from tests.support import virtual_time
-from tests.support.memory import MemoryBroker
+from tests.support.log.memory import MemoryBroker
 
 ENTRIES = st.lists(
     st.builds(Entry, st.sampled_from([b"a", b"b", b"c", b"d"]), st.none() | st.binary(max_size=2)), min_size=1

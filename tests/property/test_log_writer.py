@@ -1,6 +1,6 @@
 """Under any faults, the unfenced writer loses no acknowledged batch, writes none twice, and reports correct outcomes.
 
-The histories are judged against a model of the partition's leader (tests/support/model_partition.py).
+The histories are judged against a model of the partition's leader (tests/property/model_partition.py).
 """
 
 import asyncio
@@ -15,8 +15,8 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
 from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
+from tests.property.model_partition import ADDRESS, Happening, ModelPartition
 from tests.support import virtual_time
-from tests.support.model_partition import ADDRESS, Happening, ModelPartition
 
 TIMEOUT_SECONDS = 5.0
 

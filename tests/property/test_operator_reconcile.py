@@ -15,7 +15,7 @@ from sharedlogkv_operator.core.errors import (
     KubeUnavailable,
     OperatorError,
 )
-from tests.support.operator_world import World
+from tests.support.operator.world import World
 
 KAFKA_CALLS = (
     "borrow",

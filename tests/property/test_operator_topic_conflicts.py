@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from sharedlogkv_operator.core.errors import KubeUnavailable, OperatorError
 from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
-from tests.support.operator_objects import build_resource_body
-from tests.support.operator_world import World
+from tests.support.operator.objects import build_resource_body
+from tests.support.operator.world import World
 
 STORES = st.integers(0, 3)
 TOPICS = st.sampled_from(["one", "other"])

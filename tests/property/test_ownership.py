@@ -16,10 +16,10 @@ from sharedlogkv_replica.core.revisions import revision_of
 from sharedlogkv_replica.errors import NotReady, ReplicaError, TakeOverRefused
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
 from tests.support import virtual_time
-from tests.support.memory import Fault, MemoryBroker
-from tests.support.owned_store import owned_replica
-from tests.support.slow_log import SlowLog
-from tests.support.transactions import is_written, put
+from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.log.slow_log import SlowLog
+from tests.support.replica.owned_store import owned_replica
+from tests.support.replica.transactions import is_written, put
 
 CLUSTERS = ("a", "b", "c")
 

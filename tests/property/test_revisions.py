@@ -22,7 +22,7 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.store import Store
-from tests.support.transactions import put_or_delete
+from tests.support.replica.transactions import put_or_delete
 
 Writes: TypeAlias = list[tuple[bytes, bytes | None]]
 

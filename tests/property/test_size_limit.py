@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.records import Offset, Revision, records_from
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.errors import StoreFull
-from tests.support.transactions import put_or_delete
+from tests.support.replica.transactions import put_or_delete
 
 Writes: TypeAlias = list[tuple[bytes, bytes | None]]
 

@@ -30,7 +30,7 @@ from sharedlogkv_replica.core.transactions import (
     WriteResult,
 )
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
-from tests.support.store_model import UNLIMITED, StoreModel, draw_transaction
+from tests.property.store_model import UNLIMITED, StoreModel, draw_transaction
 
 SMALL_ROOM_BYTES = 1000
 """A batch of this size has room for some records, and a lease may have four keys."""

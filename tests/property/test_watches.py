@@ -24,11 +24,11 @@ from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.errors import HistoryGone, NotReady
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.watches import Watch
+from tests.property.store_model import KEYS
+from tests.property.written_log import WrittenLog
 from tests.support import virtual_time
-from tests.support.memory import MemoryBroker
-from tests.support.slow_log import BreakingLog
-from tests.support.store_model import KEYS
-from tests.support.written_log import WrittenLog
+from tests.support.log.memory import MemoryBroker
+from tests.support.log.slow_log import BreakingLog
 
 SEEDS = st.integers(min_value=0, max_value=1 << 32)
 BOUNDS = (b"", b"a", b"a/1", b"a/2", b"a/3", b"a0", b"b", b"c")

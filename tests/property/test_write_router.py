@@ -31,9 +31,9 @@ from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
 from tests.support import virtual_time
-from tests.support.network import Network
-from tests.support.peers import identity
-from tests.support.transactions import is_written, key_of, put, repeated, written
+from tests.support.replica.network import Network
+from tests.support.replica.peers import identity
+from tests.support.replica.transactions import is_written, key_of, put, repeated, written
 
 NAMES = ("me", "a", "b")
 ME = NAMES[0]

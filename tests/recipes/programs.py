@@ -3,22 +3,22 @@
 import shutil
 from typing import Final
 
-from tests.support.cluster import REPOSITORY
-from tests.support.commands import run
+from tests.support.cluster.kubectl import REPOSITORY
+from tests.support.cluster.promtool import unpack_prometheus_program
 from tests.support.go_program import build_go, cached
-from tests.support.promtool import unpack_prometheus_program
+from tools.commands import run
 
 FOLDER: Final = cached("sharedlogkv-tests/recipes")
-"""The first folder in the PATH of the recipes. Its `flagd` is a substitute: tests/support/go/flagd_core."""
+"""The first folder in the PATH of the recipes. Its `flagd` is a substitute: tests/recipes/go."""
 
 
 def provide_programs() -> None:
     """Install Chromium and curl, unpack Prometheus, and build the program with flagd's libraries."""
     if missing := [name for name in ("chromium", "curl") if shutil.which(name) is None]:
-        run(str(REPOSITORY / "tests/support/install-debian-packages"), *missing, timeout_seconds=900)
+        run(str(REPOSITORY / "tools/install-debian-packages"), *missing, timeout_seconds=900)
     if shutil.which("prometheus") is None and not (FOLDER / "prometheus").exists():
         unpack_prometheus_program(FOLDER / "prometheus")
-    build_go(REPOSITORY / "tests/support/go/flagd_core", FOLDER / "flagd")
+    build_go(REPOSITORY / "tests/recipes/go", FOLDER / "flagd")
 
 
 if __name__ == "__main__":

@@ -4,11 +4,11 @@ import json
 from collections.abc import Mapping
 from pathlib import Path
 
-from tests.support.access import build_user, token_of
 from tests.support.certificates import create_authority, issue
 from tests.support.credentials import Credentials
-from tests.support.led_store import HTTP_PORT, LedReplica, LedStore
-from tests.support.replica_http import ReplicaClient
+from tests.support.replica.access import build_user, token_of
+from tests.support.replica.client import ReplicaClient
+from tests.support.replica.led_store import HTTP_PORT, LedReplica, LedStore
 
 
 def url_of(replica: LedReplica) -> str:

@@ -11,8 +11,8 @@ import pytest
 
 from tests.recipes.secured_store import SecuredStore, url_of
 from tests.recipes.shell import WAIT_SECONDS, Job, Shell, read_commands
-from tests.support.commands import CommandFailed
 from tests.support.waiting import wait_until
+from tools.commands import CommandFailed
 
 CANDIDATE, FENCED_WRITE = read_commands("Elect a leader with curl")
 # With `exec`, the signals of a test reach the script instead of the shell that starts it.

@@ -2,7 +2,7 @@
 
 from tests.recipes.secured_store import SecuredStore
 from tests.recipes.shell import WAIT_SECONDS, Shell, read_commands
-from tests.support.replica_http import ReplicaClient
+from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 
 PUT_TARGETS, START_PROMETHEUS = read_commands("Give Prometheus its targets")

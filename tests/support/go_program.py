@@ -4,8 +4,8 @@ import os
 from pathlib import Path
 from typing import Final
 
-from tests.support.commands import run
-from tests.testbed import tools
+from tools.commands import run
+from tools.testbed import toolchain
 
 _CACHE: Final = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 _BUILD_SECONDS: Final = 600.0
@@ -23,5 +23,5 @@ def build_go(source: Path, program: Path) -> None:
         CommandFailed: Go is missing or too old, or the module proxy is unreachable.
     """
     program.parent.mkdir(parents=True, exist_ok=True)
-    words = (str(tools.go()), "build", "-C", str(source), "-trimpath", "-o", str(program), ".")
+    words = (str(toolchain.go()), "build", "-C", str(source), "-trimpath", "-o", str(program), ".")
     run(*words, environ=os.environ, timeout_seconds=_BUILD_SECONDS)

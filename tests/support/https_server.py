@@ -7,7 +7,7 @@ from contextlib import contextmanager
 from http.server import HTTPServer
 from pathlib import Path
 
-from tests.support.commands import run
+from tools.commands import run
 
 
 @contextmanager

@@ -6,9 +6,9 @@ from collections.abc import Generator, Iterator
 
 import pytest
 
-from tests.support.cluster import REPOSITORY, Cluster
-from tests.support.diagnosis import broker_sections
-from tests.support.environment import Environment
+from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tools.diagnosis import broker_sections
+from tools.environment import Environment
 
 
 @pytest.fixture(scope="session")

@@ -31,10 +31,10 @@ from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.replica import Replica
-from tests.support.access import open_guard
 from tests.support.certificates import create_authority
-from tests.support.memory import MemoryBroker
-from tests.support.operator_objects import build_resource, build_resource_body
+from tests.support.log.memory import MemoryBroker
+from tests.support.operator.objects import build_resource, build_resource_body
+from tests.support.replica.access import open_guard
 
 ROOT = Path(__file__).parents[2]
 TOPIC_ID = "31p46z8rQ1CUmOLGhmY2OQ"

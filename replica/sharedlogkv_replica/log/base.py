@@ -1,6 +1,6 @@
 """The interface of a shared log, the rules that its callers can rely on, and the code that all logs share.
 
-The tests in tests/support/log_contract.py check every rule for every implementation.
+The tests in tests/support/log/contract.py check every rule for every implementation.
 
 1. `open()` comes first. Call it again whenever the log may have been replaced. It returns the log's id and limits, or
    raises an error that says why the log can't be used. A handle stays bound to the first id that it opened, and refuses

@@ -1,7 +1,7 @@
 """A shared log in this process's memory, for a first try (`--log memory:`). All data is lost when the process ends.
 
-Several `MemoryLog` handles on one `MemoryPartition` act as several replicas on one log. tests/support/memory.py adds
-the faults of a real broker.
+Several `MemoryLog` handles on one `MemoryPartition` act as several replicas on one log. tests/support/log/memory.py
+adds the faults of a real broker.
 """
 
 import asyncio

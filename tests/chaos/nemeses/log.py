@@ -14,10 +14,10 @@ from tests.chaos.final_state import Map, check_maps, leased_keys, replay
 from tests.chaos.http_client import HTTP_PORT
 from tests.chaos.replicas import OWNER, Replica
 from tests.chaos.scene import RECOVERY_SECONDS, TOPIC_CONFIG, Scene
-from tests.support import kafka_broker
-from tests.support.kafka import KafkaCluster
-from tests.support.led_store import LedReplica, LedStore
-from tests.support.replica_http import ReplicaClient, Reply, key_path
+from tests.support.log import kafka_broker
+from tests.support.log.kafka import KafkaCluster
+from tests.support.replica.client import ReplicaClient, Reply, key_path
+from tests.support.replica.led_store import LedReplica, LedStore
 from tests.support.waiting import DeadlinePassed, wait_until
 
 _OPEN_SECONDS: Final = 8.0

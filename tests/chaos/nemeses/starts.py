@@ -16,7 +16,7 @@ from tests.chaos.scene import TOPIC_CONFIG, NoEffect, Scene
 from tests.chaos.sessions import Sessions
 from tests.support.tcp_proxy import FETCH, TcpProxy, tcp_proxy
 from tests.support.waiting import DeadlinePassed
-from tests.testbed import layout, network
+from tools.testbed import layout, network
 
 _COMPACTION_LAG_SECONDS: Final = int(TOPIC_CONFIG["min.compaction.lag.ms"]) / 1000
 _READS: Final = 50  # that a new replica must answer

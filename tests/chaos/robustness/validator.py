@@ -7,8 +7,8 @@ from pathlib import Path
 from typing import Final
 
 from tests.chaos.robustness.etcd_reports import Document, EtcdHistory
-from tests.support.commands import run
 from tests.support.go_program import build_go, cached
+from tools.commands import run
 
 SOURCE: Final = Path(__file__).with_name("go")
 PROGRAM: Final = cached("sharedlogkv-chaos/validate")

@@ -19,12 +19,12 @@ from aiohttp.test_utils import RawTestServer
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.client import Refused, Store
-from tests.support.access import token_of
+from tests.integration.replica_process import running
 from tests.support.certificates import create_authority, issue
-from tests.support.cli import build_environ, list_examples, run_in_one_shell
-from tests.support.led_store import HTTP_PORT
-from tests.support.replica_process import running
-from tests.support.tls_store import TlsStore
+from tests.support.replica.access import token_of
+from tests.support.replica.cli import build_environ, list_examples, run_in_one_shell
+from tests.support.replica.led_store import HTTP_PORT
+from tests.support.replica.tls_store import TlsStore
 from tests.support.waiting import wait_until
 
 CLOSED_URL = "http://127.0.0.1:1"

@@ -7,8 +7,8 @@ import sys
 import textwrap
 from pathlib import Path
 
-from tests.support.client_stores import url_of
-from tests.support.replica_process import Running
+from tests.integration.client.client_stores import url_of
+from tests.integration.replica_process import Running
 
 DOCUMENT = (Path(__file__).parents[3] / "docs" / "python-client.md").read_text()
 EXAMPLES = re.findall(r"^```python\n(.*?)^```\n(?:\n```text\n(.*?)^```$)?", DOCUMENT, re.DOTALL | re.MULTILINE)

@@ -7,7 +7,7 @@ import pytest
 
 from sharedlogkv.client import Compare, Put, Store
 from tests.support.eventually import eventually
-from tests.support.led_store import HTTP_PORT, running_store
+from tests.support.replica.led_store import HTTP_PORT, running_store
 
 pytestmark = pytest.mark.asyncio
 

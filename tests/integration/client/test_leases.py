@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from sharedlogkv.client import Lease, LeaseLost, LeaseNotFound, Store
-from tests.support.client_stores import next_change, proxied
-from tests.support.replica_process import Running
+from tests.integration.client.client_stores import next_change, proxied
+from tests.integration.replica_process import Running
 
 pytestmark = pytest.mark.asyncio
 

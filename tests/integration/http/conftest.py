@@ -7,7 +7,7 @@ import pytest_asyncio
 import uvloop
 
 from sharedlogkv_replica.core.write_mode import WriteMode
-from tests.support.http import Client, Service, serving
+from tests.support.replica.http import Client, Service, serving
 
 
 def pytest_asyncio_loop_factories() -> Mapping[str, Callable[[], asyncio.AbstractEventLoop]]:

@@ -12,9 +12,9 @@ from sharedlogkv_replica.errors import DenialReason
 from sharedlogkv_replica.http_api.audit import LINES_PER_SECOND
 from sharedlogkv_replica.http_api.guard import MAX_CACHED_CREDENTIALS
 from sharedlogkv_replica.http_api.limits import Limits
-from tests.support.access import Issuer, bearer, build_policy, build_user, token_of
 from tests.support.eventually import eventually
-from tests.support.http import Client, Service, request, serving
+from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
+from tests.support.replica.http import Client, Service, request, serving
 
 pytestmark = pytest.mark.asyncio
 

@@ -14,11 +14,11 @@ import pytest
 
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_api.routes import DataHandler
-from tests.support.access import Issuer, bearer, build_policy, build_user, token_of
 from tests.support.certificates import issue
 from tests.support.eventually import eventually
-from tests.support.http import Service, serving
-from tests.support.tls_port import TlsPort
+from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
+from tests.support.replica.http import Service, serving
+from tests.support.replica.tls_port import TlsPort
 
 pytestmark = pytest.mark.asyncio
 

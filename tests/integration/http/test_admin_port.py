@@ -5,9 +5,9 @@ import math
 import pytest
 
 from sharedlogkv_replica.core.control_records import Ownership, encode_control_record
-from tests.support.access import OPEN_WITH_ADMIN, bearer
 from tests.support.eventually import eventually
-from tests.support.http import serving
+from tests.support.replica.access import OPEN_WITH_ADMIN, bearer
+from tests.support.replica.http import serving
 
 pytestmark = pytest.mark.asyncio
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import aiohttp
 import pytest
 
-from tests.support.http import LOOPBACK, Service, serving_in_a_thread
+from tests.support.replica.http import LOOPBACK, Service, serving_in_a_thread
 
 
 @pytest.fixture(scope="module")

@@ -8,8 +8,8 @@ from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.core.write_mode import WriteMode
 from tests.support.eventually import eventually
-from tests.support.http import Service, serving
-from tests.support.memory import Fault
+from tests.support.log.memory import Fault
+from tests.support.replica.http import Service, serving
 
 pytestmark = pytest.mark.asyncio
 

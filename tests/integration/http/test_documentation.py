@@ -9,7 +9,7 @@ import pytest
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.problems import PROBLEMS
-from tests.support.http import LOOPBACK, serving_in_a_thread
+from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGES = ["http-api.md", "transactions.md", "watches.md", "leases.md"]

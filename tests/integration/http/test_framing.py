@@ -9,7 +9,7 @@ import pytest
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from tests.support.eventually import eventually
-from tests.support.http import request, serving
+from tests.support.replica.http import request, serving
 
 pytestmark = pytest.mark.asyncio
 

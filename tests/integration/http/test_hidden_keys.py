@@ -6,9 +6,9 @@ from typing import Any
 import pytest
 import pytest_asyncio
 
-from tests.support.access import Issuer, bearer, build_policy, build_user
-from tests.support.http import Client, Service, request
-from tests.support.watch_stream import changes_of, open_watch
+from tests.integration.http.watch_stream import changes_of, open_watch
+from tests.support.replica.access import Issuer, bearer, build_policy, build_user
+from tests.support.replica.http import Client, Service, request
 
 pytestmark = pytest.mark.asyncio
 

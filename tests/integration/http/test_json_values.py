@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.http import Client
+from tests.support.replica.http import Client
 
 pytestmark = pytest.mark.asyncio
 

@@ -5,7 +5,7 @@ from urllib.parse import quote_from_bytes
 import pytest
 
 from tests.support.eventually import eventually
-from tests.support.http import serving
+from tests.support.replica.http import serving
 
 pytestmark = pytest.mark.asyncio
 LINEARIZABLE = "?consistency=linearizable"

@@ -5,8 +5,8 @@ import time
 
 import pytest
 
-from tests.support.http import Client, Service
-from tests.support.watch_stream import changes_of, open_watch
+from tests.integration.http.watch_stream import changes_of, open_watch
+from tests.support.replica.http import Client, Service
 
 pytestmark = pytest.mark.asyncio
 

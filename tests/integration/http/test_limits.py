@@ -8,8 +8,8 @@ import pytest
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.http_api.limits import Limits
 from tests.support.eventually import eventually
-from tests.support.http import Client, read_reply, request, serving
-from tests.support.transport import RecordingTransport
+from tests.support.replica.http import Client, read_reply, request, serving
+from tests.support.replica.transport import RecordingTransport
 
 pytestmark = pytest.mark.asyncio
 

@@ -7,7 +7,7 @@ import pytest
 
 from sharedlogkv_replica.core.records import Entry
 from tests.support.eventually import eventually
-from tests.support.http import Client, Reply, serving
+from tests.support.replica.http import Client, Reply, serving
 
 pytestmark = pytest.mark.asyncio
 LINEARIZABLE = "?consistency=linearizable"

@@ -7,7 +7,7 @@ import pytest
 
 from sharedlogkv_replica.core.write_mode import WriteMode
 from tests.support.eventually import eventually
-from tests.support.http import Client, Service, request, serving
+from tests.support.replica.http import Client, Service, request, serving
 
 pytestmark = pytest.mark.asyncio
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.http import request, serving
+from tests.support.replica.http import request, serving
 
 pytestmark = pytest.mark.asyncio
 

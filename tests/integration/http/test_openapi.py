@@ -23,7 +23,7 @@ from schemathesis.specs.openapi.checks import (
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.problems import PROBLEMS, TYPE_PREFIX
 from sharedlogkv_replica.http_api.routes import DataHandler
-from tests.support.http import LOOPBACK, Service, serving_in_a_thread
+from tests.support.replica.http import LOOPBACK, Service, serving_in_a_thread
 
 DOCUMENT = files("sharedlogkv_replica").joinpath("openapi.yaml").read_text()
 CHECKS: list[CheckFunction] = [

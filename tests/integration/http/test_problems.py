@@ -18,8 +18,8 @@ from sharedlogkv_replica.http_api import listing
 from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.problems import PROBLEMS
 from tests.support.eventually import eventually
-from tests.support.http import Client, Reply, Service, request, serving
-from tests.support.memory import Fault
+from tests.support.log.memory import Fault
+from tests.support.replica.http import Client, Reply, Service, request, serving
 
 pytestmark = pytest.mark.asyncio
 

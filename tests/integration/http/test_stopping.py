@@ -7,7 +7,7 @@ import pytest
 
 from sharedlogkv_replica.core.records import Entry
 from tests.support.eventually import eventually
-from tests.support.http import request, serving
+from tests.support.replica.http import request, serving
 
 pytestmark = pytest.mark.asyncio
 

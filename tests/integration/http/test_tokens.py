@@ -7,7 +7,7 @@ import pytest
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from tests.support.eventually import eventually
-from tests.support.http import serving
+from tests.support.replica.http import serving
 
 pytestmark = pytest.mark.asyncio
 LINEARIZABLE = "?consistency=linearizable"

@@ -7,8 +7,8 @@ import orjson
 import pytest
 
 from sharedlogkv_replica.core.write_mode import WriteMode
-from tests.support.http import Client, Service, request, serving
-from tests.support.memory import Fault
+from tests.support.log.memory import Fault
+from tests.support.replica.http import Client, Service, request, serving
 
 pytestmark = pytest.mark.asyncio
 

@@ -9,8 +9,8 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.replication import open_transaction
 from tests.support.eventually import eventually
-from tests.support.http import serving
-from tests.support.memory import Fault
+from tests.support.log.memory import Fault
+from tests.support.replica.http import serving
 
 pytestmark = pytest.mark.asyncio
 LINEARIZABLE = "?consistency=linearizable"

@@ -10,10 +10,10 @@ from sharedlogkv_replica.core.feeds import READ_EVENTS
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.limits import Limits
+from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
 from tests.support.eventually import eventually
-from tests.support.http import Client, Service, request, serving, slug_of
-from tests.support.memory import Fault
-from tests.support.watch_stream import WatchStream, changes_of, open_watch
+from tests.support.log.memory import Fault
+from tests.support.replica.http import Client, Service, request, serving, slug_of
 
 pytestmark = pytest.mark.asyncio
 

@@ -9,9 +9,9 @@ from sharedlogkv_replica.core.control_records import Resignation, decode_control
 from sharedlogkv_replica.core.records import RESERVED_PREFIX, START, Entry, LogRecord, Position
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.replication.leader import PeerReport
-from tests.support.access import OPEN_WITH_ADMIN, bearer
 from tests.support.eventually import eventually
-from tests.support.http import Reply, Service, serving
+from tests.support.replica.access import OPEN_WITH_ADMIN, bearer
+from tests.support.replica.http import Reply, Service, serving
 
 pytestmark = pytest.mark.asyncio
 

@@ -14,9 +14,9 @@ import pytest_asyncio
 
 from sharedlogkv_replica.core.records import Offset
 from tests.support.eventually import eventually
-from tests.support.fenced_contract import CLAIM_KEY, check_terms, contents
-from tests.support.file import FileSite
-from tests.support.log_site import opened
+from tests.support.log.fenced_contract import CLAIM_KEY, check_terms, contents
+from tests.support.log.file import FileSite
+from tests.support.log.site import opened
 
 TURNS = 3
 
@@ -33,7 +33,7 @@ class Contender:
     async def start(self) -> None:
         """Start the process."""
         self._process = await asyncio.create_subprocess_exec(
-            sys.executable, "-m", "tests.support.file_contender", str(self._path), self._name,
+            sys.executable, "-m", "tests.integration.log.file_contender", str(self._path), self._name,
             stdout=asyncio.subprocess.PIPE,
         )  # fmt: skip
         self._listening = asyncio.create_task(self._listen())

@@ -9,10 +9,10 @@ from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from tests.support.eventually import eventually
-from tests.support.fenced_contract import FencedContract
-from tests.support.kafka import COMPACTED, KafkaCluster, KafkaSite
-from tests.support.log_contract import LogContract, TransactionContract
-from tests.support.log_site import DEADLINE_SECONDS, append, numbered, opened, read_to
+from tests.support.log.contract import LogContract, TransactionContract
+from tests.support.log.fenced_contract import FencedContract
+from tests.support.log.kafka import COMPACTED, KafkaCluster, KafkaSite
+from tests.support.log.site import DEADLINE_SECONDS, append, numbered, opened, read_to
 
 
 class TestKafkaLog(LogContract):

@@ -18,11 +18,11 @@ from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.kafka import delivery
 from sharedlogkv_replica.log.kafka.protocol import Address, BrokerConnection
+from tests.integration.log.proxied_partition import ProxiedPartition, connect_directly, proxied
 from tests.support.eventually import eventually
-from tests.support.fenced_contract import CLAIM_KEY, claim, contents
-from tests.support.kafka import COMPACTED, KafkaSite
-from tests.support.log_site import DEADLINE_SECONDS, numbered, opened
-from tests.support.proxied_partition import ProxiedPartition, connect_directly, proxied
+from tests.support.log.fenced_contract import CLAIM_KEY, claim, contents
+from tests.support.log.kafka import COMPACTED, KafkaSite
+from tests.support.log.site import DEADLINE_SECONDS, numbered, opened
 from tests.support.tcp_proxy import PRODUCE
 
 LAST_EPOCH = 32_766

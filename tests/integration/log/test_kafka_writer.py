@@ -16,10 +16,10 @@ from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, Offset
 from sharedlogkv_replica.errors import LogUnavailable, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.log.fenced_writer import FENCE_EPOCH
 from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
+from tests.integration.log.proxied_partition import REQUEST_SECONDS, ProxiedPartition, proxied
 from tests.support.eventually import eventually
-from tests.support.kafka import KafkaSite
-from tests.support.log_site import DEADLINE_SECONDS, numbered, opened, read_to
-from tests.support.proxied_partition import REQUEST_SECONDS, ProxiedPartition, proxied
+from tests.support.log.kafka import KafkaSite
+from tests.support.log.site import DEADLINE_SECONDS, numbered, opened, read_to
 from tests.support.tcp_proxy import PRODUCE
 
 

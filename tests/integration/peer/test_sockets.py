@@ -19,10 +19,10 @@ from sharedlogkv_replica.peers.remote_leader import PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
-from tests.support import transactions
 from tests.support.eventually import eventually
-from tests.support.peers import LOG, SECRET, VALUE_LIMIT_BYTES, ScriptedLeader, led_by
-from tests.support.transactions import is_written, key_of, repeated, written
+from tests.support.replica import transactions
+from tests.support.replica.peers import LOG, SECRET, VALUE_LIMIT_BYTES, ScriptedLeader, led_by
+from tests.support.replica.transactions import is_written, key_of, repeated, written
 
 pytestmark = pytest.mark.asyncio
 

@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.support.kafka import KafkaCluster
-from tests.support.led_store import LedStore, running_store
+from tests.support.log.kafka import KafkaCluster
+from tests.support.replica.led_store import LedStore, running_store
 
 
 @pytest.fixture(scope="module")

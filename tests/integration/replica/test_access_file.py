@@ -8,13 +8,13 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from tests.support.access import ADMIN, build_user, token_of
+from tests.integration.replica_process import ENVIRONMENT, Running, running
 from tests.support.certificates import mount_secret
 from tests.support.credentials import Credentials
-from tests.support.replica_http import ReplicaClient
-from tests.support.replica_process import ENVIRONMENT, Running, running
-from tests.support.replica_program import replica_program
+from tests.support.replica.access import ADMIN, build_user, token_of
+from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
+from tools.replica_program import replica_program
 
 
 def mount_users(folder: Path, *users: dict[str, Any]) -> None:

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.led_store import LedReplica, LedStore
-from tests.support.replica_http import Reply, key_path
+from tests.support.replica.client import Reply, key_path
+from tests.support.replica.led_store import LedReplica, LedStore
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(120)

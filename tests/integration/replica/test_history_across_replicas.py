@@ -9,10 +9,10 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.core.records import Entry
-from tests.support.http import Client
-from tests.support.kafka import KafkaCluster
-from tests.support.led_store import HTTP_PORT, LedReplica, LedStore
-from tests.support.watch_stream import changes_of, open_watch
+from tests.integration.http.watch_stream import changes_of, open_watch
+from tests.support.log.kafka import KafkaCluster
+from tests.support.replica.http import Client
+from tests.support.replica.led_store import HTTP_PORT, LedReplica, LedStore
 
 pytestmark = pytest.mark.asyncio
 

@@ -11,7 +11,7 @@ from sharedlogkv_replica.http_api.problems import report_error
 from sharedlogkv_replica.log.open import open_log
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
-from tests.support.kafka import KafkaCluster
+from tests.support.log.kafka import KafkaCluster
 
 
 @pytest.mark.asyncio

@@ -3,8 +3,8 @@
 from pathlib import Path
 
 from sharedlogkv_replica.core.records import Entry
-from tests.support.kafka import KafkaCluster
-from tests.support.led_store import LEASE_SECONDS, LedStore, running_store
+from tests.support.log.kafka import KafkaCluster
+from tests.support.replica.led_store import LEASE_SECONDS, LedStore, running_store
 from tests.support.waiting import wait_until
 
 LONG_SECONDS = 4 * LEASE_SECONDS

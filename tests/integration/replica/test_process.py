@@ -12,8 +12,8 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.support.replica_process import ENVIRONMENT, running
-from tests.support.replica_program import is_compiled, replica_program
+from tests.integration.replica_process import ENVIRONMENT, running
+from tools.replica_program import is_compiled, replica_program
 
 
 def wait_for(condition: Callable[[], bool]) -> None:

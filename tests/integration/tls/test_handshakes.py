@@ -14,7 +14,7 @@ import pytest_asyncio
 
 from tests.support.certificates import Certificate, client_context, create_authority, issue
 from tests.support.eventually import eventually
-from tests.support.tls_port import Recorder, TlsPort
+from tests.support.replica.tls_port import Recorder, TlsPort
 
 pytestmark = pytest.mark.asyncio
 

@@ -10,13 +10,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.access import ADMIN
 from tests.support.certificates import Certificate, create_authority, issue
-from tests.support.client_threads import ClientThreads
 from tests.support.credentials import Credentials
-from tests.support.led_store import ADMIN_PORT, HTTP_PORT, LedReplica
-from tests.support.replica_http import ReplicaClient
-from tests.support.tls_store import TlsStore
+from tests.support.replica.access import ADMIN
+from tests.support.replica.client import ReplicaClient
+from tests.support.replica.client_threads import ClientThreads
+from tests.support.replica.led_store import ADMIN_PORT, HTTP_PORT, LedReplica
+from tests.support.replica.tls_store import TlsStore
 from tests.support.waiting import wait_until
 
 

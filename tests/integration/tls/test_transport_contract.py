@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from tests.support.eventually import eventually
-from tests.support.tls_port import Recorder, TlsPort
+from tests.support.replica.tls_port import Recorder, TlsPort
 
 pytestmark = pytest.mark.asyncio
 

@@ -5,10 +5,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support import install_manifest
-from tests.support.assigned_user import admit_pod, assigned_user
-from tests.support.cluster import Cluster
-from tests.support.commands import CommandFailed
+from tests.support.cluster.assigned_user import admit_pod, assigned_user
+from tests.support.cluster.kubectl import Cluster
+from tools import install_manifest
+from tools.commands import CommandFailed
 
 
 @pytest.mark.faults  # only the API server of a testbed can reach the webhook

@@ -13,8 +13,8 @@ from sharedlogkv_operator.clients.kube import KINDS
 from sharedlogkv_operator.config import parse_config
 from sharedlogkv_operator.core.manifests import PodMonitorSettings
 from sharedlogkv_operator.manager.watch import WATCHED_KINDS
-from tests.support.cluster import CHART, REPOSITORY, Cluster, Manifest
-from tests.support.commands import CommandFailed
+from tests.support.cluster.kubectl import CHART, REPOSITORY, Cluster, Manifest
+from tools.commands import CommandFailed
 
 CRD = "sharedlogkvs.sharedlog.dev"
 DIGEST = "sha256:" + "0123456789abcdef" * 4

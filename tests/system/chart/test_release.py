@@ -3,8 +3,8 @@
 import re
 from pathlib import Path
 
-from tests.support.commands import run
-from tests.support.release import VERSION, write_installers
+from tools.commands import run
+from tools.release import VERSION, write_installers
 
 
 def test_operator_and_replicas_use_the_released_image(tmp_path: Path) -> None:

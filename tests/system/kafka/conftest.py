@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from tests.support.commands import run
-from tests.support.environment import Environment
-from tests.support.faults import Break
-from tests.support.kafka import KafkaCluster, KafkaSite
+from tests.support.log.kafka import KafkaCluster, KafkaSite
+from tests.system.kafka.faults import Break
+from tools.commands import run
+from tools.environment import Environment
 
 
 @pytest.fixture

@@ -5,12 +5,12 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.breakage import breaking
-from tests.support.environment import Environment
-from tests.support.kafka import KafkaCluster
-from tests.support.led_store import LedReplica, LedStore, running_store
-from tests.support.replica_http import Reply
+from tests.support.cluster.breakage import breaking
+from tests.support.log.kafka import KafkaCluster
+from tests.support.replica.client import Reply
+from tests.support.replica.led_store import LedReplica, LedStore, running_store
 from tests.support.waiting import wait_until
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(240)]
 

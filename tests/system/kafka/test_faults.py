@@ -18,9 +18,9 @@ from sharedlogkv_replica.errors import LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.kafka.log import KafkaLog
 from tests.support.background import in_background
 from tests.support.eventually import eventually
-from tests.support.faults import BROKER_FAULTS, Break
-from tests.support.kafka import KafkaSite
-from tests.support.log_site import read_to
+from tests.support.log.kafka import KafkaSite
+from tests.support.log.site import read_to
+from tests.system.kafka.faults import BROKER_FAULTS, Break
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(240)]
 

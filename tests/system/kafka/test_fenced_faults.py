@@ -19,12 +19,12 @@ from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.kafka.log import parse_location
 from sharedlogkv_replica.log.kafka.protocol import build_batch, connect
 from tests.support.background import in_background
-from tests.support.environment import Environment
 from tests.support.eventually import eventually
-from tests.support.faults import BROKER_FAULTS, Break
-from tests.support.fenced_contract import CLAIM_KEY, check_terms, claim, contents, write
-from tests.support.kafka import KafkaCluster, KafkaSite
-from tests.support.log_site import opened
+from tests.support.log.fenced_contract import CLAIM_KEY, check_terms, claim, contents, write
+from tests.support.log.kafka import KafkaCluster, KafkaSite
+from tests.support.log.site import opened
+from tests.system.kafka.faults import BROKER_FAULTS, Break
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(240)]
 

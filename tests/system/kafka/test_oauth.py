@@ -22,12 +22,12 @@ from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.protocol import connect
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity
-from tests.support import kafka_broker
 from tests.support.background import in_background
 from tests.support.certificates import create_authority, issue
 from tests.support.eventually import eventually
-from tests.support.kafka import KafkaCluster
-from tests.support.token_server import (
+from tests.support.log import kafka_broker
+from tests.support.log.kafka import KafkaCluster
+from tests.support.log.token_server import (
     AUDIENCE,
     CLIENT_ID,
     ISSUER,

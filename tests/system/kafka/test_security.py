@@ -12,10 +12,10 @@ from sharedlogkv_replica.core.records import START, Entry, LogRecord, Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from tests.support.eventually import eventually
-from tests.support.fenced_contract import claim
-from tests.support.kafka import KafkaSite
-from tests.support.log_site import append, read_to
-from tests.support.secured_kafka import LEADER_RIGHT, REPLICA_RIGHTS, SecuredKafka, User
+from tests.support.log.fenced_contract import claim
+from tests.support.log.kafka import KafkaSite
+from tests.support.log.secured_kafka import LEADER_RIGHT, REPLICA_RIGHTS, SecuredKafka, User
+from tests.support.log.site import append, read_to
 from tests.support.tcp_proxy import tcp_proxy
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.secured]

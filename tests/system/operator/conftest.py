@@ -18,11 +18,11 @@ from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
-from tests.support.cluster import Cluster
-from tests.support.environment import Environment
-from tests.support.kubernetes import KubeApi, connect, load_configuration, unique
-from tests.support.live_store import Store
-from tests.support.operator_process import TOPIC_PREFIXES
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, connect, load_configuration, unique
+from tests.support.cluster.live_store import Store
+from tests.support.operator.process import TOPIC_PREFIXES
+from tools.environment import Environment
 
 
 @pytest_asyncio.fixture

@@ -8,14 +8,14 @@ import pytest
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.store_secrets import parse_entries
-from tests.support.chart_rights import log_in_as_operator
-from tests.support.cluster import Cluster
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import condition, until
+from tests.support.cluster.live_store import Store, applied_mark
+from tests.support.cluster.local_pods import local_pods, read_admin_credentials
 from tests.support.credentials import Credentials
-from tests.support.kubernetes import condition, until
-from tests.support.live_store import Store, applied_mark
-from tests.support.local_pods import local_pods, read_admin_credentials
-from tests.support.operator_process import running
-from tests.support.replica_http import ReplicaClient
+from tests.support.operator.process import running
+from tests.support.replica.client import ReplicaClient
+from tests.system.operator.chart_rights import log_in_as_operator
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
 

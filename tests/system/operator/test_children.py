@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.live_store import NO_NODE, Manifest, Store
+from tests.support.cluster.live_store import NO_NODE, Manifest, Store
 
 pytestmark = pytest.mark.asyncio
 

@@ -14,11 +14,11 @@ from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.clients.kube import ApiServer
 from sharedlogkv_operator.core.errors import KafkaTimeout, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.metrics import Metrics
-from tests.support.cluster import Cluster
-from tests.support.environment import Environment
-from tests.support.kafka_contract import KafkaAdminContract
-from tests.support.kube_contract import KubeContract, KubeSite
-from tests.support.kubernetes import KubeApi, build_store, load_configuration
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, build_store, load_configuration
+from tests.support.operator.kafka_contract import KafkaAdminContract
+from tests.support.operator.kube_contract import KubeContract, KubeSite
+from tools.environment import Environment
 
 Manifest = dict[str, Any]
 

@@ -2,11 +2,11 @@
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.crd_specs import FULL_TEMPLATE, Manifest, try_create, with_topic
-from tests.support.environment import Environment
-from tests.support.kubernetes import MERGE, RESOURCES, KubeApi, build_store, connect
-from tests.support.operator_objects import build_autoscaling
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import MERGE, RESOURCES, KubeApi, build_store, connect
+from tests.support.operator.objects import build_autoscaling
+from tests.system.operator.crd_specs import FULL_TEMPLATE, Manifest, try_create, with_topic
+from tools.environment import Environment
 
 pytestmark = pytest.mark.asyncio
 

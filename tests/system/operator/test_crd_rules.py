@@ -2,8 +2,9 @@
 
 import pytest
 
-from tests.support.cluster import Cluster
-from tests.support.crd_specs import (
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import build_store
+from tests.system.operator.crd_specs import (
     FULL_TEMPLATE,
     NODE_TERM,
     Manifest,
@@ -15,8 +16,7 @@ from tests.support.crd_specs import (
     with_topic,
     with_user,
 )
-from tests.support.environment import Environment
-from tests.support.kubernetes import build_store
+from tools.environment import Environment
 
 pytestmark = pytest.mark.asyncio
 LONG_NAME = "a" * 52

@@ -8,9 +8,9 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from tests.support.cluster import Cluster
-from tests.support.kubernetes import KubeApi, until
-from tests.support.live_store import Store, add_topic, applied_mark, is_absent
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, until
+from tests.support.cluster.live_store import Store, add_topic, applied_mark, is_absent
 
 pytestmark = pytest.mark.asyncio
 

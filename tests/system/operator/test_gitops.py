@@ -13,9 +13,9 @@ from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS, ReplicaWarning
 from sharedlogkv_operator.core.resource import WriteMode, parse_resource
 from sharedlogkv_operator.core.status import build_status
-from tests.support.gitops import compute_health
-from tests.support.kubernetes import KubeApi, build_store
-from tests.support.outcomes import BINDING, BOUND, replicas
+from tests.support.cluster.kubernetes import KubeApi, build_store
+from tests.support.operator.outcomes import BINDING, BOUND, replicas
+from tests.system.operator.gitops import compute_health
 
 ELECTED = Leadership(Leader("store-1", 7), is_reported=True, refusal="")
 NO_LEADER = replace(ELECTED, leader=None)

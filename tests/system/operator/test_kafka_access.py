@@ -9,10 +9,10 @@ import pytest
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
-from tests.support.kubernetes import KubeApi, build_store, condition, until
-from tests.support.live_store import NO_NODE
-from tests.support.local_pods import local_pods
-from tests.support.secured_kafka import (
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
+from tests.support.cluster.live_store import NO_NODE
+from tests.support.cluster.local_pods import local_pods
+from tests.support.log.secured_kafka import (
     LEADER_RIGHT,
     LEAST_RIGHTS,
     Right,

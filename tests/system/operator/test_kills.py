@@ -21,9 +21,9 @@ from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core.kafka_login import NO_LOGIN, Login
 from sharedlogkv_operator.core.scaling import ScalingRegistry
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
-from tests.support.cluster import Cluster
-from tests.support.environment import Environment
-from tests.support.kubernetes import KubeApi, build_store, condition, unique
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, unique
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
 

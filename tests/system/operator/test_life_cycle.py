@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from tests.support.gitops import compute_health
-from tests.support.kubernetes import KubeApi, condition, until
-from tests.support.live_store import CHILDREN, Store, applied_mark, is_absent
+from tests.support.cluster.kubernetes import KubeApi, condition, until
+from tests.support.cluster.live_store import CHILDREN, Store, applied_mark, is_absent
+from tests.system.operator.gitops import compute_health
 
 pytestmark = pytest.mark.asyncio
 

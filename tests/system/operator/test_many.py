@@ -16,11 +16,11 @@ import pytest
 import pytest_asyncio
 from confluent_kafka.admin import AdminClient
 
-from tests.support.cluster import Cluster
-from tests.support.environment import Environment
-from tests.support.kubernetes import KubeApi, build_store, condition, until
-from tests.support.live_store import NO_NODE
-from tests.support.operator_process import Running, running
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
+from tests.support.cluster.live_store import NO_NODE
+from tests.support.operator.process import Running, running
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(900)]
 

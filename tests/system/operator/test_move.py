@@ -15,17 +15,17 @@ import pytest_asyncio
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_replica.core.records import Entry
-from tests.support import kafka_broker
-from tests.support.cluster import REPOSITORY, Cluster
-from tests.support.commands import run
-from tests.support.environment import Environment
-from tests.support.kafka import KafkaCluster
-from tests.support.kubernetes import KubeApi, build_store, condition, connect, until
-from tests.support.live_store import NO_NODE
-from tests.support.local_pods import local_pods, read_admin_credentials
-from tests.support.operator_process import running
-from tests.support.replica_http import ReplicaClient
-from tests.support.second_cluster import second_cluster
+from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, connect, until
+from tests.support.cluster.live_store import NO_NODE
+from tests.support.cluster.local_pods import local_pods, read_admin_credentials
+from tests.support.log import kafka_broker
+from tests.support.log.kafka import KafkaCluster
+from tests.support.operator.process import running
+from tests.support.replica.client import ReplicaClient
+from tests.system.operator.second_cluster import second_cluster
+from tools.commands import run
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(400)]
 

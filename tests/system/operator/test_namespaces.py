@@ -10,12 +10,12 @@ import pytest_asyncio
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.reconcile.deletion import DELETION_DEADLINE
-from tests.support.chart_rights import log_in_as_operator
-from tests.support.cluster import Cluster
-from tests.support.environment import Environment
-from tests.support.kubernetes import KubeApi, build_store, condition, until
-from tests.support.live_store import is_absent
-from tests.support.operator_process import running
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
+from tests.support.cluster.live_store import is_absent
+from tests.support.operator.process import running
+from tests.system.operator.chart_rights import log_in_as_operator
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
 

@@ -13,12 +13,12 @@ import pytest
 import pytest_asyncio
 import yaml
 
-from tests.support.cluster import Cluster
-from tests.support.commands import run
-from tests.support.environment import Environment
-from tests.support.kubernetes import KubeApi, build_store, condition, until
-from tests.support.operator_process import Running, running
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
+from tests.support.operator.process import Running, running
 from tests.support.tcp_proxy import TcpProxy, tcp_proxy
+from tools.commands import run
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
 

@@ -12,14 +12,14 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from tests.support.chart_rights import log_in_as_operator
-from tests.support.cluster import Cluster
-from tests.support.environment import Environment
-from tests.support.kubernetes import KubeApi, build_store, condition, until
-from tests.support.live_store import NO_NODE, is_absent
-from tests.support.local_pods import local_pods
-from tests.support.operator_process import environment_of, running
-from tests.support.secured_kafka import SecuredKafka, kafka_fields, secrets_of
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
+from tests.support.cluster.live_store import NO_NODE, is_absent
+from tests.support.cluster.local_pods import local_pods
+from tests.support.log.secured_kafka import SecuredKafka, kafka_fields, secrets_of
+from tests.support.operator.process import environment_of, running
+from tests.system.operator.chart_rights import log_in_as_operator
+from tools.environment import Environment
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(180)]
 

@@ -7,9 +7,9 @@ import pytest
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core.topic import CreateTopic
 from sharedlogkv_operator.core.write_mode import parse_template_mode
-from tests.support.cluster import Cluster
-from tests.support.kubernetes import KINDS, until
-from tests.support.live_store import CHILDREN, Store, add_topic, applied_mark, is_absent
+from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import KINDS, until
+from tests.support.cluster.live_store import CHILDREN, Store, add_topic, applied_mark, is_absent
 
 pytestmark = pytest.mark.asyncio
 

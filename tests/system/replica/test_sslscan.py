@@ -8,9 +8,9 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
 from tests.support.certificates import create_authority, issue
-from tests.support.commands import run
-from tests.support.led_store import ADMIN_PORT, HTTP_PORT, PEER_PORT
-from tests.support.tls_store import TlsStore
+from tests.support.replica.led_store import ADMIN_PORT, HTTP_PORT, PEER_PORT
+from tests.support.replica.tls_store import TlsStore
+from tools.commands import run
 
 FORWARD_SECRET_AEAD = re.compile(r"(TLS_(AES|CHACHA20)|ECDHE-).*(GCM|POLY1305).*")
 

@@ -5,8 +5,8 @@ from collections.abc import Callable
 import pytest
 
 from tests.chaos.answers import check_answers
+from tests.chaos.histories import Script
 from tests.chaos.history import operations
-from tests.support.histories import Script
 
 
 def breaches(story: Callable[[Script], None]) -> list[str]:

@@ -2,8 +2,8 @@
 
 from sharedlogkv_replica.core.records import Entry
 from tests.chaos.final_state import check_maps, check_nothing_lost, replay
+from tests.chaos.histories import Script
 from tests.chaos.history import Operation, operations
-from tests.support.histories import Script
 
 
 def history() -> list[Operation]:

@@ -23,7 +23,7 @@ from tests.chaos.log_watch import Seen
 from tests.chaos.nemeses.table import Nemesis
 from tests.chaos.nemesis_runner import Report, order, run_nemeses
 from tests.chaos.scene import OUTAGE_SECONDS, NoEffect, Scene
-from tests.support.bare_scene import bare_scene
+from tests.unit.chaos.bare_scene import bare_scene
 
 pytestmark = pytest.mark.asyncio
 Act = Callable[[Scene], None]

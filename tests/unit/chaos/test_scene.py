@@ -7,7 +7,7 @@ import pytest
 
 from tests.chaos.history import End, Invocation, Recorder
 from tests.chaos.scene import NoEffect, Scene
-from tests.support.bare_scene import bare_scene
+from tests.unit.chaos.bare_scene import bare_scene
 
 pytestmark = pytest.mark.asyncio
 SHORT_SECONDS = 0.05

@@ -11,7 +11,7 @@ from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.transaction_input import Transaction, parse_transaction
 from sharedlogkv.client import Compare, Delete, Get, Put
-from tests.support.cli import DOCUMENT
+from tests.support.replica.cli import DOCUMENT
 
 URL = {"SLKV_URL": "https://127.0.0.1:1"}
 

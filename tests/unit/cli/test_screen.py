@@ -13,8 +13,8 @@ from sharedlogkv.cli.plugin.next_steps import STEPS, choose_next_steps
 from sharedlogkv.cli.plugin.report import Report, build_report
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
 from sharedlogkv_operator.core.reasons import Reason
-from tests.support.cli import list_examples
-from tests.support.operator_objects import Manifest
+from tests.support.operator.objects import Manifest
+from tests.support.replica.cli import list_examples
 
 NOW = datetime(2026, 1, 1, 15, tzinfo=UTC)
 CREATED = "2026-01-01T12:00:00Z"

@@ -7,7 +7,7 @@ import pytest
 
 from sharedlogkv_replica.core.access_policy import CallerLimits, parse_access_policy
 from sharedlogkv_replica.errors import DenialReason
-from tests.support.access import Issuer, build_policy, build_user
+from tests.support.replica.access import Issuer, build_policy, build_user
 
 
 @pytest.mark.parametrize(

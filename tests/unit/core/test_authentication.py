@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 
 from sharedlogkv_replica.core.authentication import LEEWAY_SECONDS, ClientCertificate, Credentials, authenticate
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
-from tests.support.access import Issuer, bearer, build_policy, build_user, token_of
+from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
 
 NOW = 1_000_000
 ISSUER = Issuer()

@@ -17,7 +17,7 @@ from sharedlogkv_replica.core.transactions import (
     TransactionResult,
 )
 from sharedlogkv_replica.errors import TransactionTooLarge
-from tests.support.transactions import (
+from tests.support.replica.transactions import (
     condition_failed,
     delete,
     deleted,

@@ -30,7 +30,7 @@ from sharedlogkv_replica.core.election_events import (
 )
 from sharedlogkv_replica.core.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Revision
-from tests.support.manual_election import (
+from tests.unit.core.manual_election import (
     CONFIG,
     ELECTION_TIMEOUT,
     MINE,

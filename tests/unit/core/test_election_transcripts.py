@@ -1,10 +1,10 @@
-"""Elections as transcripts. `tests/support/election_transcripts.py` explains the format."""
+"""Elections as transcripts. `tests/support/replica/election_transcripts.py` explains the format."""
 
 import pathlib
 
 import pytest
 
-from tests.support.election_transcripts import FOLDER, perform
+from tests.support.replica.election_transcripts import FOLDER, perform
 
 
 @pytest.mark.parametrize("path", sorted(FOLDER.glob("*.txt")), ids=lambda path: path.stem)

@@ -8,7 +8,7 @@ from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, READ_EVENTS,
 from sharedlogkv_replica.core.history import History, MergedRevisions
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import HistoryGone, Overloaded
-from tests.support.recorded_store import RecordedStore
+from tests.unit.core.recorded_store import RecordedStore
 
 A_KEYS: Ranges = ((b"a", b"b"),)
 

@@ -7,7 +7,7 @@ from sharedlogkv_replica.core.past_view import MAX_VIEWS, PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.store import Event
 from sharedlogkv_replica.errors import HistoryGone, Overloaded
-from tests.support.recorded_store import RecordedStore
+from tests.unit.core.recorded_store import RecordedStore
 
 
 def content_at(views: PastViews, revision: int, start: bytes = b"", end: bytes | None = None) -> list[bytes]:

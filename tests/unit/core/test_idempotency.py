@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.control_records import BatchHeader, RecordedReques
 from sharedlogkv_replica.core.idempotency import BUCKETS, MAX_REQUESTS, IdempotencyWindow
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.transactions import RequestId, RequestMismatch
-from tests.support.transactions import repeated
+from tests.support.replica.transactions import repeated
 
 MINUTE_MS = 60_000
 

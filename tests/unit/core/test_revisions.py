@@ -18,9 +18,9 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES, RevisionTracker, build_rev, revision_of
 from sharedlogkv_replica.core.store import Store
-from tests.support.committer_bench import bench
-from tests.support.memory import MemoryBroker
-from tests.support.transactions import put, written
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.transactions import put, written
+from tests.unit.replication.committer_bench import bench
 
 CLAIM = Claim(ProducerIdentity(7, 1), "leader", "", 3000)
 PUT = Entry(b"key", b"value")  # without a leader, or by another program

@@ -2,7 +2,7 @@
 
 import socket
 
-from tests.demo.replicas import FIRST_PORT, replicas_in_temporary_folder
+from demo.replicas import FIRST_PORT, replicas_in_temporary_folder
 
 
 def test_a_replica_gets_no_port_that_is_in_use() -> None:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.demo.terminal import DemoFailed, Terminal, require_programs
+from demo.terminal import DemoFailed, Terminal, require_programs
 
 
 def test_a_command_is_shown_with_its_output(capfd: pytest.CaptureFixture[str]) -> None:

@@ -6,8 +6,8 @@ import pytest
 
 from sharedlogkv_replica.http_api.clock import CoarseClock
 from sharedlogkv_replica.http_api.limits import Limits
-from tests.support.http import request
-from tests.support.scripted_connection import FAST, LARGE, LATER, NOW, bodies, connect, turn
+from tests.support.replica.http import request
+from tests.support.replica.scripted_connection import FAST, LARGE, LATER, NOW, bodies, connect, turn
 
 pytestmark = pytest.mark.asyncio
 

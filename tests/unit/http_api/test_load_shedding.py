@@ -14,10 +14,10 @@ from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import Replica
-from tests.support.access import open_guard
 from tests.support.eventually import eventually
-from tests.support.memory import MemoryBroker
-from tests.support.transactions import put
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.access import open_guard
+from tests.support.replica.transactions import put
 
 pytestmark = pytest.mark.asyncio
 

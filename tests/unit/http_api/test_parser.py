@@ -8,8 +8,8 @@ from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.messages import Request
 from sharedlogkv_replica.http_api.parser import CLOSED, IDLE, RequestParser
 from sharedlogkv_replica.http_api.server_state import ServerState
-from tests.support.http import request
-from tests.support.scripted_connection import NOW, ScriptedHandler
+from tests.support.replica.http import request
+from tests.support.replica.scripted_connection import NOW, ScriptedHandler
 
 
 def build_parser(*, draining: bool = False) -> tuple[RequestParser, list[Request]]:

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.support.http import request
-from tests.support.scripted_connection import FAST, LATER, NOW, bodies, connect, turn
+from tests.support.replica.http import request
+from tests.support.replica.scripted_connection import FAST, LATER, NOW, bodies, connect, turn
 
 pytestmark = pytest.mark.asyncio
 

@@ -6,7 +6,7 @@ from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.transactions import Condition
 from sharedlogkv_replica.http_api.preconditions import build_request_id, parse_condition, parse_idempotency_key
 from sharedlogkv_replica.http_api.problems import RequestRefused
-from tests.support.transactions import delete, put
+from tests.support.replica.transactions import delete, put
 
 
 def versions(*numbers: int) -> frozenset[Revision]:

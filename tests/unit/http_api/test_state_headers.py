@@ -19,8 +19,8 @@ from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.eventually import eventually
-from tests.support.memory import MemoryBroker
-from tests.support.transactions import put, written
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.transactions import put, written
 
 pytestmark = pytest.mark.asyncio
 

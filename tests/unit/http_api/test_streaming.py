@@ -5,8 +5,8 @@ from collections.abc import Callable
 import pytest
 
 from sharedlogkv_replica.http_api.connection import HttpConnection
-from tests.support.http import request
-from tests.support.scripted_connection import NOW, bodies, connect, turn
+from tests.support.replica.http import request
+from tests.support.replica.scripted_connection import NOW, bodies, connect, turn
 
 pytestmark = pytest.mark.asyncio
 

@@ -17,10 +17,10 @@ from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.file import FileLog, encode_header, parse_path
 from tests.support.eventually import eventually
-from tests.support.fenced_contract import FencedContract, claim, write
-from tests.support.file import LIMIT_BYTES, FileSite
-from tests.support.log_contract import LogContract
-from tests.support.log_site import DEADLINE_SECONDS, append, numbered, opened, read_to
+from tests.support.log.contract import LogContract
+from tests.support.log.fenced_contract import FencedContract, claim, write
+from tests.support.log.file import LIMIT_BYTES, FileSite
+from tests.support.log.site import DEADLINE_SECONDS, append, numbered, opened, read_to
 
 SHORT_SECONDS = 0.05
 EMPTY_BYTES = len(encode_header("file-" + "0" * 32, epoch=0))

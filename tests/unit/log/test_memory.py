@@ -9,9 +9,9 @@ import pytest_asyncio
 from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.memory import MemoryLog, MemoryPartition
-from tests.support.log_contract import LogContract, TransactionContract
-from tests.support.log_site import append, numbered, opened, read_to
-from tests.support.memory import SHORT_SECONDS, Fault, MemorySite
+from tests.support.log.contract import LogContract, TransactionContract
+from tests.support.log.memory import SHORT_SECONDS, Fault, MemorySite
+from tests.support.log.site import append, numbered, opened, read_to
 
 
 @pytest_asyncio.fixture(name="site")

@@ -8,9 +8,9 @@ import pytest_asyncio
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
-from tests.support.fenced_contract import CLAIM_KEY, FencedContract, claim, contents
-from tests.support.log_site import opened
-from tests.support.memory import SHORT_SECONDS, Fault, MemorySite
+from tests.support.log.fenced_contract import CLAIM_KEY, FencedContract, claim, contents
+from tests.support.log.memory import SHORT_SECONDS, Fault, MemorySite
+from tests.support.log.site import opened
 
 
 @pytest_asyncio.fixture(name="site")

@@ -10,8 +10,8 @@ from sharedlogkv_operator.core.access_file import Issuer
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.pods import SECRETS_VERSION
 from tests.support.certificates import create_authority, issue
-from tests.support.operator_objects import Manifest
-from tests.support.operator_world import World, failing, set_interference, settled
+from tests.support.operator.objects import Manifest
+from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

@@ -3,7 +3,7 @@
 from sharedlogkv_operator.core.autoscaler.decision import Rule
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.state import State
-from tests.support.fleet import SETTLED, Fleet
+from tests.support.operator.fleet import SETTLED, Fleet
 
 
 def test_down_takes_one_at_a_time_after_the_window() -> None:

@@ -7,7 +7,7 @@ from sharedlogkv_operator.core.autoscaler.observation import Observation
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.rules import RULES, decide
 from sharedlogkv_operator.core.autoscaler.state import State
-from tests.support.fleet import EPOCH, SETTLED, Fleet, Pod
+from tests.support.operator.fleet import EPOCH, SETTLED, Fleet, Pod
 
 
 def test_the_rules_are_tried_in_the_order_in_which_they_are_listed() -> None:

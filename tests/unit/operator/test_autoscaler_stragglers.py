@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv_operator.core.autoscaler.decision import Rule
 from sharedlogkv_operator.core.autoscaler.policy import Policy
-from tests.support.fleet import SETTLED, Fleet
+from tests.support.operator.fleet import SETTLED, Fleet
 
 
 def straggling() -> Fleet:

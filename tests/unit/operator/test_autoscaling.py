@@ -5,8 +5,8 @@ import pytest
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.pods import DELETION_COST
-from tests.support.operator_objects import build_autoscaling
-from tests.support.scaled_world import KEY, Manifest, ScaledWorld, begin
+from tests.support.operator.objects import build_autoscaling
+from tests.unit.operator.scaled_world import KEY, Manifest, ScaledWorld, begin
 
 pytestmark = pytest.mark.asyncio
 

@@ -7,7 +7,7 @@ from cryptography import x509
 from cryptography.x509.verification import PolicyBuilder, Store, VerificationError
 
 from sharedlogkv_operator.core.errors import KubeUnavailable
-from tests.support.operator_world import World, set_interference, settled
+from tests.support.operator.world import World, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

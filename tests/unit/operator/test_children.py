@@ -8,7 +8,7 @@ from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.leader import LeaderReport
 from sharedlogkv_operator.core.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.pods import DELETION_COST
-from tests.support.operator_world import World, failing, set_interference, settled
+from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

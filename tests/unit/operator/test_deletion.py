@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable, KubeRefused
-from tests.support.operator_objects import build_resource_body
-from tests.support.operator_world import World, failing, set_interference, settled
+from tests.support.operator.objects import build_resource_body
+from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

@@ -4,7 +4,7 @@ import pytest
 
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaRefused, KafkaUnavailable, KubeRefused
-from tests.support.operator_world import World
+from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio
 

@@ -19,7 +19,7 @@ from sharedlogkv_operator.manager.election import (
     may_hold,
     parse_lease,
 )
-from tests.support.operator_world import START
+from tests.support.operator.world import START
 from tests.support.virtual_time import run as run_virtual
 
 Manifest = dict[str, Any]

@@ -6,10 +6,10 @@ from typing import Any
 import pytest
 
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
-from tests.support.kafka_contract import KafkaAdminContract
-from tests.support.kube_contract import KubeContract, KubeSite
-from tests.support.operator_fakes import FakeKafka, FakeKube
-from tests.support.operator_objects import build_resource_body
+from tests.support.operator.fakes import FakeKafka, FakeKube
+from tests.support.operator.kafka_contract import KafkaAdminContract
+from tests.support.operator.kube_contract import KubeContract, KubeSite
+from tests.support.operator.objects import build_resource_body
 
 Manifest = dict[str, Any]
 

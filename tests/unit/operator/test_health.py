@@ -19,8 +19,8 @@ from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.resource import WriteMode
 from sharedlogkv_operator.core.status import build_status
 from sharedlogkv_operator.core.topic_owner import TopicOwner
-from tests.support.operator_objects import build_resource
-from tests.support.outcomes import BINDING, BOUND, replicas
+from tests.support.operator.objects import build_resource
+from tests.support.operator.outcomes import BINDING, BOUND, replicas
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, 600000, tzinfo=UTC)
 

@@ -15,7 +15,7 @@ from sharedlogkv_operator.core.kafka_login import (
 )
 from sharedlogkv_operator.core.manifests import build_deployment
 from sharedlogkv_operator.core.reasons import Reason
-from tests.support.operator_objects import SERVERS, Manifest, build_resource
+from tests.support.operator.objects import SERVERS, Manifest, build_resource
 
 TLS: Manifest = {"tls": {}}
 PRIVATE_CA: Manifest = {"tls": {"caSecretRef": {"name": "ca", "key": "ca.crt"}}}

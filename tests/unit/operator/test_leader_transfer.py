@@ -6,7 +6,7 @@ from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KubeRefused
 from sharedlogkv_operator.core.leader import LeaderReport
-from tests.support.operator_world import World
+from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio
 

@@ -13,7 +13,7 @@ from sharedlogkv_operator.core.manifests import (
     build_service,
     parse_bootstrap_servers,
 )
-from tests.support.operator_objects import UID, Manifest, build_resource
+from tests.support.operator.objects import UID, Manifest, build_resource
 
 TEMPLATES = Path(__file__).with_name("pod_templates.json")
 

@@ -5,7 +5,7 @@ import pytest
 from sharedlogkv_operator.core.conditions import Condition, ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaBusy
 from sharedlogkv_operator.metrics import Metrics
-from tests.support.operator_world import failing, set_interference, settled
+from tests.support.operator.world import failing, set_interference, settled
 
 
 def test_the_metric_names_the_store_and_has_only_its_current_condition() -> None:

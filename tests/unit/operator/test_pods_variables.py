@@ -10,7 +10,7 @@ from sharedlogkv_operator.core.manifests import build_deployment, parse_bootstra
 from sharedlogkv_operator.core.pods import read_template_variables, read_variables
 from sharedlogkv_operator.core.resource import WriteMode
 from sharedlogkv_operator.core.write_mode import Workload, choose_write_mode, parse_template_mode
-from tests.support.operator_objects import build_resource
+from tests.support.operator.objects import build_resource
 
 Manifest = dict[str, Any]
 

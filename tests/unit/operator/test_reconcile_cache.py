@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.operator_world import World, settled
+from tests.support.operator.world import World, settled
 
 pytestmark = pytest.mark.asyncio
 

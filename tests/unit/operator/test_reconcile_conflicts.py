@@ -7,7 +7,7 @@ import pytest
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.leader import LeaderReport
 from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
-from tests.support.operator_world import World, settled
+from tests.support.operator.world import World, settled
 
 pytestmark = pytest.mark.asyncio
 

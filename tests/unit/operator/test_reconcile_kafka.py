@@ -5,8 +5,8 @@ import pytest
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.reasons import Reason
-from tests.support.operator_fakes import BROKER_DEFAULTS
-from tests.support.operator_world import World, failing, set_interference, settled
+from tests.support.operator.fakes import BROKER_DEFAULTS
+from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

@@ -6,9 +6,9 @@ import pytest
 
 from sharedlogkv_operator.core.conditions import ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from tests.support.operator_fakes import BROKER_DEFAULTS
-from tests.support.operator_objects import build_resource_body
-from tests.support.operator_world import World, failing, set_interference, settled
+from tests.support.operator.fakes import BROKER_DEFAULTS
+from tests.support.operator.objects import build_resource_body
+from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

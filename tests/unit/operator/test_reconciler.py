@@ -4,7 +4,7 @@ import pytest
 
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KubeRefused
-from tests.support.operator_world import World, failing, set_interference, settled
+from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

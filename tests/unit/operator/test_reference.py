@@ -20,7 +20,7 @@ from sharedlogkv_operator.core.reasons import STALLED, Reason, ScalingReason
 from sharedlogkv_operator.core.resource import PodTemplate
 from sharedlogkv_operator.core.topic import CREATION_DEFAULTS, OWNED_SETTINGS
 from sharedlogkv_operator.metrics import Metrics
-from tests.support.operator_objects import build_autoscaling, build_resource
+from tests.support.operator.objects import build_autoscaling, build_resource
 
 REPOSITORY = Path(__file__).parents[3]
 TEXT = (REPOSITORY / "docs/reference.md").read_text()

@@ -9,8 +9,8 @@ from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.leader import LeaderReport
 from sharedlogkv_operator.core.reasons import Reason
-from tests.support.operator_fakes import never
-from tests.support.operator_world import World, failing, set_interference, settled
+from tests.support.operator.fakes import never
+from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

@@ -17,8 +17,8 @@ from sharedlogkv_operator.core.health import derive_conditions
 from sharedlogkv_operator.core.leader import Leader, Leadership
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status import build_progressing_status, build_status
-from tests.support.operator_objects import Manifest, build_resource
-from tests.support.outcomes import BINDING, BOUND, replicas
+from tests.support.operator.objects import Manifest, build_resource
+from tests.support.operator.outcomes import BINDING, BOUND, replicas
 
 REPOSITORY = Path(__file__).parents[3]
 NOW = datetime(2026, 1, 2, 3, 4, 5, 600000, tzinfo=UTC)

@@ -16,7 +16,7 @@ from sharedlogkv_operator.core.topic import (
     decide_topic,
     find_bound_id,
 )
-from tests.support.operator_objects import Manifest, build_resource, build_topic
+from tests.support.operator.objects import Manifest, build_resource, build_topic
 
 
 def decide(

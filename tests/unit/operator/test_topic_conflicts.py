@@ -13,7 +13,7 @@ from sharedlogkv_operator.core.topic_conflicts import (
     find_writer,
     parse_valid_resources,
 )
-from tests.support.operator_objects import build_resource_body
+from tests.support.operator.objects import build_resource_body
 
 EARLY, LATE = "2026-01-01T00:00:00Z", "2026-01-02T00:00:00Z"
 

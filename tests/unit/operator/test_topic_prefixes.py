@@ -8,7 +8,7 @@ from sharedlogkv_operator.config import parse_config
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import ConfigError
 from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
-from tests.support.operator_world import World, settled
+from tests.support.operator.world import World, settled
 
 DELETE = {"reclaimPolicy": "Delete", "allowDataLoss": True}
 ONLY_OTHER = TopicPrefixes((), {"other": ["demo."]})

@@ -7,8 +7,8 @@ import pytest_asyncio
 
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused
-from tests.support.operator_fakes import never
-from tests.support.operator_world import Manifest, World, failing, set_interference, settled
+from tests.support.operator.fakes import never
+from tests.support.operator.world import Manifest, World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
 

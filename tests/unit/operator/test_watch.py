@@ -16,7 +16,7 @@ from sharedlogkv_operator.clients.cache import Cache, ObjectKey, parse_metadata
 from sharedlogkv_operator.core.constants import STORE_LABEL
 from sharedlogkv_operator.manager.watch import ChangeFilter, WatchEnded, Watcher
 from sharedlogkv_operator.metrics import Metrics
-from tests.support.kubernetes import until
+from tests.support.cluster.kubernetes import until
 
 Manifest = dict[str, Any]
 

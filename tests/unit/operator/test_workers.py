@@ -10,9 +10,9 @@ from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable, KubeUnavailable
 from sharedlogkv_operator.manager.workers import Controller
 from sharedlogkv_operator.metrics import Metrics
-from tests.support.operator_fakes import FakeKafka
-from tests.support.operator_objects import build_resource_body
-from tests.support.operator_world import World
+from tests.support.operator.fakes import FakeKafka
+from tests.support.operator.objects import build_resource_body
+from tests.support.operator.world import World
 from tests.support.virtual_time import run as run_virtual
 
 

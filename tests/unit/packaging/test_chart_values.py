@@ -9,8 +9,8 @@ import jsonschema
 import pytest
 import yaml
 
-from tests.support.chart_values import VALUES, leaves
-from tests.support.cluster import CHART
+from tests.support.cluster.chart_values import VALUES, leaves
+from tests.support.cluster.kubectl import CHART
 
 SCHEMA = json.loads((CHART / "values.schema.json").read_text())
 

@@ -5,7 +5,7 @@ import re
 import pytest
 import yaml
 
-from tests.testbed.layout import HERE, REPOSITORY
+from tools.testbed.layout import HERE, REPOSITORY
 
 PAGE = (REPOSITORY / "docs/compatibility.md").read_text()
 

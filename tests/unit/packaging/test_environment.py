@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.environment import EnvironmentIncomplete, has_own_cluster, parse_environment
+from tools.environment import EnvironmentIncomplete, has_own_cluster, parse_environment
 
 
 def test_inside_a_testbed_its_kafka_and_its_cluster_are_used() -> None:

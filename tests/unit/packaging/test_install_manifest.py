@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tests.support.environment import DEFAULT_IMAGE
+from tools.environment import DEFAULT_IMAGE
 
 REPOSITORY = Path(__file__).parents[3]
 MANIFEST = REPOSITORY / "dist/install.yaml"

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import pipeline
-from tests.support.pipeline import Stage, TestbedInUse, execute_stage, format_table, groups_of, plan, run
 from tests.support.waiting import wait_until
+from tools import pipeline
+from tools.pipeline import Stage, TestbedInUse, execute_stage, format_table, groups_of, plan, run
 
 
 def run_with_failures(stages: list[Stage], *failing: str) -> tuple[list[str], list[str]]:
@@ -78,7 +78,7 @@ def test_a_testbed_that_failed_to_come_up_is_removed() -> None:
 
 def test_system_tests_run_inside_the_testbed_with_the_arguments_of_pytest() -> None:
     commands = {stage.name: stage.command for stage in stages_of("e2e")}
-    assert commands["e2e"][:4] == ("tests/testbed/testbed", "--name", "test", "sh")
+    assert commands["e2e"][:4] == ("tools/testbed/testbed", "--name", "test", "sh")
     assert commands["e2e"][-2:] == ("tests/e2e", "-x")
 
 
@@ -131,7 +131,7 @@ def test_benchmarks_are_prepared_outside_and_run_inside_a_testbed_of_their_own()
     stages = {stage.name: stage.command for stage in stages_of("bench")}
     assert stages["bench prepare"][0] == ".venv/bin/python"
     assert stages["testbed up"][-2:] == ("--brokers", "3")
-    assert stages["bench run"][:4] == ("tests/testbed/testbed", "--name", "bench", "sh")
+    assert stages["bench run"][:4] == ("tools/testbed/testbed", "--name", "bench", "sh")
     assert stages["bench run"][-2:] == ("run", "-x")
 
 
@@ -140,7 +140,7 @@ def test_chaos_has_a_testbed_of_its_own_with_hosts_for_the_replicas_and_its_chec
     before = ["venv", "compiled", "chaos prepare", "clear testbed", "testbed-build"]
     assert list(stages) == [*before, "testbed up", "chaos", "testbed down"]
     assert stages["testbed up"][2:] == ("chaos", "up", "--nodes", "0", "--brokers", "3", "--hosts", "4")
-    assert stages["chaos"][:4] == ("tests/testbed/testbed", "--name", "chaos", "sh")
+    assert stages["chaos"][:4] == ("tools/testbed/testbed", "--name", "chaos", "sh")
     assert stages["chaos"][-2:] == ("run", "-x")
 
 
@@ -192,7 +192,7 @@ def test_an_interrupted_stage_ends_before_its_clean_up_begins(tmp_path: Path, nu
     program = f"""if True:
         import time
         from pathlib import Path
-        from tests.support import pipeline
+        from tools import pipeline
         pipeline.LOGS = Path({str(tmp_path)!r})
         signals = pipeline.collect_signals()
         begun = pipeline.Stage("begun", ("sh", {str(traps)!r}))

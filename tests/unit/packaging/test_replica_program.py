@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.replica_program import DIGEST, NotCompiled, digest_of_sources, require_compiled
+from tools.replica_program import DIGEST, NotCompiled, digest_of_sources, require_compiled
 
 REPOSITORY = Path(__file__).parents[3]
 

@@ -17,7 +17,7 @@ from sharedlogkv_replica.peers.handshake import (
     refusal_frame,
 )
 from sharedlogkv_replica.peers.messages import PROTOCOL_VERSION, FrameSplitter, encode_frame
-from tests.support.peers import LOG, SECRET, identity
+from tests.support.replica.peers import LOG, SECRET, identity
 
 NONCE_1, NONCE_2, NONCE_3 = (bytes([n]) * NONCE_BYTES for n in (1, 2, 3))
 

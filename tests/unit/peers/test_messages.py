@@ -65,7 +65,7 @@ from sharedlogkv_replica.peers.messages import (
     result_of,
 )
 from sharedlogkv_replica.replication.pending_write import transaction_bound_bytes
-from tests.support.transactions import condition_failed, delete, if_absent, if_version, put, repeated, written
+from tests.support.replica.transactions import condition_failed, delete, if_absent, if_version, put, repeated, written
 
 LEASE = LeaseId("694d77aa9e38260f")
 LAST_REVISION = Revision(10**18 - 1)

@@ -26,9 +26,9 @@ from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from tests.support.eventually import eventually
-from tests.support.network import Network
-from tests.support.peers import ScriptedLeader, identity, peer_server
-from tests.support.transactions import is_written, put, written
+from tests.support.replica.network import Network
+from tests.support.replica.peers import ScriptedLeader, identity, peer_server
+from tests.support.replica.transactions import is_written, put, written
 
 pytestmark = pytest.mark.asyncio
 

@@ -32,11 +32,11 @@ from sharedlogkv_replica.peers.messages import (
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from sharedlogkv_replica.replication.leader import PeerReport
-from tests.support import transactions
 from tests.support.eventually import eventually
-from tests.support.network import Network, Pipe
-from tests.support.peers import LOG, ScriptedLeader, identity, peer_server
-from tests.support.transactions import written
+from tests.support.replica import transactions
+from tests.support.replica.network import Network, Pipe
+from tests.support.replica.peers import LOG, ScriptedLeader, identity, peer_server
+from tests.support.replica.transactions import written
 
 pytestmark = pytest.mark.asyncio
 

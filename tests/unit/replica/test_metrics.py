@@ -20,10 +20,10 @@ from sharedlogkv_replica.replication.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
 from tests.support.eventually import eventually
-from tests.support.http import serving
-from tests.support.memory import Fault, MemoryBroker
-from tests.support.peers import ScriptedLeader
-from tests.support.transactions import put
+from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.replica.http import serving
+from tests.support.replica.peers import ScriptedLeader
+from tests.support.replica.transactions import put
 
 REFERENCE = Path(__file__).parents[3] / "docs" / "replica.md"
 

@@ -21,9 +21,18 @@ from sharedlogkv_replica.core.revisions import revision_of
 from sharedlogkv_replica.core.transactions import Get, Put, RequestId, RequestMismatch, Transaction, TransactionResult
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, RecordTooLarge, StoreFull
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
-from tests.support.committer_bench import bench, keys_in, records_in
 from tests.support.eventually import eventually
-from tests.support.transactions import condition_failed, delete, deleted, if_absent, is_written, put, repeated, written
+from tests.support.replica.transactions import (
+    condition_failed,
+    delete,
+    deleted,
+    if_absent,
+    is_written,
+    put,
+    repeated,
+    written,
+)
+from tests.unit.replication.committer_bench import bench, keys_in, records_in
 
 
 @pytest.mark.asyncio

@@ -10,10 +10,10 @@ from sharedlogkv_replica.core.control_records import CLAIM_KEY, BatchHeader, enc
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
-from tests.support.committer_bench import bench, keys_in
 from tests.support.eventually import eventually
-from tests.support.memory import Fault
-from tests.support.transactions import is_written, put, written
+from tests.support.log.memory import Fault
+from tests.support.replica.transactions import is_written, put, written
+from tests.unit.replication.committer_bench import bench, keys_in
 
 
 @pytest.mark.asyncio

@@ -9,11 +9,11 @@ from sharedlogkv_replica.core.transactions import Transaction
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.replication.committer import BARRIER_TIMEOUT_SECONDS
 from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteCounters
-from tests.support import transactions
-from tests.support.committer_bench import bench, keys_in
 from tests.support.eventually import eventually
-from tests.support.memory import Fault, MemoryBroker
-from tests.support.transactions import is_written, written
+from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.replica import transactions
+from tests.support.replica.transactions import is_written, written
+from tests.unit.replication.committer_bench import bench, keys_in
 
 
 def put(number: int, size: int = 5) -> Transaction:

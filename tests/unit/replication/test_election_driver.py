@@ -9,9 +9,9 @@ from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.core.transactions import RequestId
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from tests.support import virtual_time
-from tests.support.memory import Fault
-from tests.support.replica_group import replica_group
-from tests.support.transactions import is_written, put, repeated
+from tests.support.log.memory import Fault
+from tests.support.replica.transactions import is_written, put, repeated
+from tests.unit.replication.replica_group import replica_group
 
 
 def test_a_single_replica_becomes_the_leader_and_accepts_writes() -> None:

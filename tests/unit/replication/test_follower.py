@@ -12,7 +12,7 @@ from sharedlogkv_replica.errors import LogRefused, LogReplaced
 from sharedlogkv_replica.replication import follower
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
-from tests.support.memory import Fault, FaultyLog, MemoryBroker
+from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 
 
 @pytest.fixture(autouse=True)

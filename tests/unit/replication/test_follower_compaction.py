@@ -14,8 +14,8 @@ from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
-from tests.support.memory import MemoryBroker
-from tests.support.slow_log import SlowLog
+from tests.support.log.memory import MemoryBroker
+from tests.support.log.slow_log import SlowLog
 
 pytestmark = pytest.mark.asyncio
 

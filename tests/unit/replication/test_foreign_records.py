@@ -14,12 +14,12 @@ from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.replication.committer import REWRITE_INTERVAL_SECONDS
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
 from sharedlogkv_replica.replication.write_queue import BATCH_RECORDS
-from tests.support.committer_bench import keys_in
 from tests.support.eventually import eventually
-from tests.support.memory import MemoryBroker
-from tests.support.owned_store import await_owner, new_store, owned_replica
-from tests.support.slow_log import SlowLog
-from tests.support.transactions import if_version, is_written, put
+from tests.support.log.memory import MemoryBroker
+from tests.support.log.slow_log import SlowLog
+from tests.support.replica.owned_store import await_owner, new_store, owned_replica
+from tests.support.replica.transactions import if_version, is_written, put
+from tests.unit.replication.committer_bench import keys_in
 
 pytestmark = pytest.mark.asyncio
 

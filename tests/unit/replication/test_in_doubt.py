@@ -16,8 +16,8 @@ from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.transactions import RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.replication.write_queue import WriteCounters
-from tests.support.sent_batches import OURS, SentBatches
-from tests.support.transactions import condition_failed, deleted, repeated, written
+from tests.support.replica.sent_batches import OURS, SentBatches
+from tests.support.replica.transactions import condition_failed, deleted, repeated, written
 
 OTHERS = OURS + 1
 WRITTEN = written(21)

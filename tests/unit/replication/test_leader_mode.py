@@ -18,8 +18,8 @@ from sharedlogkv_replica.replication.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import HANG_TIMEOUT_SECONDS, Replica
 from tests.support import virtual_time
 from tests.support.eventually import eventually
-from tests.support.memory import Fault, MemoryBroker
-from tests.support.transactions import is_written, put, repeated
+from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.replica.transactions import is_written, put, repeated
 
 SETTINGS = LeaderSettings("me", "", lease_seconds=3.0, jitter=0.0, write_timeout_seconds=5.0)
 

@@ -13,10 +13,10 @@ from sharedlogkv_replica.core.transactions import ExpireLease, GrantLease, KeepL
 from sharedlogkv_replica.errors import LeaseNotFound
 from sharedlogkv_replica.replication.lease_expiry import CHECK_SECONDS, expire_leases
 from tests.support import virtual_time
-from tests.support.committer_bench import CommitterBench, bench
 from tests.support.eventually import eventually
-from tests.support.memory import Fault, MemoryBroker
-from tests.support.owned_store import owned_replica
+from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.replica.owned_store import owned_replica
+from tests.unit.replication.committer_bench import CommitterBench, bench
 
 LEASE = LeaseId("694d77aa9e38260f")
 TTL_SECONDS = 20

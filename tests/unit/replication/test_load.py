@@ -12,7 +12,7 @@ from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.load import LoadMeter
 from sharedlogkv_replica.replication.load_shedding import LoadShedder
-from tests.support.memory import MemoryBroker
+from tests.support.log.memory import MemoryBroker
 
 BATCH = Batch([(Offset(0), b"key", b"value", None), (Offset(1), b"key", None, None)], Position(2), 1)
 

@@ -10,12 +10,12 @@ from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import TakeOverRefused
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS
-from tests.support.committer_bench import records_in
 from tests.support.eventually import eventually
-from tests.support.memory import MemoryBroker
-from tests.support.owned_store import await_owner, copy_log, new_store, owned_replica
-from tests.support.slow_log import SlowLog
-from tests.support.transactions import put
+from tests.support.log.memory import MemoryBroker
+from tests.support.log.slow_log import SlowLog
+from tests.support.replica.owned_store import await_owner, copy_log, new_store, owned_replica
+from tests.support.replica.transactions import put
+from tests.unit.replication.committer_bench import records_in
 
 pytestmark = pytest.mark.asyncio
 

@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
-from tests.support.memory import FaultyLog, MemoryBroker
+from tests.support.log.memory import FaultyLog, MemoryBroker
 
 pytestmark = pytest.mark.asyncio
 

@@ -17,12 +17,12 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, NotReady, TakeOverRefused
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, TAKE_OVER_SECONDS, Replica
-from tests.support.committer_bench import keys_in
 from tests.support.eventually import eventually
-from tests.support.memory import Fault, MemoryBroker
-from tests.support.owned_store import await_owner, copy_log, new_store, owned_replica, owners_in
-from tests.support.slow_log import SlowLog
-from tests.support.transactions import is_written, put
+from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.log.slow_log import SlowLog
+from tests.support.replica.owned_store import await_owner, copy_log, new_store, owned_replica, owners_in
+from tests.support.replica.transactions import is_written, put
+from tests.unit.replication.committer_bench import keys_in
 
 pytestmark = pytest.mark.asyncio
 

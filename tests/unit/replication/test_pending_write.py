@@ -8,10 +8,10 @@ from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.transactions import REQUEST_ID_LIMIT_BYTES, RequestId
 from sharedlogkv_replica.errors import NoLeader, ReplicaError
 from sharedlogkv_replica.replication.pending_write import PendingWrite
-from tests.support.memory import MemoryBroker
-from tests.support.owned_store import await_owner, owned_replica
-from tests.support.slow_log import SlowLog
-from tests.support.transactions import is_written, put, written
+from tests.support.log.memory import MemoryBroker
+from tests.support.log.slow_log import SlowLog
+from tests.support.replica.owned_store import await_owner, owned_replica
+from tests.support.replica.transactions import is_written, put, written
 
 pytestmark = pytest.mark.asyncio
 

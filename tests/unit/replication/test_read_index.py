@@ -11,10 +11,10 @@ from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.local_leader import LocalLeader
-from tests.support.committer_bench import bench
 from tests.support.eventually import eventually
-from tests.support.memory import Fault
-from tests.support.transactions import put
+from tests.support.log.memory import Fault
+from tests.support.replica.transactions import put
+from tests.unit.replication.committer_bench import bench
 
 
 class LateAcknowledgements:

@@ -21,7 +21,7 @@ from sharedlogkv_replica.errors import ConsistencyUnavailable, LogTruncated, Tok
 from sharedlogkv_replica.replication.reads import ReadOptions, Reads
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.eventually import eventually
-from tests.support.memory import Fault, FaultyLog, MemoryBroker
+from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 
 pytestmark = pytest.mark.asyncio
 

@@ -14,10 +14,10 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, Revision
 from sharedlogkv_replica.core.revisions import revision_of
 from sharedlogkv_replica.errors import LogRefused, RecordTooLarge
-from tests.support.committer_bench import CommitterBench, bench, keys_in, records_in
 from tests.support.eventually import eventually
-from tests.support.memory import MemoryBroker
-from tests.support.transactions import is_written, put, put_or_delete
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.transactions import is_written, put, put_or_delete
+from tests.unit.replication.committer_bench import CommitterBench, bench, keys_in, records_in
 
 pytestmark = pytest.mark.asyncio
 

@@ -9,7 +9,7 @@ from sharedlogkv_replica.errors import LogUnavailable, WaitTimeout
 from sharedlogkv_replica.replication.singleflight import Singleflight
 from sharedlogkv_replica.replication.waiters import Waiters
 from tests.support.eventually import eventually
-from tests.support.map_position import MapPosition
+from tests.unit.replication.map_position import MapPosition
 
 pytestmark = pytest.mark.asyncio
 

@@ -10,9 +10,9 @@ from sharedlogkv_replica.errors import HistoryGone, NotReady
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support import virtual_time
 from tests.support.eventually import eventually
-from tests.support.memory import MemoryBroker
-from tests.support.owned_store import await_owner, owned_replica
-from tests.support.transactions import delete, put
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.owned_store import await_owner, owned_replica
+from tests.support.replica.transactions import delete, put
 
 
 class Watcher:

@@ -25,7 +25,7 @@ from sharedlogkv_replica.errors import LeaseNotFound, NoLeader, RecordTooLarge
 from sharedlogkv_replica.replication.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteQueue
-from tests.support.transactions import condition_failed, delete, deleted, if_absent, put, repeated, written
+from tests.support.replica.transactions import condition_failed, delete, deleted, if_absent, put, repeated, written
 
 pytestmark = pytest.mark.asyncio
 

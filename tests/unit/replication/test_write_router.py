@@ -13,10 +13,10 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
     StoreFull,
 )
-from tests.support import transactions
-from tests.support.peers import leading, led_by
-from tests.support.transactions import condition_failed, delete, if_absent, if_version, repeated, written
-from tests.support.write_routing import A, cluster, put, sent
+from tests.support.replica import transactions
+from tests.support.replica.peers import leading, led_by
+from tests.support.replica.transactions import condition_failed, delete, if_absent, if_version, repeated, written
+from tests.unit.replication.write_routing import A, cluster, put, sent
 
 pytestmark = pytest.mark.asyncio
 

@@ -7,11 +7,11 @@ import pytest
 from sharedlogkv_replica.core.leader_view import NO_LEADER
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, RecordTooLarge
-from tests.support import transactions
 from tests.support.eventually import eventually
-from tests.support.peers import leading, led_by
-from tests.support.transactions import is_written, key_of, repeated, written
-from tests.support.write_routing import A, B, cluster, put, sent
+from tests.support.replica import transactions
+from tests.support.replica.peers import leading, led_by
+from tests.support.replica.transactions import is_written, key_of, repeated, written
+from tests.unit.replication.write_routing import A, B, cluster, put, sent
 
 pytestmark = pytest.mark.asyncio
 

@@ -7,9 +7,9 @@ import pytest
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.transactions import DescribeLease, Get, KeepLeaseAlive, Operation, Put, Transaction
 from sharedlogkv_replica.errors import LogUnavailable, OutcomeUnknown
-from tests.support.peers import led_by
-from tests.support.transactions import if_version, repeated, written
-from tests.support.write_routing import A, cluster, put, sent
+from tests.support.replica.peers import led_by
+from tests.support.replica.transactions import if_version, repeated, written
+from tests.unit.replication.write_routing import A, cluster, put, sent
 
 pytestmark = pytest.mark.asyncio
 

@@ -9,11 +9,11 @@ from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.replication.write_router import WriteRouterLimits
-from tests.support import transactions
 from tests.support.eventually import eventually
-from tests.support.peers import leading, led_by
-from tests.support.transactions import written
-from tests.support.write_routing import A, cluster, put, sent
+from tests.support.replica import transactions
+from tests.support.replica.peers import leading, led_by
+from tests.support.replica.transactions import written
+from tests.unit.replication.write_routing import A, cluster, put, sent
 
 pytestmark = pytest.mark.asyncio
 

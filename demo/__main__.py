@@ -1,0 +1,152 @@
+"""`make demo` shows the store on this machine, and then the operator on a real cluster.
+
+    python3 -m demo           show both parts
+    python3 -m demo cluster   show the second part, on the cluster that the environment names
+    python3 -m demo remove    remove what the demo left
+
+The cluster of part two is built during part one. This program uses only the standard library, because it starts before
+there is a virtual environment.
+"""
+
+import os
+import signal
+import subprocess
+import sys
+from contextlib import ExitStack
+from importlib.util import find_spec
+from pathlib import Path
+from types import FrameType
+
+from demo import cluster_story
+from demo.cluster_build import TESTBED, TESTBED_NAME, ClusterBuild, obstacle_to_cluster
+from demo.cluster_story import CURL, OPERATOR_NAMESPACE, STORE, ClusterStory
+from demo.replica_story import NAMES, ReplicaStory
+from demo.replicas import replicas_in_temporary_folder
+from demo.terminal import DemoFailed, Terminal, require_programs
+from tools.diagnosis import sections
+from tools.environment import EnvironmentIncomplete, has_own_cluster, parse_environment
+from tools.pipeline import TestbedInUse, reserve_testbeds
+
+LOGS = Path("build/demo")
+OWN_NAMESPACE = "sharedlogkv-demo"
+"""On a user's cluster, where the namespace `default` may hold anything."""
+
+
+def show() -> None:
+    """Show both parts; part two only if there is a cluster or this machine can run one."""
+    require_programs("bash", "curl", "make")
+    has_venv = find_spec("ensurepip") is not None
+    if not has_venv and os.geteuid() != 0:
+        raise DemoFailed("please install python3-venv")
+    own_cluster = has_own_cluster(os.environ)
+    if own_cluster:
+        require_programs(*cluster_story.PROGRAMS)
+    obstacle = None if own_cluster else obstacle_to_cluster()
+    LOGS.mkdir(parents=True, exist_ok=True)
+    with ExitStack() as stack:
+        terminal = stack.enter_context(Terminal({}))
+        terminal.say("Part one: three replicas of the store on this machine. No Kafka, no cluster.")
+        if not has_venv:  # before the build, which uses apt-get as well
+            command = ("tools/install-debian-packages", "python3-venv")
+            terminal.run_step("Install python3-venv", command, log=LOGS / "python.log", usual_seconds=20)
+        build = None
+        if not own_cluster and not obstacle:
+            stack.enter_context(reserve_testbeds([TESTBED_NAME]))
+            build = stack.enter_context(ClusterBuild(LOGS / "cluster.log"))
+            print(f"The cluster of part two is being built in the background (log: {LOGS}/cluster.log).")
+        install = ("make", ".venv/.replica")
+        terminal.run_step("Install the replica", install, log=LOGS / "replica.log", usual_seconds=30)
+        with replicas_in_temporary_folder(*NAMES) as replicas:
+            ReplicaStory(terminal, replicas).tell()
+        if obstacle:
+            terminal.say("Part two shows the operator on a Kubernetes cluster.")
+            print(
+                f"This machine cannot run one: {obstacle}. To see part two on a cluster of yours, set KUBECONFIG, "
+                "SLKV_KAFKA and IMAGE, as CONTRIBUTING.md describes."
+            )
+            return
+        terminal.say("Part two: the operator on a Kubernetes cluster.")
+        if build:
+            build.follow()
+            inside = [*TESTBED, "sh", sys.executable, "-m", "demo", "cluster"]
+            status = subprocess.run(inside, check=False).returncode
+            if status:  # the program inside has said why
+                sys.exit(status)
+        else:
+            show_cluster()
+    print_next_steps(own_cluster=own_cluster)
+
+
+def show_cluster() -> None:
+    """Show part two on the cluster that the environment names.
+
+    Raises:
+        DemoFailed: The message names a file with the objects, events and logs of the cluster.
+    """
+    environment = parse_environment(os.environ)
+    namespace = "default" if environment.testbed else OWN_NAMESPACE
+    with Terminal({"KUBECONFIG": environment.kubeconfig}) as terminal:
+        try:
+            ClusterStory(terminal, environment, namespace=namespace).tell()
+        except DemoFailed as error:
+            log = LOGS / "diagnosis.log"
+            found = sections(environment, namespace=namespace, operator_namespace=OPERATOR_NAMESPACE)
+            log.write_text("".join(f"---- {title}\n{text}\n\n" for title, text in found))
+            raise DemoFailed(f"{error} (log: {log})") from error
+
+
+def print_next_steps(*, own_cluster: bool) -> None:
+    """Print how to use the cluster, and how to remove what the demo left."""
+    kubectl = f"kubectl --namespace {OWN_NAMESPACE}" if own_cluster else "kubectl"
+    lines = [
+        "",
+        "The store keeps running. Use it:",
+        "",
+        *([] if own_cluster else [f"  {' '.join(TESTBED)} sh    # a shell with kubectl and the cluster"]),
+        f"  {kubectl} get slkv,pods",
+        f"  {kubectl} port-forward service/{STORE} 8080:443 &",
+        f"  {CURL} https://localhost:8080/v1/kv/greeting",
+        "",
+        "Remove it: make demo-down",
+    ]
+    print("\n".join(lines))
+
+
+def remove() -> None:
+    """Remove what the demo left. On a user's cluster, the operator and the topic stay."""
+    for saved in (f"{STORE}.curlrc", f"{STORE}.ca.crt"):
+        Path(saved).unlink(missing_ok=True)
+    if not has_own_cluster(os.environ):
+        os.execvp(TESTBED[0], [*TESTBED, "down"])
+    environment = parse_environment(os.environ)
+    with Terminal({"KUBECONFIG": environment.kubeconfig}) as terminal:
+        terminal.run(f"kubectl delete namespace {OWN_NAMESPACE} --ignore-not-found")
+    print(
+        f"The topic {OWN_NAMESPACE}.{STORE} and the operator are still there.\n"
+        f"To remove the operator and every store of this cluster: kubectl delete --filename {cluster_story.MANIFEST}"
+    )
+
+
+def main() -> int:
+    """Do what the command line asks, and return the exit status."""
+    signal.signal(signal.SIGTERM, _interrupt)
+    argument = sys.argv[1] if len(sys.argv) > 1 else ""
+    action = {"cluster": show_cluster, "remove": remove}.get(argument, show)
+    try:
+        action()
+    except (DemoFailed, EnvironmentIncomplete, TestbedInUse) as error:
+        print(f"\nThe demo stopped: {error}", file=sys.stderr)
+        return 1
+    except KeyboardInterrupt:
+        if action is not show_cluster:  # `show` runs `show_cluster` as a program, and prints this message itself
+            print("\nInterrupted. `make demo` continues with what is built; `make demo-down` removes what it started.")
+        return 130
+    return 0
+
+
+def _interrupt(number: int, frame: FrameType | None) -> None:
+    raise KeyboardInterrupt
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,64 @@
+"""Clients that read a store in a loop through its Service.
+
+They reconnect every few requests, so that new replicas get a share. Retryable responses are counted, and any other
+error is a failure.
+"""
+
+import http.client
+from collections import Counter
+from collections.abc import Callable
+from contextlib import AbstractContextManager
+
+from tests.support.replica.client import ReplicaClient, Reply
+from tests.support.replica.client_threads import ClientThreads
+
+READS_PER_CONNECTION = 5
+
+
+class Readers(ClientThreads):
+    """Readers of one path, running while the context lasts.
+
+    Attributes:
+        rest: The seconds that each reader waits between two reads. May be changed at any time.
+    """
+
+    def __init__(
+        self,
+        connect: Callable[[], AbstractContextManager[ReplicaClient]],
+        path: str,
+        *,
+        clients: int,
+        rest: float = 0.0,
+    ) -> None:
+        """Reads `path` by `clients` clients.
+
+        `connect` yields a client that has no connection yet.
+        """
+        super().__init__("reader", [self._run] * clients)
+        self._connect = connect
+        self._path = path
+        self.rest = rest
+        self.answered = 0
+        self.retried: Counter[str] = Counter()
+        self.failures: list[object] = []
+
+    def _run(self) -> None:
+        while not self._stop.is_set():
+            with self._connect() as client:
+                for number in range(READS_PER_CONNECTION):
+                    if self._stop.wait(self.rest):
+                        return
+                    try:
+                        self._judge(client.request("GET", self._path))
+                    except (OSError, http.client.HTTPException) as error:
+                        # A server may close a connection between two requests, but must serve a new connection.
+                        (self.failures.append(error) if number == 0 else self.retried.update(["closed"]))
+                        break
+
+    def _judge(self, reply: Reply) -> None:
+        if reply.status == 200:
+            self.answered += 1
+        elif reply.status in (503, 504) and "retry-after" in reply.headers:
+            self.retried.update([str(reply.status)])
+        else:
+            self.failures.append(reply)

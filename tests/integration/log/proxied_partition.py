@@ -1,0 +1,76 @@
+"""One partition of a real Kafka. The code under test connects through a proxy, and the test connects directly."""
+
+from collections.abc import AsyncIterator, Sequence
+from contextlib import asynccontextmanager
+from dataclasses import dataclass
+from typing import Final
+
+from sharedlogkv_replica.core.control_records import ProducerIdentity
+from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.log.counters import LogCounters
+from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
+from sharedlogkv_replica.log.kafka.log import parse_location
+from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
+from sharedlogkv_replica.log.kafka.protocol import Address, BrokerConnection, build_batch, connect
+from tests.support.log.kafka import KafkaSite
+from tests.support.log.site import DEADLINE_SECONDS
+from tests.support.tcp_proxy import TcpProxy, tcp_proxy
+
+REQUEST_SECONDS: Final = 0.4
+"""Time after which a request through the proxy counts as lost."""
+
+BROKER_MS: Final = 200
+NOW_MS: Final = 1_700_000_000_000
+
+
+@dataclass
+class ProxiedPartition:
+    """The partition, and both connections to it.
+
+    Attributes:
+        site: the log.
+        proxy: what stands between its brokers and `link`.
+        link: what is under test goes by it.
+        delivery: by that link, with its counters.
+        direct: the way past the proxy.
+        counters: of `link`.
+    """
+
+    site: KafkaSite
+    proxy: TcpProxy
+    link: PartitionLeader
+    delivery: BatchDelivery
+    direct: PartitionLeader
+    counters: LogCounters
+
+    async def produce(self, producer: ProducerIdentity, sequence: int, entries: Sequence[Entry]) -> int:
+        """Send a batch under any producer identity, without the proxy. Return the broker's error code."""
+        batch = build_batch(entries, producer=producer, sequence=sequence, now_ms=NOW_MS)
+        connection = await self.direct.connection()
+        code, _ = await connection.produce(self.site.topic, batch, timeout_ms=5000)
+        return code
+
+
+async def connect_directly(address: Address) -> BrokerConnection:
+    """Return a connection without the proxy."""
+    return await connect(address, timeout_seconds=DEADLINE_SECONDS, options={})
+
+
+@asynccontextmanager
+async def proxied(site: KafkaSite) -> AsyncIterator[ProxiedPartition]:
+    """Yield the partition of `site` behind a proxy. Close all writers before the block ends."""
+    bootstrap = parse_location(site.url).bootstrap
+    async with tcp_proxy() as proxy:
+
+        async def connect_by_proxy(address: Address) -> BrokerConnection:
+            port = await proxy.port_to(*address)
+            return await connect(Address("127.0.0.1", port), timeout_seconds=REQUEST_SECONDS, options={})
+
+        counters = LogCounters()
+        link = PartitionLeader(bootstrap, site.topic, connect=connect_by_proxy)
+        delivery = BatchDelivery(link, broker_timeout_ms=BROKER_MS, counters=counters)
+        direct = PartitionLeader(bootstrap, site.topic, connect=connect_directly)
+        try:
+            yield ProxiedPartition(site, proxy, link, delivery, direct, counters)
+        finally:
+            await direct.close()

@@ -1,0 +1,62 @@
+"""A single replica as a process on this machine."""
+
+import json
+import os
+import subprocess
+import threading
+import urllib.error
+import urllib.request
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
+from types import MappingProxyType
+
+from tools.replica_program import replica_program
+
+REPLAY_SECONDS = 30.0
+ENVIRONMENT = {key: value for key, value in os.environ.items() if not key.startswith("SLKV_REPLICA_")}
+
+
+@dataclass(frozen=True)
+class Running:
+    """A replica on loopback."""
+
+    process: "subprocess.Popen[str]"
+    http_port: int
+    admin_port: int
+    lines: list[dict[str, object]]
+
+    def get(self, path: str, *, admin: bool = False) -> tuple[int, bytes]:
+        """Return the status and the body of a GET on the data port or the admin port."""
+        url = f"http://127.0.0.1:{self.admin_port if admin else self.http_port}{path}"
+        try:
+            with urllib.request.urlopen(url, timeout=5) as answer:
+                return answer.status, answer.read()
+        except urllib.error.HTTPError as error:
+            with error:
+                return error.code, error.read()
+
+
+@contextmanager
+def running(
+    *options: str, log: str = "memory:", variables: Mapping[str, str] = MappingProxyType({})
+) -> Iterator[Running]:
+    """Start a replica, yield it after its replay, and kill it."""
+    ports = ("--host", "127.0.0.1", "--http-port", "0", "--admin-port", "0")
+    command = ["setpriv", "--pdeathsig", "KILL", *replica_program(), "--log", log, *ports, *options]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**ENVIRONMENT, **variables}) as process:
+        assert process.stdout is not None
+        lines: list[dict[str, object]] = []
+        deadline = threading.Timer(REPLAY_SECONDS, process.kill)
+        deadline.start()
+        try:
+            while not lines or lines[-1]["message"] != "replay finished":
+                output = process.stdout.readline()
+                assert output, f"the replica ended, or its replay took more than {REPLAY_SECONDS} s: {lines[-3:]}"
+                lines.append(json.loads(output))
+            deadline.cancel()
+            started = next(line for line in lines if line["message"] == "replica started")
+            yield Running(process, int(str(started["http_port"])), int(str(started["admin_port"])), lines)
+        finally:
+            deadline.cancel()
+            process.kill()

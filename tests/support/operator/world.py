@@ -1,0 +1,205 @@
+"""A reconciler with fake clients, for tests of whole passes."""
+
+import base64
+import copy
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+from sharedlogkv_operator.clients.replicas import ReplicaStatus
+from sharedlogkv_operator.config import Config
+from sharedlogkv_operator.core.access_file import Entries
+from sharedlogkv_operator.core.conditions import Condition, ConditionStatus, parse_conditions
+from sharedlogkv_operator.core.scaling import ScalingRegistry
+from sharedlogkv_operator.core.store_secrets import parse_entries
+from sharedlogkv_operator.core.topic_owner import OwnershipReport
+from sharedlogkv_operator.core.write_mode import parse_template_mode
+from sharedlogkv_operator.reconcile.reconciler import Reconciler
+from sharedlogkv_operator.reconcile.schedule import Result
+from tests.support.operator.fakes import FakeKafka, FakeKube, FakeReplicas, Interfere, never
+from tests.support.operator.objects import build_resource_body
+
+Manifest = dict[str, Any]
+
+START = datetime(2026, 1, 1, tzinfo=UTC)
+WRITES = frozenset(
+    {"apply_child", "write_secret", "delete_child", "write_status", "write_finalizers", "post_event"}
+    | {"annotate_pod", "remove_annotation", "scale_deployment"}
+    | {"create_topic", "alter_topic", "delete_topic"}
+)
+
+
+class World:
+    """A Kubernetes cluster, a Kafka cluster and replicas, all fake, and a reconciler between them."""
+
+    def __init__(self, *, brokers: int = 3, interfere: Interfere = never) -> None:
+        self.kube = FakeKube(interfere)
+        self.kafka = FakeKafka(brokers=brokers, interfere=interfere)
+        # One list for both, so that the order between them shows.
+        self.kafka.calls = self.kube.calls
+        self.replicas = FakeReplicas()
+        self.scaling_registry = ScalingRegistry()
+        self.now = START
+        self.config = Config("image:1")
+        self.reconciler = self.build_reconciler()
+
+    def build_reconciler(self) -> Reconciler:
+        """Return a new reconciler, as after a restart of the operator."""
+        return Reconciler(
+            self.kube,
+            self.kafka,
+            replica_client=self.replicas,
+            config=self.config,
+            scaling_registry=self.scaling_registry,
+            instance="operator-1",
+            now=lambda: self.now,
+        )
+
+    def restart_operator(self, **settings: Any) -> None:
+        """Replace the operator by a new process, and change these fields of its `Config`."""
+        self.config = replace(self.config, **settings)
+        self.reconciler = self.build_reconciler()
+
+    def create(self, **arguments: Any) -> None:
+        """Creates the resource `demo/store`; arguments as for `build_resource_body`."""
+        self.kube.put(build_resource_body(**arguments))
+
+    async def reconcile(self) -> Result:
+        """Run one pass of the store."""
+        return await self.reconciler.reconcile("demo", "store")
+
+    async def confirm_loss(self) -> Result:
+        """Run two passes, far enough apart that a missing topic counts as lost."""
+        await self.reconcile()
+        self.wait(10)
+        return await self.reconcile()
+
+    @property
+    def body(self) -> Manifest:
+        """The stored resource."""
+        return self.kube.resources["demo", "store"]
+
+    @property
+    def status(self) -> Manifest:
+        """The store's status."""
+        found: Manifest = self.body["status"]
+        return found
+
+    def is_gone(self) -> bool:
+        """Return True if the store no longer exists."""
+        return ("demo", "store") not in self.kube.resources
+
+    def condition(self, type_: str) -> Condition:
+        """Return a condition of the store."""
+        return parse_conditions(self.body)[type_]
+
+    @property
+    def deployment(self) -> Manifest | None:
+        """The store's Deployment, or None."""
+        return self.kube.children.get(("Deployment", "demo", "store"))
+
+    @property
+    def write_mode(self) -> str | None:
+        """The write mode in which the Deployment makes its pods."""
+        return None if self.deployment is None else parse_template_mode(self.deployment)
+
+    def serve(self) -> None:
+        """Mark all replicas of the Deployment as ready."""
+        deployment = self.deployment
+        assert deployment is not None
+        count = deployment["spec"]["replicas"]
+        deployment["status"] = {
+            "observedGeneration": deployment["metadata"]["generation"],
+            **dict.fromkeys(("replicas", "updatedReplicas", "readyReplicas", "availableReplicas"), count),
+        }
+
+    def add_pod(self, name: str, *, ip: str, is_ready: bool) -> None:
+        """Adds a running pod of the Deployment, in its present template."""
+        deployment = self.deployment
+        assert deployment is not None
+        metadata = {
+            "namespace": "demo",
+            "name": name,
+            "labels": dict(deployment["spec"]["template"]["metadata"]["labels"]),
+            "ownerReferences": [{"kind": "ReplicaSet", "name": name.rpartition("-")[0]}],
+        }
+        status = {
+            "podIP": ip,
+            "conditions": [{"type": "Ready", "status": str(is_ready)}],
+            "containerStatuses": [{"state": {"running": {}}}],
+        }
+        spec = copy.deepcopy(deployment["spec"]["template"]["spec"])
+        self.kube.pods.append({"metadata": metadata, "spec": spec, "status": status})
+
+    def report_owner(self, owner: str | None = "cluster/demo/store") -> None:
+        """Run one replica, which has read this owner in the log."""
+        if "10.0.1.1" not in self.replicas.statuses:
+            self.add_pod("store-1-owner", ip="10.0.1.1", is_ready=True)
+        found = OwnershipReport(owner, owner and self.status["topic"]["id"], owner and "s1")
+        self.replicas.statuses["10.0.1.1"] = ReplicaStatus(True, "Serving", "", 0.0, ownership=found)
+
+    def annotate(self, annotations: dict[str, str]) -> None:
+        """Annotates the resource, as a user would."""
+        self.body["metadata"].setdefault("annotations", {}).update(annotations)
+
+    def read_secret(self, name: str) -> Entries:
+        """Return the entries of a Secret, or none if it is missing."""
+        return parse_entries(self.kube.secrets.get(("demo", name)))
+
+    def change_secret(self, name: str, entries: Entries) -> None:
+        """Set entries of a Secret, as a user would. A missing Secret is created."""
+        secret = self.kube.secrets.get(("demo", name), {"metadata": {"namespace": "demo", "name": name}, "data": {}})
+        data = {key: base64.b64encode(value).decode() for key, value in entries.items()}
+        self.kube.put_secret({**secret, "data": secret["data"] | data})
+
+    @property
+    def operator_token(self) -> str:
+        """The token with which the operator logs in to the replicas."""
+        return self.read_secret("store-operator")["operator-token"].decode()
+
+    @property
+    def last_event(self) -> Manifest:
+        """The event that was posted last."""
+        return list(self.kube.events.values())[-1]
+
+    @property
+    def event_reasons(self) -> list[str]:
+        """The reasons of the events posted so far."""
+        return [event["reason"] for event in self.kube.events.values()]
+
+    def take_writes(self) -> list[str]:
+        """Return the attempted writes, and clear the recorded calls."""
+        writes = [call for call in self.kube.calls if call in WRITES]
+        self.kube.calls.clear()
+        return writes
+
+    def wait(self, seconds: float) -> None:
+        """Advance the clock."""
+        self.now += timedelta(seconds=seconds)
+
+
+async def settled(**arguments: object) -> World:
+    """Return a world with a ready store."""
+    world = World()
+    world.create(**arguments)
+    await world.reconcile()
+    world.serve()
+    await world.reconcile()
+    assert world.condition("Ready").status is ConditionStatus.TRUE
+    world.take_writes()
+    return world
+
+
+def failing(call: str, error: Exception) -> Interfere:
+    """Return a fault that fails every call of this name."""
+
+    def interfere(moment: str) -> None:
+        if moment == f"before {call}":
+            raise error
+
+    return interfere
+
+
+def set_interference(world: World, interfere: Interfere) -> None:
+    """Inject this fault into all later calls."""
+    world.kube.interfere = world.kafka.interfere = interfere

@@ -1,0 +1,401 @@
+"""A replica of the simulated cluster: a real `Election`, and simple models of its reader and its writer."""
+
+from collections import deque
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, assert_never
+
+from sharedlogkv_replica.core.control_records import (
+    BatchHeader,
+    Claim,
+    ControlRecord,
+    LeaderNumbering,
+    OffsetNumbering,
+    Ownership,
+    ProducerFenced,
+    ProducerIdentity,
+    ProducerOpened,
+    Resignation,
+    Term,
+    UnreachableReport,
+    records_of_claim,
+    rules_out_batches,
+)
+from sharedlogkv_replica.core.election import Election
+from sharedlogkv_replica.core.election_events import (
+    BecomeLeader,
+    CheckLeader,
+    ClaimAcknowledged,
+    ClaimFailed,
+    ClaimFailure,
+    ClaimLost,
+    ClaimSent,
+    Effect,
+    ElectionConfig,
+    EligibilityChanged,
+    Event,
+    LeaderChecked,
+    RecordApplied,
+    ResignationAcknowledged,
+    ResignationFailed,
+    SendHeartbeat,
+    SendResignation,
+    StandbysRanked,
+    StartClaim,
+    StepDown,
+    StopRequested,
+    Tick,
+    TransferRequested,
+)
+from sharedlogkv_replica.core.records import Offset, Revision
+from tests.support.replica.election_network import RequestFate
+from tests.support.replica.fenced_partition import Appended
+
+if TYPE_CHECKING:
+    from tests.support.replica.election_cluster import Cluster
+
+ANSWER_SECONDS = 0.5
+"""Time for a leader to answer whether it still leads."""
+DEADLINE_SECONDS = 5.0
+"""Deadline of each request to the log. Without an answer, the outcome is then unknown."""
+
+
+class SimulatedReplica:
+    """A process with an election, a reader and a fenced writer.
+
+    Attributes:
+        applied: the offset up to which its map has applied the log.
+        alive: False after the replica was killed.
+        stopping: True after the replica was told to stop.
+        reading_seconds: delay of its reader, in addition to the network's delay.
+        hearing_seconds: delay of the log's answers, in addition to the network's delay.
+        reachable: True if its peers can reach it.
+    """
+
+    def __init__(self, cluster: "Cluster", config: ElectionConfig, *, rate: float, offset: float) -> None:
+        self.name = config.name
+        self.config = config
+        self.election = Election(config)
+        self.alive = True
+        self.stopping = False
+        self.reachable = True
+        self.reading_seconds = 0.0
+        self.hearing_seconds = 0.0
+        self.applied = -1
+        self._cluster = cluster
+        self.rate = rate
+        self.offset = offset
+        self._inbox: list[Callable[[], None]] | None = None  # while asleep
+        self._log = cluster.partition.compacted() if cluster.compacts else []  # read first
+        self._position = len(cluster.partition.records) if cluster.compacts else 0  # number of the next record to read
+        self._is_eligible = True
+        self._tick_due: float | None = None
+        self._producer: ProducerIdentity | None = None  # None if it can no longer append
+        self._term: Term | None = None  # term of our newest claim, in which batches may be sent
+        self._leading: Term | None = None  # term in which writes are accepted
+        self._batch = 0
+        self._open_batches: dict[tuple[Term, int], int] = {}  # batches in doubt, with their producer ids
+        self._work: deque[Callable[[], None]] = deque()
+        self._busy = False
+
+    # ---- Life ----
+
+    @property
+    def now(self) -> float:
+        """Current time of this replica's clock, in seconds."""
+        return self.offset + self.rate * self._cluster.now
+
+    @property
+    def asleep(self) -> bool:
+        return self._inbox is not None
+
+    def holds_lease(self) -> bool:
+        return self.alive and self.election.lease_holds(self.now)
+
+    def start(self) -> None:
+        """Read the whole log, and become eligible."""
+
+        def read() -> None:
+            self.reader(len(self._cluster.partition.records))()
+            self.step(EligibilityChanged(self._is_eligible))
+
+        self._later(self._cluster.network.delay(), read)
+
+    def kill(self) -> None:
+        self.alive = False
+        self._inbox = None
+
+    def sleep(self) -> None:
+        if self._inbox is None:
+            self._inbox = []
+
+    def wake(self) -> None:
+        """Wake up, and process all events that have arrived meanwhile, in random order. Records stay in log order."""
+        inbox, self._inbox = self._inbox or [], None
+        self._cluster.random.shuffle(inbox)
+        for action in inbox:
+            self._act(action)
+
+    def stop(self) -> None:
+        self.stopping = True
+        self._act(lambda: self.step(StopRequested()))
+
+    def set_eligible(self, fit: bool) -> None:
+        self._is_eligible = fit
+        self._act(lambda: self.step(EligibilityChanged(self._is_eligible)))
+
+    def transfer(self, successor: str) -> None:
+        self._act(lambda: self.step(TransferRequested(successor)))
+
+    def _act(self, action: Callable[[], None]) -> None:
+        if not self.alive:
+            return
+        if self._inbox is None:
+            action()
+        else:
+            self._inbox.append(action)
+
+    def _later(self, seconds: float, action: Callable[[], None]) -> None:
+        """Call `action` after `seconds` of the cluster's clock. A sleeping replica calls it when it wakes up."""
+        self._cluster.after(seconds, lambda: self._act(action))
+
+    # ---- The election ----
+
+    def step(self, *events: Event) -> None:
+        """Pass the events to the election, and carry out the effects."""
+        for event in events:
+            for effect in self.election.step(event, self.now):
+                self._carry_out(effect)
+        due = self.election.next_tick_at(self.now)
+        if due is not None and due != self._tick_due:
+            self._tick_due = due
+            # Timers fire a little late. The addend prevents that rounding makes them fire early.
+            self._later((due - self.now) / self.rate + 1e-6, lambda: self._tick(due))
+
+    def _tick(self, due: float) -> None:
+        if self._tick_due == due:
+            self._tick_due = None
+            self.step(Tick())
+
+    def _carry_out(self, effect: Effect) -> None:
+        cluster = self._cluster
+        match effect:
+            case CheckLeader(term=term, address=address):
+                cluster.note(self.name, f"asks {address} whether it leads in term {term}")
+                self._ask(term, address)
+            case StartClaim(open_producer_ids=open_producer_ids):
+                cluster.note(self.name, "claims")
+                self._do(lambda: self._claim(open_producer_ids))
+            case BecomeLeader(term=term):
+                cluster.note(self.name, f"leads in term {term}")
+                cluster.leads.append((self.name, term))
+                self._leading = term
+                standbys = [n for n, r in cluster.replicas.items() if r.alive and not r.asleep and n != self.name]
+                self.step(StandbysRanked(standbys))
+            case StepDown(term=term, reason=reason):
+                cluster.note(self.name, f"steps down in term {term}: {reason.value}")
+                self._term = self._leading = None
+            case SendHeartbeat(term=term):
+                if not self._busy:
+                    self._do(lambda: self._send_batch(term, records=0))
+            case SendResignation(term=term, claim=claim, successor=successor):
+                cluster.note(self.name, f"resigns term {term} in favour of {successor or 'nobody'}")
+                self._do(lambda: self._resign(Resignation(term, claim, successor)))
+            case _:
+                assert_never(effect)
+
+    def _ask(self, term: Term, address: str) -> None:
+        cluster = self._cluster
+        asked = cluster.replicas.get(address)
+        if asked is None or not asked.alive:
+            self._later(cluster.network.delay(), lambda: self.step(LeaderChecked(term, is_gone=True)))
+            return
+        # If no answer comes before this event, the leader counts as gone.
+        self._later(ANSWER_SECONDS, lambda: self.step(LeaderChecked(term, is_gone=True)))
+        if cluster.network.loses() or not (self.reachable and asked.reachable):
+            return
+
+        def answer() -> None:
+            leads = asked.election.holds_term(term, asked.now)
+            self._later(cluster.network.delay(), lambda: self.step(LeaderChecked(term, is_gone=not leads)))
+
+        asked._later(cluster.network.delay(), answer)
+
+    # ---- The reader ----
+
+    def reader(self, end: int) -> Callable[[], None]:
+        """Return a function that reads the log up to the record with the number `end`."""
+        return lambda: self._act(lambda: self._read(end))
+
+    def _read(self, end: int) -> None:
+        kept, self._log = self._log, []
+        for appended in kept:
+            self._apply_appended(appended)
+        while self._position < end:
+            self._position += 1
+            self._apply_appended(self._cluster.partition.records[self._position - 1])
+
+    def _apply_appended(self, appended: Appended) -> None:
+        offset, record = appended.offset, appended.record
+        self._apply(offset, record)
+        if isinstance(record, BatchHeader):
+            self._open_batches.pop((record.term, record.batch), None)
+        for (term, batch), producer_id in list(self._open_batches.items()):
+            if rules_out_batches(record, offset, term=term, producer_id=producer_id):
+                self._cluster.given_up.add((term, batch))
+                del self._open_batches[term, batch]
+        self.step(RecordApplied(offset, record))
+
+    def _apply(self, offset: Offset, record: ControlRecord) -> None:
+        headed = record.records if isinstance(record, BatchHeader) else 0
+        self.applied = max(self.applied, offset + headed)
+
+    # ---- The writer: one request at a time ----
+
+    def write(self) -> None:
+        """Send a batch with one write, if this replica accepts writes and is idle."""
+        term = self._leading
+        if term is not None and not self.asleep and self.alive and not self._busy:
+            self.step(Tick())
+            if self.election.may_append(self.now):
+                self._do(lambda: self._send_batch(term, records=1))
+
+    def _do(self, work: Callable[[], None]) -> None:
+        self._work.append(work)
+        self._go_on()
+
+    def _go_on(self) -> None:
+        if not self._busy and self._work:
+            self._busy = True
+            self._work.popleft()()
+
+    def _done(self, *events: Event) -> None:
+        self._busy = False
+        self.step(*events)
+        self._go_on()
+
+    def _send(
+        self,
+        producer: ProducerIdentity,
+        records: Sequence[ControlRecord],
+        done: "Callable[[Offset | ClaimFailure], None]",
+    ) -> None:
+        """Append `records`. `done` gets the offset of the last one, or the reason of the failure."""
+        cluster, network = self._cluster, self._cluster.network
+        fate = network.fate()
+        waiting = True
+
+        def answer(outcome: Offset | ClaimFailure) -> None:
+            nonlocal waiting
+            if waiting:
+                waiting = False
+                done(outcome)
+
+        def arrive() -> None:
+            offset = cluster.partition.append(producer, records)
+            if offset is not None:
+                if not isinstance(records[-1], BatchHeader):
+                    cluster.note("log", describe(offset, records[-1]))
+                cluster.announce()
+            if fate is RequestFate.ANSWERED:
+                outcome = ClaimFailure.FENCED if offset is None else offset
+                self._later(network.delay() + self.hearing_seconds, lambda: answer(outcome))
+
+        match fate:
+            case RequestFate.REFUSED:
+                self._later(network.delay(), lambda: answer(ClaimFailure.NOT_WRITTEN))
+            case RequestFate.ANSWERED | RequestFate.ANSWER_LOST:
+                cluster.after(network.delay(), arrive)
+            case RequestFate.LATE:
+                cluster.after(DEADLINE_SECONDS + network.late_seconds * cluster.random.random(), arrive)
+            case RequestFate.LOST:
+                pass
+            case _:
+                assert_never(fate)
+        self._later(DEADLINE_SECONDS, lambda: answer(ClaimFailure.UNKNOWN))
+
+    def _claim(self, open_producer_ids: frozenset[int]) -> None:
+        sent_at, network = self.now, self._cluster.network
+        self._producer = None
+
+        def initialise() -> None:
+            producer = self._cluster.partition.next_producer()
+            self._later(network.delay(), lambda: send(producer))
+
+        def send(producer: ProducerIdentity) -> None:
+            for other in open_producer_ids - {producer.producer_id}:
+                self._cluster.note(self.name, f"shuts out producer id {other}")
+                self._cluster.partition.fence(other)
+            self.step(ClaimSent(producer))
+            batch = records_of_claim(self.election.build_claim(producer), open_producer_ids=open_producer_ids)
+            self._send(producer, batch, lambda outcome: finish(producer, outcome))
+
+        def finish(producer: ProducerIdentity, outcome: Offset | ClaimFailure) -> None:
+            if isinstance(outcome, ClaimFailure):
+                self._cluster.note(self.name, f"learns of its claim: {outcome.value}")
+                self._done(ClaimFailed(outcome))
+            else:
+                self._producer, self._term, self._batch = producer, Term(outcome), 0
+                self._done(ClaimAcknowledged(outcome, producer, sent_at))
+
+        self._cluster.after(network.delay(), initialise)
+
+    def _send_batch(self, term: Term, *, records: int) -> None:
+        sent_at, producer = self.now, self._producer
+        self._batch += 1
+        batch_header = BatchHeader(
+            term, self._batch, records, Revision(1), standbys=self._standbys() if not records else ()
+        )
+
+        def finish(outcome: Offset | ClaimFailure) -> None:
+            match outcome:
+                case ClaimFailure.NOT_WRITTEN:
+                    self._done()
+                case ClaimFailure():
+                    self._producer = None
+                    self._done(ClaimLost(fenced=outcome is ClaimFailure.FENCED))
+                case offset:
+                    self._apply(offset, batch_header)
+                    if records:
+                        self._cluster.acknowledged = max(self._cluster.acknowledged, offset + records)
+                    self.election.renew_lease(sent_at)
+                    self._done()
+
+        if producer is None or self._term != term:
+            self._done()
+        else:
+            self._open_batches[term, batch_header.batch] = producer.producer_id
+            self._send(producer, [batch_header], finish)
+
+    def _resign(self, resignation: Resignation) -> None:
+        def finish(outcome: Offset | ClaimFailure) -> None:
+            failed = isinstance(outcome, ClaimFailure)
+            if failed and outcome is not ClaimFailure.NOT_WRITTEN:
+                self._producer = None
+            self._done(ResignationFailed() if failed else ResignationAcknowledged())
+
+        if self._producer is None:
+            self._done(ResignationFailed())
+        else:
+            self._send(self._producer, [resignation], finish)
+
+    def _standbys(self) -> tuple[str, ...]:
+        return tuple(name for name in self._cluster.replicas if name != self.name)
+
+
+def describe(offset: int, record: ControlRecord) -> str:
+    """Return a line of text about a record."""
+    match record:
+        case BatchHeader(term=term):
+            return f"{offset}: batch of term {term}"
+        case Resignation(term=term, successor=successor):
+            return f"{offset}: term {term} is resigned, {successor or 'nobody'} should lead"
+        case Claim(producer=producer, replica=replica):
+            return f"{offset}: claim of {replica} with epoch {producer.epoch}"
+        case ProducerOpened(producer_id=producer_id) | ProducerFenced(producer_id=producer_id):
+            return f"{offset}: {type(record).__name__.lower()} producer id {producer_id}"
+        case LeaderNumbering() | OffsetNumbering():
+            return f"{offset}: offsets number the changes"
+        case Ownership(owner=owner):
+            return f"{offset}: the log belongs to {owner}"
+        case UnreachableReport(replica=replica):
+            return f"{offset}: {replica} can't reach the leader"

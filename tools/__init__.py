@@ -1,0 +1,1 @@
+"""Programs for developers: the testbed, the pipeline, the generator of derived files and the release."""

@@ -1,0 +1,94 @@
+"""The words that start a replica as a process, and the build of its compiled data path.
+
+    python -m tools.replica_program     build `build/compiled/` unless it is current (`make compiled`)
+
+A replica runs from `build/compiled/` if that is the build of the present sources, and else from the sources. A replica
+that is altered on purpose always runs from the sources, since compiled code cannot be replaced from outside.
+"""
+
+import functools
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+REPOSITORY: Final = Path(__file__).parents[1]
+COMPILED: Final = REPOSITORY / "build/compiled"
+_PACKAGE: Final = REPOSITORY / "replica/sharedlogkv_replica"
+DIGEST: Final = "digest"
+
+
+class NotCompiled(Exception):
+    """There is no compiled replica, or it is that of other sources."""
+
+
+@functools.cache
+def replica_program() -> tuple[str, ...]:
+    """Return the words that start a replica; its options follow."""
+    program = (sys.executable, "-m", _PACKAGE.name)
+    return ("env", f"PYTHONPATH={COMPILED}", *program) if is_compiled() else program
+
+
+@functools.cache
+def is_compiled() -> bool:
+    """Return whether `replica_program` starts the compiled replica."""
+    return _holds(COMPILED, digest_of_sources())
+
+
+def require_compiled(folder: Path = COMPILED) -> None:
+    """Does nothing when a folder holds the compiled replica of the sources as they are.
+
+    Raises:
+        NotCompiled: It is not.
+    """
+    if not _holds(folder, digest_of_sources()):
+        raise NotCompiled(f"{folder} does not hold the replica of these sources: run `make compiled`")
+
+
+def compile_replica() -> None:
+    """Builds `build/compiled/` anew when it is not that of the sources.
+
+    Raises:
+        subprocess.CalledProcessError: What the compilation needs is missing, or mypyc refuses the sources.
+    """
+    digest = digest_of_sources()
+    if _holds(COMPILED, digest):
+        return
+    new = COMPILED.with_name("compiled.new")
+    shutil.rmtree(new, ignore_errors=True)
+    shutil.copytree(_PACKAGE, new / _PACKAGE.name, ignore=shutil.ignore_patterns("__pycache__"))
+    command = [sys.executable, "setup.py", "--quiet", "build_ext", "--build-lib", str(new)]
+    subprocess.run(command, cwd=REPOSITORY, env={**os.environ, "SHAREDLOGKV_COMPILE": "1"}, check=True)
+    (new / DIGEST).write_text(digest)
+    shutil.rmtree(COMPILED, ignore_errors=True)
+    new.rename(COMPILED)
+
+
+def _holds(folder: Path, digest: str) -> bool:
+    known = folder / DIGEST
+    return known.exists() and known.read_text() == digest
+
+
+def digest_of_sources() -> str:
+    """Identifies what the compiled replica depends on: sources, mypy and its settings, Python."""
+    digest = hashlib.sha256(sys.version.encode())
+    for file in _inputs():
+        digest.update(f"{file.relative_to(REPOSITORY)}\n".encode())
+        digest.update(hashlib.sha256(file.read_bytes()).digest())
+    return digest.hexdigest()
+
+
+def _inputs() -> Iterator[Path]:
+    yield from (REPOSITORY / "constraints.txt", REPOSITORY / "setup.py")
+    yield from sorted(file for file in _PACKAGE.rglob("*") if file.is_file() and "__pycache__" not in file.parts)
+
+
+if __name__ == "__main__":
+    try:
+        compile_replica()
+    except subprocess.CalledProcessError as error:
+        sys.exit(error.returncode)
