@@ -13,8 +13,11 @@ print(*extras["client"], *extras["operator"], *extras["replica"], sep="\n")' > /
 FROM ${BASE_IMAGE} AS build
 # Optional path of a mounted CA bundle for pip, if the system's CAs are not enough.
 ARG PIP_CERT
+# With 0, the replica is not compiled. The build is minutes faster, and the replica is slower.
+ARG COMPILE=1
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore
-RUN apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends gcc libc6-dev \
+RUN [ "$COMPILE" != 0 ] || exit 0; \
+    apt-get update -qq && DEBIAN_FRONTEND=noninteractive apt-get install -qq --no-install-recommends gcc libc6-dev \
     $(python3 -c 'import pathlib, sysconfig; \
 header = pathlib.Path(sysconfig.get_path("include"), "Python.h"); print("" if header.exists() else "libpython3-dev")')
 # pip runs from a separate venv, so /app does not contain it.
@@ -29,12 +32,14 @@ RUN /build/pip/bin/pip --python /app/bin/python install --no-compile -r requirem
     && /app/bin/python -m compileall -q --invalidation-mode unchecked-hash /app/lib
 
 # mypyc compiles the replica. It runs in pip's venv, and reads the types of the dependencies through app.pth.
-RUN /build/pip/bin/pip install mypy setuptools -c constraints.txt \
+RUN [ "$COMPILE" != 0 ] || exit 0; \
+    /build/pip/bin/pip install mypy setuptools -c constraints.txt \
     && realpath /app/lib/python3*/site-packages > "$(realpath /build/pip/lib/python3*/site-packages)/app.pth"
 # Compiling takes a minute. This layer stays cached when only the operator or the client changes.
 COPY setup.py ./
 COPY replica replica
-RUN SHAREDLOGKV_COMPILE=1 /build/pip/bin/python setup.py -q build_ext \
+RUN mkdir /build/compiled; [ "$COMPILE" != 0 ] || exit 0; \
+    SHAREDLOGKV_COMPILE=1 /build/pip/bin/python setup.py -q build_ext \
     --build-lib "/build/compiled/$(cd /app && echo lib/python3*/site-packages)"
 
 COPY LICENSE pyproject.toml ./
@@ -54,7 +59,7 @@ USER 65532:65532
 EXPOSE 8080 8081 9090
 # The default command runs a replica without Kafka or Kubernetes. Pods set their own command.
 CMD ["sharedlogkv-replica", "--log", "memory:"]
-ARG VERSION=0.1.0
+ARG VERSION=0.2.0
 LABEL org.opencontainers.image.title="SharedLogKV" \
       org.opencontainers.image.description="A key-value store on a shared log, and the Kubernetes operator that runs it" \
       org.opencontainers.image.version="${VERSION}" \

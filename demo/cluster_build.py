@@ -10,7 +10,7 @@ from types import TracebackType
 from typing import Self
 
 from demo.terminal import DemoFailed, last_line
-from tools.environment import DEFAULT_IMAGE
+from tools.project import DEFAULT_IMAGE
 
 TESTBED_NAME = "demo"
 TESTBED = ("tools/testbed/testbed", "--name", TESTBED_NAME)
@@ -38,7 +38,7 @@ class ClusterBuild:
 
     def __enter__(self) -> Self:
         commands = (
-            ("build", "--image", "--replace"),
+            ("build", "--any-image", "--replace"),
             ("up", "--nodes", str(NODES), "--brokers", str(BROKERS)),
             ("load", DEFAULT_IMAGE),
         )

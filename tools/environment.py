@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
 
-DEFAULT_IMAGE = "localhost/sharedlogkv:0.1.0"
+from tools.project import DEFAULT_IMAGE
 
 
 class EnvironmentIncomplete(Exception):

@@ -13,15 +13,14 @@ import shutil
 import sys
 import tempfile
 import time
-import tomllib
 from pathlib import Path
 from urllib.parse import quote
 
+from tools.project import VERSION
 from tools.testbed import build, images, layout, steps
 from tools.testbed.errors import TestbedError
 from tools.testbed.processes import is_contained, lock, run, run_contained
 
-VERSION: str = tomllib.loads((layout.REPOSITORY / "pyproject.toml").read_text())["project"]["version"]
 ARCHITECTURES = {"amd64": "x86_64", "arm64": "aarch64"}
 """The name of each architecture in images and in Debian, and its name in Linux and in QEMU."""
 

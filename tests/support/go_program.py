@@ -8,7 +8,7 @@ from tools.commands import run
 from tools.testbed import toolchain
 
 _CACHE: Final = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
-_BUILD_SECONDS: Final = 600.0
+_BUILD_SECONDS: Final = 1800.0
 
 
 def cached(name: str) -> Path:
@@ -23,5 +23,5 @@ def build_go(source: Path, program: Path) -> None:
         CommandFailed: Go is missing or too old, or the module proxy is unreachable.
     """
     program.parent.mkdir(parents=True, exist_ok=True)
-    words = (str(toolchain.go()), "build", "-C", str(source), "-trimpath", "-o", str(program), ".")
-    run(*words, environ=os.environ, timeout_seconds=_BUILD_SECONDS)
+    words = (str(toolchain.go()), "build", "-C", str(source), *toolchain.GO_FLAGS, "-o", str(program), ".")
+    run(*words, environ={**os.environ, "GOGC": "400"}, timeout_seconds=_BUILD_SECONDS)

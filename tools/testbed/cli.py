@@ -1,10 +1,13 @@
 """The command line."""
 
 import argparse
+import functools
 import os
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
+
+from tools.project import DEFAULT_IMAGE
 
 from . import build, fault, images, layout, lifecycle, machine, requirements, steps
 from .build import Step
@@ -29,7 +32,6 @@ variables are set: KUBECONFIG; the brokers as SLKV_KAFKA (plaintext), SLKV_KAFKA
 _BUILD_EPILOG = """The first build takes several minutes. A build continues after an interruption,
 and does nothing when everything is built. It installs missing Debian packages, and downloads Go and Java if this
 machine has none that are new enough. It uses this machine's proxies, and its settings of apt, pip and Go."""
-_IMAGE = "localhost/sharedlogkv:0.1.0"
 
 Act = Callable[[Instance, argparse.Namespace], int]
 
@@ -58,7 +60,11 @@ def _build(instance: Instance, options: argparse.Namespace) -> int:
     plan = steps.plan(with_helm=options.helm)
     if options.replace and instance.run.exists() and build.find_outdated_in_use(plan):
         lifecycle.down(instance)
-    return _make((*plan, images.step(layout.REPOSITORY, _IMAGE, base=steps.base_image())) if options.image else plan)
+    if not (options.image or options.any_image):
+        return _make(plan)
+    image_step = functools.partial(images.step, layout.REPOSITORY, DEFAULT_IMAGE, base=steps.base_image())
+    compiles = options.image or image_step().is_current()
+    return _make((*plan, image_step() if compiles else image_step(arguments=["COMPILE=0"])))
 
 
 def _image(_: Instance, options: argparse.Namespace) -> int:
@@ -126,12 +132,15 @@ def _parser() -> argparse.ArgumentParser:
 
     add("check", _check, "Exit with 0 if this machine can carry a testbed, else print the reason")
     made = add("build", _build, "Download and compile all that a testbed needs", _BUILD_EPILOG)
-    made.add_argument("--image", action="store_true", help=f"build the product's image, {_IMAGE}, at the same time")
-    made.add_argument("--helm", action="store_true", help="also compile helm, for tests of the chart")
+    text = f"build the product's image, {DEFAULT_IMAGE}, at the same time"
+    made.add_argument("--image", action="store_true", help=text)
+    text = "like --image, but if the image must be built, save minutes by not compiling the replica"
+    made.add_argument("--any-image", action="store_true", help=text)
+    made.add_argument("--helm", action="store_true", help="also provide helm, for tests of the chart")
     text = "take down the instance NAME if it runs on parts that must be built again"
     made.add_argument("--replace", action="store_true", help=text)
     image = add("image", _image, "Build the product's image for `load`")
-    image.add_argument("--tag", default=_IMAGE, help=f"the image's name (default: {_IMAGE})")
+    image.add_argument("--tag", default=DEFAULT_IMAGE, help=f"the image's name (default: {DEFAULT_IMAGE})")
     text = "the folder with the Dockerfile (default: that of the project)"
     image.add_argument("context", nargs="?", type=Path, default=layout.REPOSITORY, help=text)
     up = add("up", _up, "Start the cluster and the brokers", _UP_EPILOG)
@@ -141,8 +150,8 @@ def _parser() -> argparse.ArgumentParser:
     up.add_argument("--hosts", type=_count, default=0, metavar="N", help=text)
     add("down", _down, "Stop an instance and remove all of its files")
     load = add("load", _load, "Import an image on every node")
-    text = f"an OCI archive, or the tag of an image that `image` has built (default: {_IMAGE})"
-    load.add_argument("image", nargs="?", default=_IMAGE, help=text)
+    text = f"an OCI archive, or the tag of an image that `image` has built (default: {DEFAULT_IMAGE})"
+    load.add_argument("image", nargs="?", default=DEFAULT_IMAGE, help=text)
     sh = add("sh", _sh, "Run a command where the cluster and Kafka can be reached", _SH_EPILOG)
     sh.add_argument("--host", default=layout.CLIENT, help="where: client (the default) or a plain host, such as host1")
     sh.add_argument("command", nargs=argparse.REMAINDER, metavar="CMD", help="the command (default: bash)")

@@ -11,7 +11,7 @@ import os
 import re
 import shutil
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from . import layout
@@ -60,11 +60,12 @@ def archive_of(tag: str) -> Path:
     return layout.IMAGES / (file_name(tag) + ".tar")
 
 
-def step(context: Path, tag: str, *, base: Step) -> Step:
+def step(context: Path, tag: str, *, base: Step, arguments: Sequence[str] = ()) -> Step:
     """Returns the step that builds the Dockerfile of a folder.
 
     The build argument BASE_IMAGE names the base image. PIP_CERT names a file with the certificate authorities that this
-    machine trusts. Inside the build, pip uses the same package index as on this machine.
+    machine trusts. Inside the build, pip uses the same package index as on this machine. `arguments` are further
+    build arguments, as NAME=VALUE.
 
     Raises:
         TestbedError: There is no Dockerfile.
@@ -76,8 +77,8 @@ def step(context: Path, tag: str, *, base: Step) -> Step:
     def make(archive: Path) -> None:
         buildah("rm", "--all")  # builds that were killed have left containers
         with pip_options() as options:
-            base_image = f"--build-arg=BASE_IMAGE={BASE_IMAGE}"
-            buildah("build", "--layers", *options, base_image, "-t", tag, str(context), log=log_of(name))
+            values = [f"--build-arg={argument}" for argument in (f"BASE_IMAGE={BASE_IMAGE}", *arguments)]
+            buildah("build", "--layers", *options, *values, "-t", tag, str(context), log=log_of(name))
         _push(tag, archive)
 
     name = f"image {tag}"
@@ -85,7 +86,7 @@ def step(context: Path, tag: str, *, base: Step) -> Step:
         name,
         archive_of(tag),
         make,
-        inputs=(_digest(context), _pip_configuration()),
+        inputs=(_digest(context), _pip_configuration(), *arguments),
         after=(base,),
         queue="images",
         usual_seconds=100,

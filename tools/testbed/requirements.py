@@ -95,7 +95,7 @@ def _missing_resources() -> list[str]:
     memory_gib = memory_bytes() / 2**30
     if memory_gib < _MEMORY_GIB:
         problems.append(f"it has {memory_gib:.1f} GiB of memory, and a testbed needs {_MEMORY_GIB:.1f} GiB")
-    needs = {layout.CACHE: _DISK_TO_RUN_GIB if layout.KUBERNETES.exists() else _DISK_TO_BUILD_GIB}
+    needs = {layout.CACHE: _DISK_TO_RUN_GIB if layout.APPLETS.exists() else _DISK_TO_BUILD_GIB}
     for folder, needed_gib in {**needs, layout.RUNS: _DISK_TO_RUN_GIB}.items():
         free_gib = shutil.disk_usage(_existing(folder)).free / 2**30
         if free_gib < needed_gib:

@@ -1,7 +1,7 @@
 """The steps of `testbed build`: Go programs, Kafka and its class archive, certificates, and the images of new nodes.
 
-Everything comes from package registries, through the proxies of this machine: Go modules, jars from Maven Central, PyPI
-packages and Debian packages.
+Everything comes from package registries, through the proxies of this machine: Go modules, jars from Maven Central, and
+packages of PyPI, Debian and conda-forge.
 """
 
 import contextlib
@@ -13,10 +13,9 @@ import re
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from . import certificates, images, kafka, layout, node, requirements, toolchain
+from . import certificates, images, kafka, layout, node, prebuilt, requirements, toolchain
 from .build import Progress, Step, log_of
 from .processes import run, wait_for
 
@@ -24,7 +23,6 @@ _APT_LISTS_LOCK = Path("/var/lib/apt/lists/lock")
 
 _APPLETS = (
     "coredns",
-    "etcd",
     "kube-apiserver",
     "kube-controller-manager",
     "kube-proxy",
@@ -33,7 +31,7 @@ _APPLETS = (
     "kubelet",
 )
 _GO = layout.HERE / "go"
-_GO_FLAGS = "-trimpath -buildvcs=false -gcflags=all=-dwarf=false"
+_GO_FLAGS = " ".join(toolchain.GO_FLAGS)
 _JAVA = layout.HERE / "java"
 _VERSIONS = layout.HERE / "versions" / layout.VERSIONS
 _KAFKA = f"{layout.VERSIONS} Kafka".lstrip()  # in the names of steps, so that each version has its own stamps
@@ -64,12 +62,8 @@ apt-get install --yes --no-install-recommends -o DPkg::Lock::Timeout=600 "$@"
 
 def plan(*, with_helm: bool = False) -> tuple[Step, ...]:
     """Returns every step of a testbed, in order; helm is only for tests of the chart."""
-    packages = Step(
-        "Go modules", layout.GO_PACKAGES, _list_packages, _go_inputs("./kube"), queue="go", usual_seconds=60
-    )
     pause = _go_step("pause", "./pause")
-    kubernetes = _go_step("Kubernetes", "./kube", _kubernetes_version(_GO), after=(packages,), usual_seconds=300)
-    applets = Step("applets", layout.APPLETS, _link_applets, _APPLETS)
+    etcd = _go_step("etcd", "./etcd", usual_seconds=60)
     certificate = Step("certificates", layout.PKI, certificates.make, (layout.HERE / "certificates.py",))
     jars, storage = kafka_plan()
     java = (toolchain.identify_java(), *kafka.MACHINE_OPTIONS)
@@ -77,8 +71,24 @@ def plan(*, with_helm: bool = False) -> tuple[Step, ...]:
     pause_image = Step("pause image", images.PAUSE_ARCHIVE, images.build_pause, after=(pause,), queue="images")
     seed = Step("node images", layout.SEED, _seed_nodes, after=(pause_image, base_image()), queue="images")
     api_server = (_api_server(),) if layout.VERSIONS else ()
-    programs = (packages, pause, kubernetes, *api_server, *((helm(),) if with_helm else ()))
-    return (*programs, applets, certificate, jars, storage, classes, base_image(), pause_image, seed)
+    programs = (pause, etcd, *_cluster_programs(), *api_server, *((helm(),) if with_helm else ()))
+    return (*programs, certificate, jars, storage, classes, base_image(), pause_image, seed)
+
+
+def _cluster_programs() -> tuple[Step, ...]:
+    """Returns the steps that download or compile Kubernetes and CoreDNS, and the step that links them by name."""
+    sources: tuple[Step, ...]
+    if prebuilt.is_used():
+        sources = (prebuilt.folder_step("prebuilt Kubernetes", layout.PREBUILT, prebuilt.CLUSTER_PACKAGES),)
+        targets = {applet: f"../{layout.PREBUILT.name}/{applet}" for applet in _APPLETS}
+    else:
+        inputs = _go_inputs("./kube")
+        packages = Step("Go modules", layout.GO_PACKAGES, _list_packages, inputs, queue="go", usual_seconds=60)
+        kube = _go_step("Kubernetes", "./kube", _kubernetes_version(_GO), after=(packages,), usual_seconds=540)
+        sources = (packages, kube)
+        targets = dict.fromkeys(_APPLETS, "../bin/kube")
+    targets["etcd"] = "../bin/etcd"
+    return (*sources, Step("applets", layout.APPLETS, functools.partial(_link, targets), (json.dumps(targets),)))
 
 
 def kafka_plan() -> tuple[Step, Step]:
@@ -91,7 +101,9 @@ def kafka_plan() -> tuple[Step, Step]:
 
 
 def helm() -> Step:
-    """Returns the step that compiles helm."""
+    """Returns the step that downloads or compiles helm."""
+    if prebuilt.is_used():
+        return prebuilt.program_step("helm", prebuilt.HELM_PACKAGE)
     return _go_step("helm", "helm.sh/helm/v3/cmd/helm", usual_seconds=60)
 
 
@@ -135,12 +147,8 @@ def _go_inputs(package: str) -> tuple[Path | str, ...]:
 
 
 def _list_packages(new: Path) -> None:
-    """Downloads the modules of Kubernetes and lists its packages; compiles the standard library at the same time."""
-    toolchain.go()  # installs Go before two threads need it
-    with ThreadPoolExecutor(1) as pool:
-        library = pool.submit(_run_go, "build", "std")
-        new.write_text(_run_go("list", "-deps", "./kube", env={"GOMAXPROCS": "16"}))  # so many downloads at a time
-        library.result()
+    """Downloads the modules of Kubernetes and lists its packages."""
+    new.write_text(_run_go("list", "-deps", "./kube", env={"GOMAXPROCS": "16"}))  # so many downloads at a time
 
 
 def _count_packages(log: Path) -> Progress | None:
@@ -148,6 +156,8 @@ def _count_packages(log: Path) -> Progress | None:
 
     It compiles packages in the order of the list, and skips the packages that an earlier build has compiled.
     """
+    if not layout.GO_PACKAGES.exists():  # only the build of Kubernetes lists its packages
+        return None
     listed = {name: number for number, name in enumerate(layout.GO_PACKAGES.read_text().split())}
     compiled = [listed[name] for name in log.read_text().split() if name in listed]
     return Progress("packages compiled", len(listed), max(compiled), compiled[0]) if compiled else None
@@ -164,7 +174,8 @@ def _run_go(
         "GOTOOLCHAIN": "local",
         **(env or {}),
     }
-    return run(toolchain.go(), *arguments, cwd=module, env=own, log=log)
+    # The compiler can use all processors, so it yields to the steps that can use only one.
+    return run("nice", toolchain.go(), *arguments, cwd=module, env=own, log=log)
 
 
 def _kubernetes_version(module: Path) -> str:
@@ -175,10 +186,10 @@ def _kubernetes_version(module: Path) -> str:
     return " ".join(f"-X k8s.io/component-base/version.{key}={value}" for key, value in values.items())
 
 
-def _link_applets(new: Path) -> None:
+def _link(targets: dict[str, str], new: Path) -> None:
     new.mkdir()
-    for applet in _APPLETS:
-        (new / applet).symlink_to("../bin/kube")
+    for name, target in targets.items():
+        (new / name).symlink_to(target)
 
 
 def _archive_classes(new: Path) -> None:

@@ -14,6 +14,8 @@ from .processes import lock, run
 
 GO_VERSION = (1, 26)
 """The oldest Go that compiles all Go modules of the tests."""
+GO_FLAGS = ("-trimpath", "-buildvcs=false", "-gcflags=all=-dwarf=false")
+"""All Go programs are compiled with these flags, so that they share the packages in Go's cache."""
 JAVA_VERSION = (17,)
 """The oldest Java that runs Kafka."""
 

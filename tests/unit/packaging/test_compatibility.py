@@ -5,6 +5,7 @@ import re
 import pytest
 import yaml
 
+from tools.testbed import prebuilt
 from tools.testbed.layout import HERE, REPOSITORY
 
 PAGE = (REPOSITORY / "docs/compatibility.md").read_text()
@@ -22,6 +23,10 @@ def read_versions(name: str) -> tuple[str, str]:
 def test_the_page_lists_the_tested_versions(name: str) -> None:
     kubernetes, kafka = read_versions(name)
     assert f"| {name} | {kubernetes} | {kafka} |" in PAGE
+
+
+def test_the_page_lists_the_prebuilt_version():
+    assert f"| default, prebuilt | {prebuilt.KUBERNETES_VERSION} | {read_versions('default')[1]} |" in PAGE
 
 
 def test_the_required_versions_are_the_oldest_tested_versions() -> None:

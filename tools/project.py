@@ -1,0 +1,12 @@
+"""The paths of this checkout, and the project's version. pyproject.toml is the only source of the version."""
+
+import tomllib
+from pathlib import Path
+from typing import Final
+
+REPOSITORY: Final = Path(__file__).parents[1]
+CHART: Final = REPOSITORY / "charts/sharedlogkv"
+CRD: Final = REPOSITORY / "crds/sharedlogkvs.sharedlog.dev.yaml"
+
+VERSION: Final[str] = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]["version"]
+DEFAULT_IMAGE: Final = f"localhost/sharedlogkv:{VERSION}"
