@@ -9,6 +9,7 @@ from typing import Final
 
 import uvloop
 
+from sharedlogkv_replica import legacy
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import find_unknown_variables, parse_config
 from sharedlogkv_replica.errors import ConfigError
@@ -25,13 +26,17 @@ garbage."""
 def main() -> None:
     """Run the program. Exit status: 0 after a graceful stop, 1 after a failure, 2 if the configuration is invalid."""
     try:
-        config = parse_config(sys.argv[1:], os.environ)
+        settings = legacy.translate_settings(sys.argv[1:], os.environ)
+        config = parse_config(settings.arguments, settings.environment)
         configure_logging(config.log_level)
+        legacy.migrate_log(config.log)
         app = App(config)
     except ConfigError as error:
         print(f"sharedlogkv-replica: the configuration can't be used:\n{error}", file=sys.stderr)
         sys.exit(2)
-    if unknown := find_unknown_variables(os.environ):
+    for deprecated, successor in settings.replaced.items():
+        legacy.warn_once(deprecated, successor)
+    if unknown := find_unknown_variables(settings.environment):
         logger.warning("unknown environment variables are ignored", extra={"variables": unknown})
     _allow_open_files()
     gc.set_threshold(GARBAGE_OBJECTS, 20, 20)

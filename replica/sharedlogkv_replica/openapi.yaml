@@ -1,7 +1,7 @@
 openapi: 3.1.0
 info:
   title: SharedLogKV
-  version: 0.1.0
+  version: 0.2.0
   summary: A key-value store on a shared log, served by any replica.
   description: |
     Keys and values are bytes. Every replica answers every request. The shared log orders all writes, and each write has a
@@ -586,10 +586,10 @@ components:
         The writes that the answer must include. `eventual`: those that this replica has read from the log. `bounded`:
         also every write acknowledged `max_lag_ms` before the read began. `linearizable`: also every write acknowledged
         before the read began. At each level, the answer also includes the state that `SLKV-Token` names. The default is
-        the store's, which is `eventual` unless it was changed.
+        the store's, which is `eventual` unless it was changed. `session` is a deprecated name of `eventual`.
       schema:
         type: string
-        enum: [eventual, bounded, linearizable]
+        enum: [eventual, bounded, linearizable, session]
     maxLag:
       name: max_lag_ms
       in: query

@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Mapping
 from typing import Final
 
+from sharedlogkv_replica import legacy
 from sharedlogkv_replica.core.authorization import Action, KeyRange
 from sharedlogkv_replica.core.past_view import PastView
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
@@ -17,6 +18,7 @@ from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.core.token import Token, parse_token
+from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import WaitTimeout
 from sharedlogkv_replica.http_api import (
     cors,
@@ -221,7 +223,9 @@ class DataHandler:
         self, request: Request, parameters: Mapping[str, bytes], render: Callable[[], Answer], revision: Revision | None
     ) -> Answer:
         """Return the response of `render`, now or once the map is current enough for this read."""
-        token = None if request.token is None else parse_token(request.token.decode("latin-1"))
+        can_append = self._replica.write_mode is not WriteMode.READ_ONLY
+        sent, parameters = legacy.translate_read(request.token, parameters, can_append=can_append)
+        token = None if sent is None else parse_token(sent.decode("latin-1"))
         log_id = self._replica.log_id
         if revision is not None and (token is None or (token.log_id == log_id and token.revision < revision)):
             token = Token(log_id, revision)

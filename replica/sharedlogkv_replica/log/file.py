@@ -50,6 +50,7 @@ BATCH_RECORDS: Final = 500
 
 _HEADER: Final = re.compile(rb"SLKVLOG3 (file-[0-9a-f]{32}) ([0-9]{12})\n")
 _HEADER_BYTES: Final = 60
+_ANY_FORMAT: Final = re.compile(rb"SLKVLOG[0-9]+")
 
 _TOMBSTONE_SECONDS: Final = 365 * 86_400.0
 """Deletions stay in the file forever. This value only limits how long a replay may take."""
@@ -99,13 +100,21 @@ def read_header(file: BinaryIO) -> tuple[str, int]:
     """Return the log's id, and the epoch of the newest claim.
 
     Raises:
-        LogRefused: the file is not a log.
+        LogRefused: the file is not a log, has another format, or is damaged.
     """
     file.seek(0)
-    match = _HEADER.fullmatch(file.read(_HEADER_BYTES))
-    if match is None:
+    header = file.read(_HEADER_BYTES)
+    if match := _HEADER.fullmatch(header):
+        return match[1].decode(), int(match[2])
+    version = _ANY_FORMAT.match(header)
+    if version is None:
         raise LogRefused(f"{file.name} is not a log of SharedLogKV; choose another file, or a path that does not exist")
-    return match[1].decode(), int(match[2])
+    if version[0] == b"SLKVLOG3":
+        raise LogRefused(f"{file.name} is damaged in its first line; put a good copy in its place")
+    raise LogRefused(
+        f"{file.name} is a log of SharedLogKV in the format {version[0].decode()}, and this version reads SLKVLOG3. "
+        "Keep the file: it is unchanged. Open it with the version that wrote it, or see docs/upgrading.md"
+    )
 
 
 def encode_batch(batch: StoredBatch) -> bytes:

@@ -420,6 +420,7 @@ class Replica:
             "message": readiness.message,
             "log": {
                 "id": follower.log_id,
+                "partition": 0,
                 "position": follower.lag.position,
                 "end": follower.lag.end,
                 "lagRecords": follower.lag.lag_records,

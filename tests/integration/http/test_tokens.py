@@ -73,7 +73,7 @@ async def test_a_linearizable_read_on_a_read_only_replica_is_refused() -> None:
 
 @pytest.mark.parametrize(
     "token",
-    ["", "x", "a:b", "id:-1", "id:0:1", "id:1 , id:2", "id:99999999999999999999", "i d:1", "\xe4:1"],
+    ["", "x", "a:b", "id:-1", "id:1:1", "id:1 , id:2", "id:99999999999999999999", "i d:1", "\xe4:1"],
 )
 async def test_a_malformed_token_is_refused(token: str) -> None:
     async with serving() as service:
@@ -87,7 +87,7 @@ async def test_the_fast_path_and_the_full_path_treat_tokens_alike() -> None:
         client = await service.connect()
         revisions = ["0", "2", "02", "3", "99", "", "+2", "2 ", "1_0", "x", "9" * 18, "9" * 19, "0" * 5000]
         tokens = [f"{service.log_id}:{revision}" for revision in revisions]
-        tokens += [f"{service.log_id}:0:0", service.log_id, "", "other:0", f"x{service.log_id}:0"]
+        tokens += [f"{service.log_id}:1:0", service.log_id, "", "other:0", f"x{service.log_id}:0"]
         for token in tokens:
             plain = await client.ask("GET", "/v1/kv/a", slkv_token=token)
             full = await client.ask("GET", "/v1/kv/a?consistency=eventual", slkv_token=token)
