@@ -1,3 +1,4 @@
+{{- include "sharedlogkv.addMissingValues" . -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

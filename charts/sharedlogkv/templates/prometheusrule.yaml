@@ -1,3 +1,4 @@
+{{- include "sharedlogkv.addMissingValues" . -}}
 {{- if .Values.metrics.prometheusRule.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -122,8 +122,15 @@ class KubeClient(Protocol):
         """
         ...
 
-    async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str) -> None:
-        """Delete the child if it has this uid. A missing child is no error."""
+    async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str, orphan: bool = False) -> None:
+        """Delete the child if it has this uid. With `orphan`, its dependents stay. A missing child is no error."""
+        ...
+
+    async def merge_patch(self, kind: str, namespace: str, name: str, patch: JsonObject) -> None:
+        """Change a store, a ReplicaSet or a pod by a JSON merge patch (RFC 7386). A missing object is no error.
+
+        Raise `KubeUnavailable` if the patch has a `resourceVersion`, and the object has another one.
+        """
         ...
 
     async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[JsonObject]:
@@ -271,10 +278,16 @@ class ApiServer(KubeClient):
         return await self.apply_child({**manifest, "metadata": metadata})
 
     @override
-    async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str) -> None:
+    async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str, orphan: bool = False) -> None:
         key = ObjectKey(kind, namespace, name)
+        options = {"preconditions": {"uid": uid}, "propagationPolicy": "Orphan" if orphan else "Background"}
         with contextlib.suppress(_NotFound), self._cache.writing(key):
-            await self._session.request("DELETE", build_path(*key), body={"preconditions": {"uid": uid}})
+            await self._session.request("DELETE", build_path(*key), body=options)
+
+    @override
+    async def merge_patch(self, kind: str, namespace: str, name: str, patch: JsonObject) -> None:
+        with contextlib.suppress(_NotFound):
+            await self._patch(ObjectKey(kind, namespace, name), MERGE_PATCH, patch)
 
     @override
     async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[JsonObject]:
@@ -290,10 +303,7 @@ class ApiServer(KubeClient):
 
     @override
     async def annotate_pod(self, namespace: str, name: str, annotations: Mapping[str, str | None]) -> None:
-        with contextlib.suppress(_NotFound):
-            await self._patch(
-                ObjectKey("Pod", namespace, name), MERGE_PATCH, {"metadata": {"annotations": annotations}}
-            )
+        await self.merge_patch("Pod", namespace, name, {"metadata": {"annotations": annotations}})
 
     @override
     async def scale_deployment(self, deployment: JsonObject, replicas: int) -> None:

@@ -22,6 +22,8 @@ CONDITION_TYPES: Final = (
     "Reconciling",
     "Stalled",
     "Paused",
+    "Open",
+    "Deprecated",
     "ScalingActive",
     "ScalingLimited",
     "ScalingEffective",

@@ -30,6 +30,7 @@ class EventReason(Enum):
     LEADER_TRANSFER_FAILED = "LeaderTransferFailed"
     TOPIC_TAKEN_OVER = "TopicTakenOver"
     TAKE_OVER_FAILED = "TakeOverFailed"
+    MIGRATED = "Migrated"
 
 
 NORMAL_REASONS: Final = frozenset(
@@ -50,6 +51,8 @@ NORMAL_REASONS: Final = frozenset(
 )
 """A change to any other reason is a warning."""
 
+CONDITIONS_WITH_EVENTS: Final = ("TopicReady", "LeaderElected", "Ready", "Deprecated")
+
 SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value})
 """A change to these reasons has no event."""
 
@@ -68,7 +71,7 @@ def derive_events(
     events, skipped = list(actions), set(SILENT_REASONS)
     if any(action.reason in BINDING_ACTIONS for action in actions):
         skipped.add(Reason.TOPIC_BOUND.value)
-    for new in (current[type_] for type_ in ("TopicReady", "LeaderElected", "Ready") if type_ in current):
+    for new in (current[type_] for type_ in CONDITIONS_WITH_EVENTS if type_ in current):
         old = before.get(new.type)
         if new.reason not in skipped and (old is None or (old.status, old.reason) != (new.status, new.reason)):
             events.append(Event(_is_warning(old, new), new.reason, new.message))

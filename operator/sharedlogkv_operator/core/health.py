@@ -8,7 +8,7 @@ A condition is False only for a fault that the operator has observed. If the ope
 condition stays as it was or becomes Unknown.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
@@ -24,7 +24,7 @@ from sharedlogkv_operator.core.conditions import (
 )
 from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS
-from sharedlogkv_operator.core.resource import PartialResource, WriteMode
+from sharedlogkv_operator.core.resource import AccessMode, PartialResource, Resource, WriteMode
 
 TRUE: Final = ConditionStatus.TRUE
 FALSE: Final = ConditionStatus.FALSE
@@ -98,7 +98,18 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
     if _is_brief_api_failure(outcome, ready, previous):
         observed = [previous.valid(condition.type) or condition for condition in observed]
     paused = [outcome.pause.to_condition("Paused", TRUE)] if outcome.pause else []
-    return (*observed, _topic_ready(topic), _reconciling(outcome, ready), _stalled(ready), *paused)
+    return (*observed, _topic_ready(topic), _reconciling(outcome, ready), _stalled(ready), *paused, *_notices(resource))
+
+
+def _notices(resource: PartialResource) -> Iterator[Condition]:
+    """Yield the conditions that point out a choice in the spec. They exist only while they are True."""
+    if not isinstance(resource, Resource):
+        return
+    if resource.spec.access.mode is AccessMode.OPEN:
+        message = "every client that reaches the store may read and write all keys, because spec.access.mode is Open"
+        yield Finding(Reason.ACCESS_OPEN, message).to_condition("Open", TRUE)
+    if resource.deprecations:
+        yield Finding(Reason.DEPRECATED_FIELDS, "; ".join(resource.deprecations)).to_condition("Deprecated", TRUE)
 
 
 def _is_unconfirmed_loss(topic: Finding | None, previous: _Previous) -> bool:

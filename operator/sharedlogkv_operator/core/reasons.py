@@ -21,6 +21,8 @@ class Reason(Enum):
     PAUSED = "Paused"
     PLANNING = "Planning"
     ELECTED = "Elected"
+    ACCESS_OPEN = "AccessOpen"
+    DEPRECATED_FIELDS = "DeprecatedFields"
 
     # A replica warns of a problem in the log.
     RECORD_LOST = "RecordLost"

@@ -35,6 +35,7 @@ class Consistency(Enum):
     EVENTUAL = "Eventual"
     BOUNDED = "Bounded"
     LINEARIZABLE = "Linearizable"
+    SESSION = "Session"  # deprecated: `reconcile.legacy` replaces it
 
 
 class ReclaimPolicy(Enum):
@@ -64,6 +65,7 @@ class ScalingMode(Enum):
 
     NONE = "None"
     BUILT_IN = "BuiltIn"
+    EXTERNAL = "External"  # deprecated: `reconcile.legacy` replaces it
 
 
 class AccessMode(Enum):
@@ -118,6 +120,7 @@ class ReadsSpec(ApiStruct, frozen=True):
     default_consistency: Consistency
     max_lag_seconds: float
     shed_at_lag_seconds: int
+    max_lag_ms: int | None = None  # deprecated: `reconcile.legacy` replaces it
 
 
 class ScaleUp(ApiStruct, frozen=True):
@@ -274,6 +277,7 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     write_mode: WriteMode
     leader: LeaderSpec
     reads: ReadsSpec
+    max_lag_seconds: int | None = None  # deprecated: `reconcile.legacy` replaces it
     suspend: bool
     replicas: int  # `parse_resource` sets 0 for a suspended store
     autoscaling: Autoscaling
@@ -306,6 +310,7 @@ class TopicBinding(ApiStruct, frozen=True):
     id: str
     origin: TopicOrigin | None = None
     store_id: str | None = None  # None until a replica has read it in the log
+    exempt_from_prefixes: bool = False  # True if the namespace's topic prefixes do not apply to this topic
 
     @property
     def is_created(self) -> bool:
@@ -371,10 +376,12 @@ class Resource(PartialResource):
     Attributes:
         spec: the desired state.
         binding: the topic that the resource is bound to; None if it is not bound yet.
+        deprecations: advice for each deprecated field or value in the stored spec.
     """
 
     spec: Spec
     binding: TopicBinding | None
+    deprecations: tuple[str, ...] = ()
 
     @property
     def access_secret_names(self) -> list[str]:

@@ -31,10 +31,15 @@ class TopicPrefixes:
         """Return True if the stores of the namespace may use the topic."""
         return topic.startswith(self._expand(namespace))
 
+    def allows_store(self, resource: Resource) -> bool:
+        """Return True if the store may use its topic: by a prefix of its namespace, or because it is exempt."""
+        is_exempt = resource.binding is not None and resource.binding.exempt_from_prefixes
+        return is_exempt or self.allows(resource.identity.namespace, resource.spec.topic.name)
+
     def find_refusal(self, resource: Resource) -> Finding | None:
         """Return the reason why the resource may not use its topic; None if it may."""
         namespace, topic = resource.identity.namespace, resource.spec.topic.name
-        if self.allows(namespace, topic):
+        if self.allows_store(resource):
             return None
         allowed = ", ".join(f'"{prefix}"' for prefix in self._expand(namespace)) or "none"
         return Finding(

@@ -95,7 +95,7 @@ class Deletion:
 
     async def _delete_topic(self, resource: Resource, binding: TopicBinding) -> Event:
         """Delete the topic if it belongs to this resource alone. Return the event that reports the result."""
-        if not self._prefixes.allows(resource.identity.namespace, binding.name):
+        if not self._prefixes.allows_store(resource):
             return Event(
                 True, EventReason.TOPIC_KEPT.value, f"topic {binding.name} stays: this namespace may not use it"
             )

@@ -34,6 +34,7 @@ from sharedlogkv_operator.core.resource import (
 )
 from sharedlogkv_operator.core.scaling import ScalingRegistry
 from sharedlogkv_operator.core.topic import may_bind
+from sharedlogkv_operator.reconcile import legacy
 from sharedlogkv_operator.reconcile.access import AccessStep
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
@@ -82,6 +83,7 @@ class Reconciler:
         self._leader_transfer = LeaderTransfer(self._observer, replica_client, now=now)
         self._take_over = TakeOver(self._observer, replica_client, now=now)
         self._deletion = Deletion(kube, access, self._observer, self._reporter, prefixes=self._prefixes, now=now)
+        self._migration = legacy.Migration(kube)
         self._dry_run = DryRun(self._access, self._topic, self._children, self._observer)
 
     async def reconcile(self, namespace: str, name: str) -> Result:
@@ -113,19 +115,22 @@ class Reconciler:
             self._observer.forget(namespace, name)
             return Result(None)
         try:
-            resource = parse_resource(raw)
+            resource = legacy.translate(parse_resource(raw))
         except SpecInvalid as error:
             return await self._fail(parse_partial_resource(raw), Finding(Reason.SPEC_INVALID, str(error)))
         is_deleted = resource.identity.deletion_time is not None
         if not fresh and (is_deleted or may_bind(resource)):
             # Deleting or binding a topic can't be undone, so it must not follow a cached spec.
             return await self._run(namespace, name, fresh=True)
+        pause = find_pause(resource)
+        if not is_deleted and await self._migration.prepare(resource, is_paused=pause is not None):
+            return await self._run(namespace, name, fresh=True)
         try:
             if is_deleted:
                 return await self._report(resource, await self._deletion.finalize(resource))
             if (refusal := self._prefixes.find_refusal(resource)) is not None:
                 return await self._refuse(resource, refusal)
-            if (pause := find_pause(resource)) is not None:
+            if pause is not None:
                 return await self._report(resource, await self._dry_run.plan(resource, pause))
             resource = await self._reporter.acknowledge(resource)
             return await self._converge(resource)
@@ -140,8 +145,10 @@ class Reconciler:
         access = await self._access.reconcile(resource)
         resource = await self._deletion.update_finalizer(resource)
         resource, outcome = await self._topic.reconcile(resource)
-        outcome = await self._children.reconcile(resource, access.add_to(outcome))
+        resource, outcome = await self._migration.release_old_replicas(resource, access.add_to(outcome))
+        outcome = await self._children.reconcile(resource, outcome)
         outcome = await self._observer.check(resource, outcome)
+        outcome = await self._migration.stop_old_replicas(resource, outcome)
         outcome = await self._leader_transfer.advance(resource, outcome)
         outcome = await self._take_over.advance(resource, outcome)
         return await self._report(resource, outcome)

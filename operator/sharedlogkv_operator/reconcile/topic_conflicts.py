@@ -60,12 +60,12 @@ class TopicConflicts:
             return
         name = resource.spec.topic.name
         if not is_adopting:
-            cached = parse_valid_resources(self._keep_allowed(await self._kube.list_resources(), name))
+            cached = self._parse_allowed(await self._kube.list_resources())
             if find_rival(resource, cached, topic_id=topic_id) is None:
                 return
         # A namespace that can't be listed may hide a rival, so it blocks an adoption.
         listed = await self._kube.list_resources(require_all=is_adopting, fresh=True)
-        others = parse_valid_resources(self._keep_allowed(listed, name))
+        others = self._parse_allowed(listed)
         if (rival := find_rival(resource, others, topic_id=topic_id)) is not None:
             raise TopicClaimed(
                 f"topic {name} belongs to SharedLogKV {rival.identity.key}, and only one store may write to a topic. "
@@ -79,6 +79,9 @@ class TopicConflicts:
                 f"topic {name} may still be written by pod {writer.pod} of SharedLogKV {writer.owner}. The operator "
                 f"waits until the pod has ended. If its node is lost for good, delete the pod by force.",
             )
+
+    def _parse_allowed(self, bodies: Iterable[JsonObject]) -> list[Resource]:
+        return [resource for resource in parse_valid_resources(bodies) if self._prefixes.allows_store(resource)]
 
     def _keep_allowed(self, bodies: Iterable[JsonObject], topic: str) -> list[JsonObject]:
         return [body for body in bodies if self._prefixes.allows(str(get_object(body, "metadata")["namespace"]), topic)]

@@ -42,6 +42,14 @@ def never(_: str) -> None:
     """Inject no fault."""
 
 
+def _merge(target, patch):
+    for key, value in patch.items():
+        if isinstance(value, Mapping):
+            _merge(target.setdefault(key, {}), value)
+        else:
+            target[key] = copy.deepcopy(value)
+
+
 class FakeKube:
     """A `KubeClient` with resource versions, generations, finalizers and garbage collection."""
 
@@ -160,6 +168,10 @@ class FakeKube:
     async def dry_run_child(self, manifest: Manifest) -> Manifest:
         """See `KubeClient`."""
         with self._call("dry_run_child"):
+            live = self.children.get(("Deployment", manifest["metadata"]["namespace"], manifest["metadata"]["name"]))
+            selector = live and live.get("spec", {}).get("selector")
+            if manifest["kind"] == "Deployment" and selector and selector != manifest["spec"]["selector"]:
+                raise KubeRefused("spec.selector: field is immutable")
             return copy.deepcopy(manifest)
 
     async def write_secret(self, manifest: Manifest, *, replaces: Mapping[str, Any] | None) -> Manifest:
@@ -173,15 +185,51 @@ class FakeKube:
             self.put_secret(manifest)
             return copy.deepcopy(self.secrets[key])
 
-    async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str) -> None:
+    async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str, orphan: bool = False) -> None:
         """See `KubeClient`."""
         with self._call("delete_child"):
-            child = self.children.get((kind, namespace, name))
+            child = self._find(kind, namespace, name)
             if child is None:
                 return
             if child["metadata"]["uid"] != uid:
                 raise KubeUnavailable("the uid in the precondition does not match")
-            del self.children[kind, namespace, name]
+            self._remove(child, orphan=orphan)
+
+    async def merge_patch(self, kind, namespace, name, patch):
+        """See `KubeClient`."""
+        with self._call("merge_patch"):
+            found = self._find(kind, namespace, name)
+            if found is None:
+                return
+            version = found["metadata"].get("resourceVersion")
+            if patch.get("metadata", {}).get("resourceVersion", version) != version:
+                raise KubeUnavailable("the object has been modified")
+            spec = copy.deepcopy(found.get("spec"))
+            _merge(found, patch)
+            if kind == "SharedLogKV" and found["spec"] != spec:
+                found["metadata"]["generation"] += 1
+            self._touch(found)
+
+    def _find(self, kind, namespace, name):
+        if kind == "SharedLogKV":
+            return self.resources.get((namespace, name))
+        for item in {"Pod": self.pods, "ReplicaSet": self.replica_sets}.get(kind, ()):
+            if (item["metadata"]["namespace"], item["metadata"]["name"]) == (namespace, name):
+                return item
+        return self.children.get((kind, namespace, name))
+
+    def _remove(self, owner, *, orphan):
+        """Remove a child, a ReplicaSet or a pod, and remove or orphan its dependents."""
+        self.children = {key: child for key, child in self.children.items() if child is not owner}
+        self.replica_sets = [item for item in self.replica_sets if item is not owner]
+        self.pods = [item for item in self.pods if item is not owner]
+        for item in [*self.replica_sets, *self.pods]:
+            owners = get_objects(item, "metadata", "ownerReferences")
+            if any("uid" in each and each["uid"] == owner["metadata"].get("uid") for each in owners):
+                if orphan:
+                    item["metadata"]["ownerReferences"] = []
+                else:
+                    self._remove(item, orphan=False)
 
     async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[Manifest]:
         """See `KubeClient`."""

@@ -267,6 +267,18 @@ class KubeContract:
         assert list(await site.kube.list_replica_sets(site.namespace, "a=b,c=d")) == []
 
     @pytest.mark.asyncio
+    async def test_a_merge_patch_keeps_the_other_fields_and_respects_its_version(self, site):
+        stale = (await get(site)).identity
+        patch = {"metadata": {"resourceVersion": stale.resource_version}, "spec": {"tls": {"mode": "Disabled"}}}
+        await site.kube.merge_patch("SharedLogKV", site.namespace, "store", patch)
+        patched = await get(site)
+        assert (patched.spec.tls.scheme, patched.spec.tls.ca_overlap_seconds) == ("http", 86400)
+        assert patched.identity.generation == stale.generation + 1
+        with pytest.raises(KubeUnavailable):
+            await site.kube.merge_patch("SharedLogKV", site.namespace, "store", patch)
+        await site.kube.merge_patch("ReplicaSet", site.namespace, "absent", {"metadata": {"labels": {"a": "b"}}})
+
+    @pytest.mark.asyncio
     async def test_annotating_a_missing_pod_is_no_error(self, site: KubeSite) -> None:
         await site.kube.annotate_pod(site.namespace, "absent", {"a": "b", "c": None})
 

@@ -24,7 +24,7 @@ Manifest = dict[str, Any]
 START = datetime(2026, 1, 1, tzinfo=UTC)
 WRITES = frozenset(
     {"apply_child", "write_secret", "delete_child", "write_status", "write_finalizers", "post_event"}
-    | {"annotate_pod", "remove_annotation", "scale_deployment"}
+    | {"annotate_pod", "merge_patch", "remove_annotation", "scale_deployment"}
     | {"create_topic", "alter_topic", "delete_topic"}
 )
 

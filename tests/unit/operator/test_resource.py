@@ -16,8 +16,8 @@ from sharedlogkv_operator.core.resource import (
     WriteMode,
     parse_resource,
 )
-from tests.support.cluster.kubectl import REPOSITORY
 from tests.support.operator.objects import Manifest, build_resource, build_resource_body
+from tools.project import REPOSITORY
 
 
 def test_a_resource_as_the_api_server_gives_it_is_parsed() -> None:
