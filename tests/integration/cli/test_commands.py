@@ -4,7 +4,6 @@ import asyncio
 import json
 import os
 import pty
-import re
 import signal
 import subprocess
 from collections.abc import Callable, Iterator
@@ -19,11 +18,12 @@ from aiohttp.test_utils import RawTestServer
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.client import Refused, Store
-from tests.integration.replica_process import running
 from tests.support.certificates import create_authority, issue
+from tests.support.replica import examples
 from tests.support.replica.access import token_of
-from tests.support.replica.cli import build_environ, list_examples, run_in_one_shell
+from tests.support.replica.cli import DOCUMENT, build_environ
 from tests.support.replica.led_store import HTTP_PORT
+from tests.support.replica.process import running
 from tests.support.replica.tls_store import TlsStore
 from tests.support.waiting import wait_until
 
@@ -88,16 +88,8 @@ def start(settings: dict[str, str], *words: str) -> subprocess.Popen[bytes]:
 
 
 def test_every_example_prints_what_the_document_says() -> None:
-    def comparable(output: str) -> str:
-        text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", re.sub(r"Remaining +\d+s", "Remaining", output))
-        return re.sub(r"http://\S+( +Serving +\d+) .*", r"\1", re.sub(r"^URL +", "URL ", text))
-
-    examples = list_examples(of_plugin=False)
-    assert len(examples) > 15
     with leading() as url:
-        outputs = run_in_one_shell([command for command, _ in examples], build_environ(SLKV_URL=url))
-    for (command, expected), output in zip(examples, outputs, strict=True):
-        assert comparable(output) == comparable(expected), command
+        examples.check_slkv(DOCUMENT, build_environ(SLKV_URL=url))
 
 
 def test_all_bytes_pass_through_pipes_and_none_controls_a_terminal(secure: dict[str, str]) -> None:

@@ -9,28 +9,14 @@ from pathlib import Path
 from typing import Any
 
 from sharedlogkv.client import Change, Watch
-from tests.integration.replica_process import Running, running
 from tests.support.certificates import mount_secret
+from tests.support.replica.process import Running
 from tests.support.tcp_proxy import TcpProxy, tcp_proxy
-from tests.support.waiting import wait_until
 
 
 def url_of(replica: Running) -> str:
     """Return the URL of a replica's data port."""
     return f"http://127.0.0.1:{replica.http_port}"
-
-
-@contextmanager
-def leading(*options: str) -> Iterator[Running]:
-    """Yield a single replica of an open store, as soon as it leads."""
-    with running("--write-mode", "Leader", *options) as replica:
-        wait_until(
-            lambda: json.loads(replica.get("/status", admin=True)[1])["leader"]["leaseHolds"],
-            what="a leader",
-            timeout_seconds=30,
-            every_seconds=0.02,
-        )
-        yield replica
 
 
 @asynccontextmanager

@@ -6,8 +6,8 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv.client import Store
-from tests.integration.client.client_stores import leading, url_of
-from tests.integration.replica_process import Running
+from tests.integration.client.client_stores import url_of
+from tests.support.replica.process import Running, leading
 
 
 @pytest.fixture(scope="module")

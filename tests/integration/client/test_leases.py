@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv.client import Lease, LeaseLost, LeaseNotFound, Store
 from tests.integration.client.client_stores import next_change, proxied
-from tests.integration.replica_process import Running
+from tests.support.replica.process import Running
 
 pytestmark = pytest.mark.asyncio
 

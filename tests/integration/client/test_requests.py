@@ -26,9 +26,9 @@ from sharedlogkv.client import (
     Unsupported,
 )
 from tests.integration.client.client_stores import mount_access_file, proxied, refusing_url, url_of
-from tests.integration.replica_process import Running, running
 from tests.support.certificates import create_authority, issue, mount_secret
 from tests.support.replica.access import build_user, token_of
+from tests.support.replica.process import Running, running
 
 pytestmark = pytest.mark.asyncio
 

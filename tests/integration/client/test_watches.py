@@ -11,10 +11,10 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.client import Change, Delete, Event, Forbidden, HistoryGone, Item, LogChanged, Put, Store, Unavailable
-from tests.integration.client.client_stores import leading, mount_access_file, next_change, proxied, url_of
-from tests.integration.replica_process import Running, running
+from tests.integration.client.client_stores import mount_access_file, next_change, proxied, url_of
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_user, token_of
+from tests.support.replica.process import Running, leading, running
 
 pytestmark = pytest.mark.asyncio
 

@@ -1,7 +1,6 @@
 """The examples in the pages of the HTTP API print what the pages show, and every problem is explained."""
 
 import re
-import subprocess
 from pathlib import Path
 
 import pytest
@@ -9,51 +8,18 @@ import pytest
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.problems import PROBLEMS
+from tests.support.replica import examples
 from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 
 DOCS = Path(__file__).parents[3] / "docs"
-PAGES = ["http-api.md", "transactions.md", "watches.md", "leases.md"]
+PAGES = examples.CURL_PAGES
 DOCUMENT = (DOCS / "http-api.md").read_text()
-MARK = "--- end of command ---"
-
-
-def comparable(output: str) -> list[str]:
-    """The lines of an output without what differs from run to run: ids, times and the date."""
-    text = re.sub(r"(SLKV-Token: )[\w-]{1,64}:", r"\1ID:", output.replace("\r", ""))
-    text = re.sub(r"(SLKV-Lag-Ms: |stalenessMs.:|remainingSeconds.:)[\d.]+", r"\1N", text)
-    text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", text)
-    lines = text.strip("\n").split("\n")
-    return [line for line in lines if not line.startswith("Date: ")]
 
 
 @pytest.mark.parametrize("page", PAGES)
 def test_every_example_prints_what_the_document_says(page: str) -> None:
-    commands = []
-    expected = []
-    for session in re.findall(r"^```console\n(.*?)^```$", (DOCS / page).read_text(), re.DOTALL | re.MULTILINE):
-        for part in re.split(r"^\$ ", session, flags=re.MULTILINE)[1:]:
-            command, _, output = part.partition("\n")
-            if output.endswith("^C\n"):  # the reader interrupts the command after these lines
-                output = output.removesuffix("^C\n")
-                command = f"head -n {len(output.splitlines())} <(exec {command} 2>&-); kill $! || true"
-            commands.append(command)
-            expected.append(comparable(output))
-    assert len(commands) > 5
-    script = "".join(f"{command}\nprintf '\\n%s\\n' '{MARK}'\n" for command in commands)
     with serving_in_a_thread(write_mode=WriteMode.LEADER) as service:
-        run = subprocess.run(
-            ["bash", "-euo", "pipefail", "-c", script],
-            env={"URL": f"http://{LOOPBACK}:{service.server.port}", "PATH": "/usr/local/bin:/usr/bin:/bin"},
-            stdin=subprocess.DEVNULL,
-            capture_output=True,
-            text=True,
-            timeout=60,
-            check=False,
-        )
-    assert run.returncode == 0, run.stderr
-    printed = [comparable(output) for output in run.stdout.split(f"\n{MARK}\n")[:-1]]
-    for command, should, does in zip(commands, expected, printed, strict=True):
-        assert does == should, command
+        examples.check_curl((DOCS / page).read_text(), f"http://{LOOPBACK}:{service.server.port}")
 
 
 def test_every_problem_is_explained_with_its_status() -> None:

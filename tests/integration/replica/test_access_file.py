@@ -8,11 +8,11 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from tests.integration.replica_process import ENVIRONMENT, Running, running
 from tests.support.certificates import mount_secret
 from tests.support.credentials import Credentials
 from tests.support.replica.access import ADMIN, build_user, token_of
 from tests.support.replica.client import ReplicaClient
+from tests.support.replica.process import ENVIRONMENT, Running, running
 from tests.support.waiting import wait_until
 from tools.replica_program import replica_program
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 import pytest
 
-from tests.integration.replica_process import ENVIRONMENT, running
+from tests.support.replica.process import ENVIRONMENT, running
 from tools.replica_program import is_compiled, replica_program
 
 

@@ -7,9 +7,9 @@ from contextlib import contextmanager
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from tests.integration.replica_process import running
 from tests.support.log.kafka import COMPACTED, KafkaCluster
 from tests.support.replica.client import ReplicaClient
+from tests.support.replica.process import running
 from tests.support.waiting import wait_until
 
 KAFKA_DEFAULTS = {"cleanup.policy": "compact"}

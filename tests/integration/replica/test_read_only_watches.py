@@ -7,9 +7,9 @@ import pytest
 
 from sharedlogkv_replica.core.records import Entry
 from tests.integration.http.watch_stream import Line, changes_of, open_watch
-from tests.integration.replica_process import running
 from tests.support.log.kafka import COMPACTED, KafkaCluster
 from tests.support.replica.http import LOOPBACK, Client
+from tests.support.replica.process import running
 
 
 async def watch_while_writing(cluster: KafkaCluster, topic: str, port: int) -> list[Line]:

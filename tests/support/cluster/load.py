@@ -53,8 +53,11 @@ class Record:
 class Load(ClientThreads):
     """Several clients, running while the context lasts."""
 
-    def __init__(self, connect: Callable[[], AbstractContextManager[ReplicaClient]], *, clients: int) -> None:
-        """`connect` yields a client of the store that has no connection yet."""
+    def __init__(
+        self, connect: Callable[[], AbstractContextManager[ReplicaClient]], *, clients: int, pause_seconds: float = 0
+    ) -> None:
+        """`connect` yields a client of the store that has no connection yet. Each client pauses before each write."""
+        self._pause_seconds = pause_seconds
         self._connect = connect
         self.records = [Record() for _ in range(clients)]
         super().__init__("load", [partial(self._run, number, record) for number, record in enumerate(self.records)])
@@ -86,6 +89,7 @@ class Load(ClientThreads):
                 with self._connect() as client:
                     sender = _Sender(client, record)
                     for _ in range(WRITES_PER_CONNECTION):
+                        time.sleep(self._pause_seconds)
                         key, value = b"load-%d-%d" % (number, count % 100), b"%d" % count
                         count += 1
                         token = sender.send("PUT", key, value=value).token

@@ -18,12 +18,12 @@ def build_environ(**variables: str) -> dict[str, str]:
     return {**inherited, "PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}", **variables}
 
 
-def list_examples(*, of_plugin: bool) -> list[tuple[str, str]]:
+def list_examples(page: str = DOCUMENT, *, of_plugin: bool) -> list[tuple[str, str]]:
     """Return the command and the output of each example of `kubectl slkv` (`of_plugin`) or of `slkv`.
 
     A line that begins with `> ` continues a command.
     """
-    sessions = re.findall(r"^```console\n(.*?)^```$", DOCUMENT, re.DOTALL | re.MULTILINE)
+    sessions = re.findall(r"^```console\n(.*?)^```$", page, re.DOTALL | re.MULTILINE)
     examples = re.findall(r"^\$ (.*\n(?:> .*\n)*)((?:(?!\$ ).*\n)*)", "".join(sessions), re.MULTILINE)
     return [
         (command.replace("\n> ", "\n"), output)

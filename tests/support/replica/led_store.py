@@ -38,6 +38,7 @@ class LedReplica:
         host: address on which it listens.
         options: further or changed options for the next start.
         ca: the CAs of the admin port as PEM; None without TLS.
+        program: the words that start the replica.
     """
 
     def __init__(self, number: int, *, store: int, log: str, folder: Path, secret: str, owner: str) -> None:
@@ -45,6 +46,7 @@ class LedReplica:
         self.host = f"127.{os.getpid() >> 8 & 127 | 128}.{os.getpid() & 255}.{10 * store + number}"
         self.options: dict[str, object] = {}
         self.ca: str | None = None
+        self.program = replica_program()
         self._folder = folder
         self._secret_file = folder / f"{self.name}.secret"
         self._secret_file.write_text(secret)
@@ -65,7 +67,7 @@ class LedReplica:
         environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_REPLICA_")}
         with self._output.open("ab") as output:
             # The replica ends when the tests are killed.
-            command = ["setpriv", "--pdeathsig", "KILL", *replica_program(), *flags]
+            command = ["setpriv", "--pdeathsig", "KILL", *self.program, *flags]
             self._process = subprocess.Popen(command, stdout=output, stderr=output, env=environ)
 
     @property

@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from types import MappingProxyType
 
+from tests.support.waiting import wait_until
 from tools.replica_program import replica_program
 
 REPLAY_SECONDS = 30.0
@@ -60,3 +61,16 @@ def running(
         finally:
             deadline.cancel()
             process.kill()
+
+
+@contextmanager
+def leading(*options: str) -> Iterator[Running]:
+    """Yield a single replica of an open store, as soon as it leads."""
+    with running("--write-mode", "Leader", *options) as replica:
+        wait_until(
+            lambda: json.loads(replica.get("/status", admin=True)[1])["leader"]["leaseHolds"],
+            what="a leader",
+            timeout_seconds=30,
+            every_seconds=0.02,
+        )
+        yield replica

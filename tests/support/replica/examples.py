@@ -1,0 +1,72 @@
+"""Runs the examples in a page of the manual against a store, and compares their output with the page."""
+
+import re
+import subprocess
+import sys
+import textwrap
+
+from tests.support.replica.cli import list_examples, run_in_one_shell
+
+CURL_PAGES = ("http-api.md", "transactions.md", "watches.md", "leases.md")
+_MARK = "--- end of command ---"
+
+
+def check_curl(page, url):
+    """Check the `console` blocks of a page of the HTTP API against an empty store with a leader."""
+
+    def comparable(output):
+        """Return the lines without ids, times and the date, which differ from run to run."""
+        text = re.sub(r"(SLKV-Token: )[\w-]{1,64}:", r"\1ID:", output.replace("\r", ""))
+        text = re.sub(r"(SLKV-Lag-Ms: |stalenessMs.:|remainingSeconds.:)[\d.]+", r"\1N", text)
+        text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", text)
+        return [line for line in text.strip("\n").split("\n") if not line.startswith("Date: ")]
+
+    commands, expected = [], []
+    for session in re.findall(r"^```console\n(.*?)^```$", page, re.DOTALL | re.MULTILINE):
+        for part in re.split(r"^\$ ", session, flags=re.MULTILINE)[1:]:
+            command, _, output = part.partition("\n")
+            if output.endswith("^C\n"):  # the reader interrupts the command after these lines
+                output = output.removesuffix("^C\n")
+                command = f"head -n {len(output.splitlines())} <(exec {command} 2>&-); kill $! || true"
+            commands.append(command)
+            expected.append(comparable(output))
+    assert len(commands) > 5
+    script = "".join(f"{command}\nprintf '\\n%s\\n' '{_MARK}'\n" for command in commands)
+    done = _run(["bash", "-euo", "pipefail", "-c", script], {"URL": url, "PATH": "/usr/local/bin:/usr/bin:/bin"})
+    printed = [comparable(output) for output in done.stdout.split(f"\n{_MARK}\n")[:-1]]
+    for command, should, does in zip(commands, expected, printed, strict=True):
+        assert does == should, f"{command}\nprints {does}\ninstead of {should}"
+
+
+def check_python(page, environ):
+    """Check the `python` blocks of the client's page. The first is a program, and the others continue its `main`."""
+    examples = re.findall(r"^```python\n(.*?)^```\n(?:\n```text\n(.*?)^```$)?", page, re.DOTALL | re.MULTILINE)
+    assert len(examples) == page.count("```python") > 10
+    program, *fragments = (code for code, _ in examples)
+    head, end, tail = program.partition("\n\nasyncio.run(main())")
+    script = head + textwrap.indent("\n".join(fragments), " " * 8) + end + tail
+    done = _run([sys.executable, "-X", "dev", "-c", script], environ)
+    assert [line for line in done.stderr.splitlines() if not line.startswith("Executing <")] == [], done.stderr
+    assert done.stdout == "".join(output for _, output in examples), done.stdout
+
+
+def check_slkv(page, environ):
+    """Check the examples of `slkv` against an empty store with a leader."""
+
+    def comparable(output):
+        text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", re.sub(r"Remaining +\d+s", "Remaining", output))
+        return re.sub(r"http://\S+( +Serving +\d+) .*", r"\1", re.sub(r"^URL +", "URL ", text))
+
+    examples = list_examples(page, of_plugin=False)
+    assert len(examples) > 15
+    outputs = run_in_one_shell([command for command, _ in examples], environ)
+    for (command, expected), output in zip(examples, outputs, strict=True):
+        assert comparable(output) == comparable(expected), f"{command}\nprints {output}\ninstead of {expected}"
+
+
+def _run(command, environ):
+    done = subprocess.run(
+        command, env=environ, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60, check=False
+    )
+    assert done.returncode == 0, done.stderr
+    return done

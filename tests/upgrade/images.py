@@ -1,0 +1,30 @@
+"""Build an image of each release for the testbed: today's image, with the release's sources before today's.
+
+python -m tests.upgrade.images
+"""
+
+import shutil
+import subprocess
+import tempfile
+from pathlib import Path
+
+from tests.upgrade.releases import RELEASES
+from tools.project import DEFAULT_IMAGE
+from tools.testbed import layout
+
+DOCKERFILE = f"""\
+FROM {DEFAULT_IMAGE}
+USER 0
+COPY release /release
+RUN python3 -m compileall -q --invalidation-mode unchecked-hash /release
+ENV PYTHONPATH=/release
+USER 65532:65532
+"""
+
+if __name__ == "__main__":
+    for release in (each for each in RELEASES if each.is_in_history):
+        with tempfile.TemporaryDirectory() as folder:
+            Path(folder, "Dockerfile").write_text(DOCKERFILE)
+            for part in ("operator", "replica"):
+                shutil.copytree(release.unpack() / part, Path(folder, "release"), dirs_exist_ok=True)
+            subprocess.run([layout.PROGRAM, "image", "--tag", release.image, folder], check=True)

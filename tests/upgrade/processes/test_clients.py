@@ -1,0 +1,43 @@
+"""The clients of a release work against today's replica: the examples of its manual print what the manual shows."""
+
+import pytest
+
+from tests.support.replica import examples
+from tests.support.replica.cli import build_environ
+from tests.support.replica.process import leading
+from tests.upgrade.releases import each_release_with_revisions
+from tools.commands import run
+
+
+@pytest.fixture
+def url():
+    with leading() as replica:
+        yield f"http://127.0.0.1:{replica.http_port}"
+
+
+def read_page(release, name):
+    return (release.unpack() / "docs" / name).read_text()
+
+
+def build_client_environ(release, url):
+    """Return an environment in which Python and `slkv` import the release's client."""
+    environ = build_environ(SLKV_URL=url, PYTHONPATH=str(release.unpack() / "client"))
+    imported = run("python", "-c", "import sharedlogkv; print(sharedlogkv.__file__)", environ=environ)
+    assert imported.startswith(environ["PYTHONPATH"])
+    return environ
+
+
+@each_release_with_revisions
+def test_the_python_client_of_the_release_works(release, url):
+    examples.check_python(read_page(release, "python-client.md"), build_client_environ(release, url))
+
+
+@each_release_with_revisions
+def test_slkv_of_the_release_works(release, url):
+    examples.check_slkv(read_page(release, "cli.md"), build_client_environ(release, url))
+
+
+@pytest.mark.parametrize("page", examples.CURL_PAGES)
+@each_release_with_revisions
+def test_the_curl_commands_of_the_release_work(release, page, url):
+    examples.check_curl(read_page(release, page), url)

@@ -1,0 +1,86 @@
+"""Replicas of a release and of today serve one store together, as during a rollout or a rollback."""
+
+import itertools
+import json
+from functools import partial
+
+import pytest
+
+from tests.support.cluster.load import Load
+from tests.support.replica.access import ADMIN
+from tests.support.replica.client import ReplicaClient
+from tests.support.replica.led_store import ADMIN_PORT, HTTP_PORT, LedStore
+from tests.support.waiting import wait_until
+from tests.upgrade.releases import each_release_with_revisions
+
+REQUESTS_PER_LEADER = 600
+
+
+@pytest.fixture
+def store(release, kafka_cluster, tmp_path):
+    """A replica of the release, which leads, and one of today."""
+    with kafka_cluster.new_topic("mixed") as topic:
+        store = LedStore(f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", tmp_path)
+        old, new, _ = store.replicas
+        old.program = release.replica_program()
+        try:
+            for replica in (old, new):
+                replica.start(lease_seconds=3, write_seconds=5)  # the defaults of the replica
+                replica.await_ready()
+                assert store.leader() is old
+            yield store
+        finally:
+            store.stop()
+
+
+def transfer_leadership(store, *, to):
+    def is_transferred():
+        with ReplicaClient(store.leader().host, ADMIN_PORT, ADMIN) as admin:
+            return admin.request("POST", f"/leader/transfer?to={to.name}").status == 200
+
+    wait_until(is_transferred, what=f"{to.name} is eligible to lead", timeout_seconds=30)
+    wait_until(lambda: store.leader() is to, what=f"{to.name} leads", timeout_seconds=30)
+
+
+def use_each_kind_of_request(follower, prefix):
+    """Send the requests that the load lacks through a follower, which passes them to a leader of the other version."""
+    with follower.client() as client:
+        put = partial(client.request, "PUT", f"/v1/kv/{prefix}-lock?ttl=60", body=b"ada")
+        once = {"If-None-Match": "*", "Idempotency-Key": prefix}
+        first, repeated, refused = put(headers=once), put(headers=once), put(headers={"If-None-Match": "*"})
+        assert (first.status, repeated.status, refused.status) == (204, 204, 412)
+        assert repeated.headers["idempotency-replayed"] == "true"
+        lease = first.headers["slkv-lease"]
+        transaction = {
+            "if": [{"key": f"{prefix}-lock", "lease": lease}],
+            "then": [{"put": f"{prefix}-report", "value": "done"}, {"get": f"{prefix}-lock"}],
+        }
+        result = client.request("POST", "/v1/txn", body=json.dumps(transaction).encode())
+        assert (result.status, result.json()["succeeded"]) == (200, True)
+        assert b'"ada"' in result.body
+        assert client.request("POST", f"/v1/leases/{lease}/keepalive").json()["ttl"] == 60
+        assert client.request("DELETE", f"/v1/leases/{lease}").status == 204
+        assert client.request("POST", f"/v1/leases/{lease}/keepalive").status == 404
+        assert client.get(f"{prefix}-lock".encode(), consistency="linearizable").status == 404
+
+
+@each_release_with_revisions
+def test_no_request_fails_and_no_write_is_lost_under_a_leader_of_either_version(release, store):
+    old, new, _ = store.replicas
+    hosts = itertools.cycle([old.host, new.host])  # each client changes between the replicas
+    with Load(lambda: ReplicaClient(next(hosts), HTTP_PORT), clients=4) as load:
+        for term, (leader, follower) in enumerate([(old, new), (new, old), (old, new)]):
+            if term:
+                transfer_leadership(store, to=leader)
+            goal = load.requests + REQUESTS_PER_LEADER
+            wait_until(lambda goal=goal: load.violations or load.requests > goal, what="load", timeout_seconds=30)
+            assert (load.violations, load.retried) == ([], {})
+            use_each_kind_of_request(follower, f"term{term}")
+            assert store.leader() is leader
+    assert (load.violations, load.retried) == ([], {})
+    acknowledged = {key: value for record in load.records for key, value in record.acknowledged.items()}
+    for replica in (old, new):
+        with replica.client() as client:
+            assert {key: client.get(key, consistency="linearizable").body for key in acknowledged} == acknowledged
+    assert old.items() == new.items()
+    assert [replica.metric("slkv_replica_foreign_records_total") for replica in (old, new)] == [0, 0]

@@ -1,0 +1,85 @@
+"""A topic or a file that a release wrote opens whole, and takes further writes."""
+
+import base64
+
+import pytest
+
+from tests.support.replica.client import key_path
+from tests.support.waiting import wait_until
+from tests.upgrade.releases import RELEASES, each_release
+from tests.upgrade.stored_data import MODES, VALUES, describe, load_topic, read_sample, serving, write_store
+
+each_mode = pytest.mark.parametrize("mode", MODES)
+each_sample = pytest.mark.parametrize("release", RELEASES, ids=str)
+
+
+@pytest.fixture
+def topic(kafka_cluster):
+    with kafka_cluster.new_topic("upgrade") as name:
+        yield name
+
+
+def without_versions(items):
+    return [{name: value for name, value in item.items() if name.startswith(("key", "value"))} for item in items]
+
+
+def check_store(release, log, mode, stored, *, token):
+    """Open the log with today's replica, and compare it with the release's description."""
+    has_leases = release.has_revisions and mode == "Leader"
+    with serving(log, mode) as client:
+        found = describe(client, has_leases=has_leases)
+        if release.has_revisions:
+            assert found == {"items": stored["items"], "leases": stored["leases"]}
+            assert len(found["leases"]) == has_leases
+        else:
+            assert without_versions(found["items"]) == without_versions(stored["items"])
+        assert {key: client.get(key, token=token).body for key in VALUES} == VALUES
+        assert client.get(b"gone").status == 404
+        if mode == "Leader":
+
+            def read_strong_etag():
+                etag = client.get(b"colour").headers["etag"]
+                return None if etag.startswith("W/") else etag
+
+            current = wait_until(read_strong_etag, what="a version of the key", timeout_seconds=30)
+            statuses = [
+                client.request("PUT", key_path(b"colour"), body=b"green", headers={"If-Match": etag}).status
+                for etag in (stored["replacedEtag"], current)
+            ]
+            assert statuses == [412, 204]
+        written = client.put(b"new", b"1")
+        assert int(written.headers["etag"].strip('"')) > max(item["version"] for item in stored["items"])
+        assert client.get(b"new", token=written.token).body == b"1"
+
+
+@each_mode
+@each_release
+def test_a_file_of_the_release_opens_whole(release, mode, tmp_path):
+    log = (tmp_path / "log").as_uri()
+    stored = write_store(release, log, mode)
+    check_store(release, log, mode, stored, token=stored["token"])
+
+
+@each_mode
+@each_release
+def test_a_topic_of_the_release_opens_whole(release, mode, kafka_cluster, topic):
+    log = f"kafka://{kafka_cluster.bootstrap_servers}/{topic}"
+    stored = write_store(release, log, mode)
+    check_store(release, log, mode, stored, token=stored["token"])
+
+
+@each_mode
+@each_sample
+def test_the_stored_file_of_the_release_opens_whole(release, mode, tmp_path):
+    sample, path = read_sample(release, "file", mode), tmp_path / "log"
+    path.write_bytes(base64.b64decode(sample["base64"]))
+    check_store(release, path.as_uri(), mode, sample["store"], token=sample["store"]["token"])
+
+
+@each_mode
+@each_sample
+def test_the_stored_topic_of_the_release_opens_whole(release, mode, kafka_cluster, topic):
+    sample = read_sample(release, "topic", mode)
+    load_topic(kafka_cluster, topic, sample)
+    token = sample["store"]["token"].replace(sample["id"], kafka_cluster.topic_id(topic))
+    check_store(release, f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", mode, sample["store"], token=token)
