@@ -15,7 +15,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -34,7 +34,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -44,7 +44,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/name: sharedlogkv-operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: 0.1.0
+    app.kubernetes.io/version: 0.2.0
   name: sharedlogkvs.sharedlog.dev
 spec:
   group: sharedlog.dev
@@ -122,7 +122,7 @@ spec:
                 properties:
                   corsOrigins:
                     description: Origins of the pages that may send requests from
-                      a browser.
+                      a browser, such as https://app.example.
                     items:
                       maxLength: 270
                       type: string
@@ -158,8 +158,8 @@ spec:
                     - Open
                     type: string
                   users:
-                    description: Users in addition to admin. Two users must not share
-                      a credential.
+                    description: Up to 64 users in addition to admin. Two users must
+                      not share a credential.
                     items:
                       properties:
                         commonNames:
@@ -309,7 +309,8 @@ spec:
                   mode: None
                   readUtilization: 75
                   targetLagSeconds: 5
-                description: Settings of the built-in autoscaler.
+                description: Settings of the built-in autoscaler. Except for mode,
+                  they have an effect only with the mode BuiltIn.
                 properties:
                   behavior:
                     default:
@@ -390,10 +391,12 @@ spec:
                     default: None
                     description: 'None: spec.replicas sets the count, and a HorizontalPodAutoscaler
                       or KEDA may change it. BuiltIn: the operator scales by the lag
-                      and its cause, starting at spec.replicas.'
+                      and its cause, starting at spec.replicas. External is a deprecated
+                      name of None.'
                     enum:
                     - None
                     - BuiltIn
+                    - External
                     type: string
                   readUtilization:
                     default: 75
@@ -433,10 +436,11 @@ spec:
                     type: string
                   sasl:
                     description: SASL authentication. If unset, SASL is not used.
+                      A client certificate can be used at the same time.
                     properties:
                       mechanism:
                         description: The SASL mechanism. The brokers' listener must
-                          have it enabled.
+                          have it enabled. PLAIN and OAUTHBEARER need tls.
                         enum:
                         - PLAIN
                         - SCRAM-SHA-256
@@ -606,9 +610,17 @@ spec:
                   and 300 bytes for each key. A write that would make the store larger
                   than the limit is refused (507). The default is half of the replicas'
                   memory limit, or half of the node's memory if they have none. Each
-                  replica needs about twice maxBytes as memory.
+                  replica needs about twice maxBytes as memory. Deletions always succeed.
+                  A change restarts the replicas one by one.
                 format: int64
                 minimum: 1048576
+                type: integer
+              maxLagSeconds:
+                description: 'Deprecated: use reads.shedAtLagSeconds, not reads.maxLagSeconds.
+                  This field applies while reads.shedAtLagSeconds has its default.'
+                format: int32
+                maximum: 3600
+                minimum: 0
                 type: integer
               networkPolicy:
                 default:
@@ -1430,11 +1442,14 @@ spec:
                     type: boolean
                   containerSecurityContext:
                     description: Security context of the replica's container. Each
-                      field replaces the operator's default for it.
+                      field replaces the operator's default for it. The defaults are
+                      no capabilities, a read-only root file system and no privilege
+                      escalation.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   containers:
                     description: Sidecars, which run next to the replica's container.
+                      The name replica is reserved.
                     items:
                       properties:
                         name:
@@ -1453,7 +1468,9 @@ spec:
                       rule: self.all(item, item.name != 'replica')
                   env:
                     description: Additional environment variables of the replica's
-                      container.
+                      container. POD_IP and SLKV_REPLICA_* are reserved, except for
+                      the settings LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
+                      WRITE_TIMEOUT_SECONDS and ZONE.
                     items:
                       properties:
                         name:
@@ -1510,7 +1527,8 @@ spec:
                       maxLength: 63
                       pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       type: string
-                    description: Additional labels of the pods.
+                    description: Additional labels of the pods. The labels that the
+                      operator sets are not allowed.
                     maxProperties: 64
                     type: object
                     x-kubernetes-validations:
@@ -1545,7 +1563,9 @@ spec:
                     type: string
                   securityContext:
                     description: Security context of the pods. Each field replaces
-                      the operator's default for it.
+                      the operator's default for it. The defaults are runAsNonRoot
+                      and the RuntimeDefault seccomp profile. No user id is set, so
+                      OpenShift can assign one.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   serviceAccountName:
@@ -1602,7 +1622,8 @@ spec:
                   topologySpreadConstraints:
                     description: Constraints that spread the replicas across topology
                       domains. They replace the default, a best-effort spread across
-                      zones and nodes. An empty list disables the default.
+                      zones and nodes. An empty list disables the default. A constraint
+                      without a labelSelector selects the pods of this store.
                     items:
                       properties:
                         labelSelector:
@@ -1709,7 +1730,8 @@ spec:
                     maxItems: 16
                     type: array
                   volumeMounts:
-                    description: Additional mounts of the replica's container.
+                    description: Additional mounts of the replica's container. The
+                      path /etc/sharedlogkv is reserved.
                     items:
                       properties:
                         mountPath:
@@ -1727,7 +1749,8 @@ spec:
                     - message: the path /etc/sharedlogkv is reserved for the operator
                       rule: self.all(item, !(item.mountPath + '/').startsWith('/etc/sharedlogkv/'))
                   volumes:
-                    description: Additional volumes of the pods.
+                    description: Additional volumes of the pods. The names replica,
+                      tls, client-ca and kafka are reserved.
                     items:
                       properties:
                         name:
@@ -1760,12 +1783,21 @@ spec:
                       level. "Eventual" includes the writes that the replica has read
                       from the topic. "Bounded" includes all writes acknowledged more
                       than maxLagSeconds ago. "Linearizable" includes all writes acknowledged
-                      before the read began.
+                      before the read began. "Session" is a deprecated name of "Eventual".
                     enum:
                     - Eventual
                     - Bounded
                     - Linearizable
+                    - Session
                     type: string
+                  maxLagMs:
+                    description: 'Deprecated: use reads.maxLagSeconds. This field
+                      is the same limit in milliseconds. It applies while reads.maxLagSeconds
+                      has its default.'
+                    format: int32
+                    maximum: 3600000
+                    minimum: 1
+                    type: integer
                   maxLagSeconds:
                     default: 1
                     description: Maximum lag of a Bounded read that does not specify
@@ -1854,15 +1886,15 @@ spec:
                     default: PreferClose
                     description: PreferClose sends clients to replicas in their own
                       zone, if there are any. None uses all replicas. Ignored before
-                      Kubernetes 1.31.
+                      Kubernetes 1.31. Use None if most clients are in one zone, because
+                      replicas in other zones would take no load.
                     enum:
                     - PreferClose
                     - None
                     type: string
                   type:
                     default: ClusterIP
-                    description: Type of the Service. The store has no authentication,
-                      so expose it with care.
+                    description: Type of the Service.
                     enum:
                     - ClusterIP
                     - NodePort
@@ -1988,7 +2020,9 @@ spec:
                       type: string
                     description: Additional Kafka settings of the topic, which override
                       the operator's defaults. Later changes on the topic are handled
-                      according to driftPolicy. Ignored with writeMode ReadOnly.
+                      according to driftPolicy. Ignored with writeMode ReadOnly. The
+                      operator itself sets cleanup.policy, message.timestamp.type,
+                      min.insync.replicas and unclean.leader.election.enable.
                     maxProperties: 64
                     type: object
                     x-kubernetes-validations:
@@ -2023,7 +2057,7 @@ spec:
                     description: Minimum number of brokers that must have a write
                       before it is acknowledged (min.insync.replicas). The operator
                       raises a lower value on the topic, up to the topic's replication
-                      factor. It never lowers the value.
+                      factor. It never lowers the value. Must not exceed replicationFactor.
                     format: int32
                     maximum: 32
                     minimum: 1
@@ -2078,7 +2112,8 @@ spec:
                   writes are supported. With "Leaderless", every replica appends unconditional
                   writes, and the last write of a key wins. With "ReadOnly", the replicas
                   serve an existing topic that another application writes. Cannot
-                  be changed from ReadOnly.
+                  be changed from ReadOnly. ReadOnly excludes topic.reclaimPolicy
+                  Delete.
                 enum:
                 - Leader
                 - Leaderless
@@ -2158,7 +2193,8 @@ spec:
                 type: string
               lagSeconds:
                 description: Approximate lag of the slowest ready replica. A lag below
-                  5 seconds is reported as 0.
+                  5 seconds is reported as 0. The value changes only when it is wrong
+                  by half. The metric slkv_replica_lag_seconds is exact.
                 format: int64
                 type: integer
               leader:
@@ -2254,6 +2290,10 @@ spec:
                 description: The topic that this resource is bound to. Replicas refuse
                   a topic with another id.
                 properties:
+                  exemptFromPrefixes:
+                    description: True if the store had this topic before namespaces
+                      had topic prefixes, and keeps it.
+                    type: boolean
                   id:
                     description: Id that Kafka assigned to the topic. A recreated
                       topic has a new id.
@@ -2306,7 +2346,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -2324,7 +2364,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -2344,7 +2384,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   # Lets administrators correct a status by hand when no operator runs.
@@ -2361,7 +2401,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 rules:
   - apiGroups: [sharedlog.dev]
     resources: [sharedlogkvs]
@@ -2375,7 +2415,7 @@ rules:
     verbs: [update]
   - apiGroups: [apps]
     resources: [deployments]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [""]
     resources: [services]
     verbs: [get, list, watch, create, patch]
@@ -2391,7 +2431,7 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [apps]
     resources: [replicasets]
-    verbs: [list]
+    verbs: [list, patch, delete]
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch]
@@ -2408,7 +2448,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -2429,7 +2469,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 rules:
   - apiGroups: [""]
     resources: [namespaces]
@@ -2447,7 +2487,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -2467,7 +2507,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -2487,7 +2527,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -2507,7 +2547,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/version: "0.2.0"
 spec:
   # One replica holds the Lease and works. The others wait to take over.
   replicas: 2
@@ -2522,7 +2562,7 @@ spec:
         app.kubernetes.io/instance: sharedlogkv
         app.kubernetes.io/component: operator
         app.kubernetes.io/part-of: sharedlogkv
-        app.kubernetes.io/version: "0.1.0"
+        app.kubernetes.io/version: "0.2.0"
     spec:
       serviceAccountName: sharedlogkv
       # Service links would set variables that look like the operator's settings if a Service is named slkv-operator.
@@ -2534,12 +2574,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/sharedlogkv:0.1.0
+          image: localhost/sharedlogkv:0.2.0
           imagePullPolicy: IfNotPresent
           command: [sharedlogkv-operator]
           env:
             - name: SLKV_OPERATOR_REPLICA_IMAGE
-              value: "localhost/sharedlogkv:0.1.0"
+              value: "localhost/sharedlogkv:0.2.0"
             - name: SLKV_OPERATOR_NAMESPACES
               value: ""
             - name: SLKV_OPERATOR_TOPIC_PREFIXES

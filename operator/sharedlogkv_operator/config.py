@@ -4,7 +4,7 @@ import argparse
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Final, NoReturn, TypeVar
+from typing import Final, NamedTuple, NoReturn, TypeVar
 
 import msgspec
 
@@ -60,26 +60,43 @@ class Config:
     topic_prefixes: TopicPrefixes = field(default_factory=TopicPrefixes)
 
 
-VARIABLES: Final[Mapping[str, str]] = {
-    "REPLICA_IMAGE": "default image of the replicas (required)",
-    "NAMESPACES": "namespaces to serve, separated by commas; all unless given (flag: --namespace, repeatable)",
-    "TOPIC_PREFIXES": 'JSON list of the topic prefixes that every namespace may use; ["{namespace}."]',
-    "EXTRA_TOPIC_PREFIXES": "JSON object with a list of further topic prefixes for each namespace; none unless given",
-    "HTTP_HOST": "address to listen on; all interfaces unless given",
-    "HTTP_PORT": "port of /healthz, /readyz and /metrics; 8081",
-    "LOG_LEVEL": "debug, info, warning or error; info",
-    "WORKERS": "how many resources are reconciled at a time; 8",
-    "RESYNC_SECONDS": "seconds between the checks of an unchanged store; 15",
-    "CLUSTER_NAME": "name of this Kubernetes cluster, by which topics name their owner; the uid of the namespace "
-    "kube-system unless given",
-    "NETWORK_POLICIES": "create a NetworkPolicy for each store, true or false; true",
-    "ADMIN_CLIENTS": "JSON list of the NetworkPolicy peers that may reach the replicas' admin port; all unless given",
-    "POD_MONITOR": "JSON object with the interval and labels of a PodMonitor for each store; none unless given",
-    "UPGRADE_PAUSE_SECONDS": "pause between the rollouts of two stores after an operator upgrade; 30",
-    "UPGRADE_TIMEOUT_SECONDS": "longest time for which such a rollout delays the next store; 900",
-    "LEASE": "namespace/name of the Lease that elects the active operator; none unless given",
+class Variable(NamedTuple):
+    """The description of a setting, for `--help` and for the reference."""
+
+    default: str
+    help: str
+
+
+VARIABLES: Final[Mapping[str, Variable]] = {
+    "REPLICA_IMAGE": Variable("(required)", "Image of the replicas, if the resource names none."),
+    "NAMESPACES": Variable("all", "Namespaces to serve, separated by commas. Flag: --namespace, repeatable."),
+    "TOPIC_PREFIXES": Variable('["{namespace}."]', "JSON list of the topic prefixes that every namespace may use."),
+    "EXTRA_TOPIC_PREFIXES": Variable(
+        "none", 'JSON object with further topic prefixes by namespace: {"reports": ["shop.catalogue"]}.'
+    ),
+    "CLUSTER_NAME": Variable(
+        "uid of the namespace kube-system",
+        "Name of this Kubernetes cluster. Topics name their owner as <cluster>/<namespace>/<name>.",
+    ),
+    "HTTP_HOST": Variable("all interfaces", "Address to listen on."),
+    "HTTP_PORT": Variable("8081", "Port of /healthz, /readyz and /metrics."),
+    "LOG_LEVEL": Variable("info", "One of debug, info, warning and error."),
+    "WORKERS": Variable("8", "Number of resources that are reconciled at the same time."),
+    "RESYNC_SECONDS": Variable(
+        "15", "Interval at which a resource without changes is checked, with a random deviation of up to a fifth."
+    ),
+    "POD_MONITOR": Variable("none", "JSON object with interval and labels. If set, each store gets a PodMonitor."),
+    "UPGRADE_PAUSE_SECONDS": Variable("30", "Pause between the rollouts of two stores after an operator upgrade."),
+    "UPGRADE_TIMEOUT_SECONDS": Variable("900", "Longest time for which one store's rollout delays the next store."),
+    "NETWORK_POLICIES": Variable("true", "false removes the NetworkPolicies of all stores."),
+    "ADMIN_CLIENTS": Variable(
+        "all sources",
+        "JSON list of the NetworkPolicy peers that may reach the replicas' admin port. It must include the operator. "
+        "The chart sets it.",
+    ),
+    "LEASE": Variable("none", "NAMESPACE/NAME of a Lease. If several operators run, the holder of this Lease works."),
 }
-"""Help text of each variable, by its name without the prefix."""
+"""The settings, by the name of their variable without the prefix."""
 
 
 def find_unknown_variables(environment: Mapping[str, str]) -> list[str]:
@@ -212,7 +229,8 @@ def _parse_arguments(arguments: Sequence[str]) -> dict[str, str]:
         epilog=f"Each flag may be given as an environment variable: {PREFIX}REPLICA_IMAGE for --replica-image.",
         allow_abbrev=False,
     )
-    for name, meaning in VARIABLES.items():
+    for name, variable in VARIABLES.items():
+        meaning = f"{variable.help} Default: {variable.default}"
         if name == "NAMESPACES":
             parser.add_argument("--namespace", dest=name, action="append", metavar="NAMESPACE", help=meaning)
         else:

@@ -18,10 +18,18 @@ class Metrics:
         self.registry = CollectorRegistry()
         self.leader = self._gauge("leader", "1 if this operator is active, 0 if it waits for the Lease.")
         self.store_condition = self._gauge(
-            "store_condition", "1 for each condition of a store.", "namespace", "store", "condition", "status", "reason"
+            "store_condition",
+            "1 for each current condition, by namespace, store, condition, status and reason.",
+            "namespace",
+            "store",
+            "condition",
+            "status",
+            "reason",
         )
 
-        self.reconciles = self._counter("reconcile", "Completed passes, by result.", "result")
+        self.reconciles = self._counter(
+            "reconcile", "Completed passes, by result: success, requeue (checked again soon), error.", "result"
+        )
         self.reconcile_errors = self._counter("reconcile_errors", "Passes that failed and are repeated.")
         self.reconcile_seconds = Histogram(
             f"{PREFIX}reconcile_duration_seconds",
@@ -38,9 +46,16 @@ class Metrics:
             "workqueue_longest_running_processor_seconds", "Duration of the longest pass in progress."
         )
 
-        self.kube_requests = self._counter("kube_requests", "Requests to the API server.", "method", "status")
-        self.kafka_requests = self._counter("kafka_requests", "Requests to Kafka.", "operation")
-        self.kafka_failures = self._counter("kafka_request_failures", "Failed requests to Kafka.", "operation")
+        self.kube_requests = self._counter(
+            "kube_requests",
+            "Requests to the API server, by method and status (unreachable: no answer).",
+            "method",
+            "status",
+        )
+        self.kafka_requests = self._counter("kafka_requests", "Requests to Kafka, by operation.", "operation")
+        self.kafka_failures = self._counter(
+            "kafka_request_failures", "Failed or refused requests to Kafka, by operation.", "operation"
+        )
         self.kafka_clients = self._gauge("kafka_clients", "Kafka clusters with an open client.")
 
         self.scaling_syncs = self._counter("scaling_syncs", "Times that the autoscaler has evaluated a store.")

@@ -32,7 +32,7 @@ from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.write_router import WriteRouter
 
 METRICS: Final = """
-gauge info{version,compiled,write_mode}: Always 1. The labels describe the program and its write mode.
+gauge info{version,compiled,write_mode}: Always 1. `compiled` is `true` if the data path is compiled.
 gauge ready: 1 while the replica answers data requests.
 gauge readiness{reason}: 1 for the current reason why the replica is ready or not ready, 0 for all others.
 gauge keys: Keys in the map.
@@ -123,7 +123,7 @@ counter file_reload_failures{files}: Failed attempts to load changed files. It g
 counter http_requests{method,status}: Answered requests, by method and class of the status code.
 counter http_received_bytes: Bytes received from clients.
 counter http_sent_bytes: Bytes sent to clients.
-gauge http_connections: Open connections.
+gauge http_connections: Open connections, without refused ones.
 counter http_accepted_connections: Connections accepted, refused ones included.
 counter http_refused_connections: Connections refused because too many were open.
 counter http_slow_client_aborts: Connections closed because the client did not read its responses.
@@ -137,10 +137,11 @@ histogram write_duration_seconds: Time from the complete request of a write to i
 histogram read_wait_duration_seconds: Time from the request to the response, of reads that had to wait.
 """
 
-_DECLARATIONS: Final = {
+DECLARATIONS: Final = {
     name: (f"slkv_replica_{name}", kind, labels.split(",") if labels else [], text)
     for kind, name, labels, text in re.findall(r"(\w+) (\w+)(?:\{(.*)\})?: (.*)", METRICS)
 }
+"""The full name, the type, the labels and the help text of each metric, by its short name."""
 
 # A number, a histogram, or one number for each value of the label. Values of several labels form a tuple.
 Value: TypeAlias = float | Histogram | Mapping[Any, float]
@@ -149,7 +150,7 @@ Value: TypeAlias = float | Histogram | Mapping[Any, float]
 def _build_metrics(values: Mapping[str, Value]) -> Iterator[Metric]:
     """Yield the metrics with these values, by name."""
     for short_name, value in values.items():
-        name, kind, labels, text = _DECLARATIONS[short_name]
+        name, kind, labels, text = DECLARATIONS[short_name]
         if isinstance(value, Histogram):
             buckets = list(zip([*map(str, value.bounds), "+Inf"], map(float, accumulate(value.counts)), strict=True))
             yield HistogramMetricFamily(name, text, buckets=buckets, sum_value=value.total)

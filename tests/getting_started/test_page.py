@@ -13,16 +13,17 @@ from pathlib import Path
 import pytest
 
 from tests.getting_started.broker_image import TAG
-from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tests.support.cluster.kubectl import Cluster
 from tools.commands import run
 from tools.diagnosis import sections
 from tools.environment import Environment
+from tools.project import DEFAULT_IMAGE, REPOSITORY
 
 PAGE = REPOSITORY / "docs/getting-started.md"
 
 REPLACEMENTS = {
     # The testbed has no Docker. `make image` has built the image.
-    "docker build --tag localhost/sharedlogkv:0.1.0 .": "$TESTBED load localhost/sharedlogkv:0.1.0",
+    f"docker build --tag {DEFAULT_IMAGE} .": f"$TESTBED load {DEFAULT_IMAGE}",
     # A person waits until kubectl prints "Forwarding from 127.0.0.1:8080".
     "kubectl port-forward service/first-store 8080:443 &": """\
 kubectl port-forward service/first-store 8080:443 &

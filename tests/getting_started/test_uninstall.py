@@ -8,9 +8,10 @@ import os
 import pytest
 import yaml
 
-from tests.support.cluster.kubectl import CHART, REPOSITORY, Cluster, image_settings
+from tests.support.cluster.kubectl import Cluster, image_settings
 from tools.commands import CommandFailed
 from tools.environment import DEFAULT_IMAGE, Environment
+from tools.project import CHART, REPOSITORY
 
 CRD = "sharedlogkvs.sharedlog.dev"
 NAMESPACE = "uninstall"

@@ -10,8 +10,8 @@ import pytest
 from tests.recipes import programs
 from tests.recipes.secured_store import SecuredStore, url_of
 from tests.recipes.shell import Shell
-from tests.support.cluster.kubectl import REPOSITORY
 from tests.support.replica.access import bearer, token_of
+from tools.project import REPOSITORY
 
 
 @pytest.fixture

@@ -3,10 +3,10 @@
 import shutil
 from typing import Final
 
-from tests.support.cluster.kubectl import REPOSITORY
 from tests.support.cluster.promtool import unpack_prometheus_program
 from tests.support.go_program import build_go, cached
 from tools.commands import run
+from tools.project import REPOSITORY
 
 FOLDER: Final = cached("sharedlogkv-tests/recipes")
 """The first folder in the PATH of the recipes. Its `flagd` is a substitute: tests/recipes/go."""

@@ -10,9 +10,9 @@ from pathlib import Path
 from typing import Final
 
 from tests.recipes import programs
-from tests.support.cluster.kubectl import REPOSITORY
 from tests.support.waiting import wait_until
 from tools.commands import run
+from tools.project import REPOSITORY
 
 WAIT_SECONDS: Final = 45.0
 

@@ -14,10 +14,10 @@ import pytest
 from tests.recipes.chromium import Tab, open_tab
 from tests.recipes.secured_store import SecuredStore, url_of
 from tests.recipes.shell import WAIT_SECONDS, Shell, read_commands
-from tests.support.cluster.kubectl import REPOSITORY
 from tests.support.https_server import serve_https
 from tests.support.replica.access import token_of
 from tests.support.waiting import wait_until
+from tools.project import REPOSITORY
 
 (CHANGE_KEY,) = read_commands("Follow a prefix in a browser")
 HISTORY_BYTES: Final = 1 << 20

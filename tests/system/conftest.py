@@ -6,9 +6,10 @@ from collections.abc import Generator, Iterator
 
 import pytest
 
-from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tests.support.cluster.kubectl import Cluster
 from tools.diagnosis import broker_sections
 from tools.environment import Environment
+from tools.project import REPOSITORY
 
 
 @pytest.fixture(scope="session")

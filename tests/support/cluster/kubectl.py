@@ -7,7 +7,6 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 from tests.support.credentials import ANONYMOUS, Credentials
@@ -17,8 +16,6 @@ from tools.environment import Environment
 
 Manifest = dict[str, Any]
 
-REPOSITORY = Path(__file__).parents[3]
-CHART = REPOSITORY / "charts/sharedlogkv"
 DATA_PORT = 8080
 PEER_PORT = 8081
 ADMIN_PORT = 9090

@@ -10,10 +10,11 @@ from typing import Any
 
 import yaml
 
-from tests.support.cluster.kubectl import DATA_PORT, REPOSITORY, Cluster, Manifest, Pod, condition_of, parse_pod
+from tests.support.cluster.kubectl import DATA_PORT, Cluster, Manifest, Pod, condition_of, parse_pod
 from tests.support.credentials import ANONYMOUS, Credentials
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
+from tools.project import REPOSITORY
 
 EVERY_SECONDS = 0.25  # each poll starts kubectl
 OPEN_AND_PLAIN: Manifest = {"access": {"mode": "Open"}, "tls": {"mode": "Disabled"}}

@@ -7,9 +7,9 @@ import yaml
 
 from sharedlogkv_operator.core.conditions import CONDITION_TYPES
 from sharedlogkv_operator.core.reasons import Reason
-from tests.support.cluster.kubectl import CHART, REPOSITORY
 from tests.support.cluster.promtool import run_promtool
 from tools.commands import run
+from tools.project import CHART, REPOSITORY
 
 UNIT_TESTS = Path(__file__).with_name("alerts_test.yaml")
 RULES = yaml.safe_load((CHART / "files/alerts.yaml").read_text())["groups"][0]["rules"]

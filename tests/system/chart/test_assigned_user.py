@@ -7,8 +7,8 @@ import yaml
 
 from tests.support.cluster.assigned_user import admit_pod, assigned_user
 from tests.support.cluster.kubectl import Cluster
-from tools import install_manifest
 from tools.commands import CommandFailed
+from tools.generate import install_manifest
 
 
 @pytest.mark.faults  # only the API server of a testbed can reach the webhook

@@ -13,8 +13,9 @@ from sharedlogkv_operator.clients.kube import KINDS
 from sharedlogkv_operator.config import parse_config
 from sharedlogkv_operator.core.manifests import PodMonitorSettings
 from sharedlogkv_operator.manager.watch import WATCHED_KINDS
-from tests.support.cluster.kubectl import CHART, REPOSITORY, Cluster, Manifest
+from tests.support.cluster.kubectl import Cluster, Manifest
 from tools.commands import CommandFailed
+from tools.project import CHART, REPOSITORY, VERSION
 
 CRD = "sharedlogkvs.sharedlog.dev"
 DIGEST = "sha256:" + "0123456789abcdef" * 4
@@ -164,7 +165,7 @@ def test_the_rules_have_no_wildcards_and_no_excess_verbs(cluster: Cluster) -> No
     for api_version, plural in (KINDS[kind] for kind in WATCHED_KINDS if kind != "SharedLogKV"):
         assert {"list", "watch"} <= granted[api_version.rpartition("/")[0], plural], plural
     assert granted["", "secrets"] == {"get", "list", "watch", "create", "patch"}
-    assert "delete" not in granted["apps", "deployments"] | granted["", "services"] | granted["", "pods"]
+    assert "delete" not in granted["", "services"] | granted["", "pods"]
 
 
 def test_the_crd_is_the_source_with_labels_and_the_keeping_annotation(cluster: Cluster) -> None:
@@ -182,7 +183,7 @@ def test_the_crd_is_the_source_with_labels_and_the_keeping_annotation(cluster: C
 @pytest.mark.parametrize(
     ("image", "reference"),
     [
-        ({"repository": "r/kv"}, "r/kv:0.1.0"),
+        ({"repository": "r/kv"}, f"r/kv:{VERSION}"),
         ({"repository": "r/kv", "tag": "v9"}, "r/kv:v9"),
         ({"repository": "r/kv", "tag": "v9", "digest": DIGEST}, f"r/kv@{DIGEST}"),
     ],

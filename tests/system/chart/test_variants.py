@@ -6,8 +6,9 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.support.cluster.chart_values import VALUES, leaves
-from tests.support.cluster.kubectl import CHART, Cluster
+from tests.support.cluster.kubectl import Cluster
+from tools.generate.chart_values import VALUES, leaves
+from tools.project import CHART
 
 # For each path: a value that differs from the default, and the other values that it needs to take effect.
 VARIANTS: dict[str, tuple[Any, dict[str, Any]]] = {

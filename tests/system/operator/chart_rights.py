@@ -5,8 +5,9 @@ from pathlib import Path
 
 import yaml
 
-from tests.support.cluster.kubectl import CHART, Cluster
+from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi
+from tools.project import CHART
 
 TEMPLATES = ("templates/serviceaccount.yaml", "templates/rbac.yaml")
 

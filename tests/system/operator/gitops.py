@@ -11,9 +11,9 @@ from typing import Any, Final
 
 import yaml
 
-from tests.support.cluster.kubectl import REPOSITORY
 from tests.support.go_program import build_go, cached
 from tools.commands import run
+from tools.project import REPOSITORY
 
 SOURCE: Final = Path(__file__).with_name("go")
 PROGRAM: Final = cached("sharedlogkv-tests/gitops")

@@ -15,7 +15,7 @@ import pytest_asyncio
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_replica.core.records import Entry
-from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, connect, until
 from tests.support.cluster.live_store import NO_NODE
 from tests.support.cluster.local_pods import local_pods, read_admin_credentials
@@ -26,6 +26,7 @@ from tests.support.replica.client import ReplicaClient
 from tests.system.operator.second_cluster import second_cluster
 from tools.commands import run
 from tools.environment import Environment
+from tools.project import REPOSITORY
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(400)]
 

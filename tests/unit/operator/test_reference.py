@@ -19,7 +19,6 @@ from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.reasons import STALLED, Reason, ScalingReason
 from sharedlogkv_operator.core.resource import PodTemplate
 from sharedlogkv_operator.core.topic import CREATION_DEFAULTS, OWNED_SETTINGS
-from sharedlogkv_operator.metrics import Metrics
 from tests.support.operator.objects import build_autoscaling, build_resource
 
 REPOSITORY = Path(__file__).parents[3]
@@ -33,42 +32,6 @@ def rows(heading: str) -> dict[str, str]:
     """The tables under a heading: what is named in each row's first cell, and the rest; of two, the first counts."""
     section = TEXT.split(f"\n## {heading}\n")[1].split("\n## ")[0]
     return dict(reversed(re.findall(r"^\| `([^`]+)` \| (.*) \|$", section, re.MULTILINE)))
-
-
-def fields(schema: Mapping[str, Any], *, depth: int, prefix: str = "") -> Iterator[str]:
-    """The names of a schema's fields, down to that many levels."""
-    for name, field in schema.items():
-        inner = field.get("properties")
-        if inner and depth > 1:
-            yield from fields(inner, depth=depth - 1, prefix=f"{prefix}{name}.")
-        else:
-            yield prefix + name
-
-
-def test_every_field_of_the_spec_and_of_the_status_is_there() -> None:
-    properties = SCHEMA["spec"]["properties"]
-    kafka = set(fields(properties["kafka"]["properties"], depth=3, prefix="kafka.")) | {"kafka.tls", "kafka.sasl"}
-    spec = (set(fields(properties, depth=2)) | kafka) - {"resources.requests", "resources.limits"}
-    status = set(fields(SCHEMA["status"]["properties"], depth=1))
-    documented = rows("The resource")
-    assert set(documented) == spec | {"resources"} | status
-
-
-@pytest.mark.parametrize(
-    ("field", "schema"),
-    [
-        ("topic.replicationFactor", SCHEMA["spec"]["properties"]["topic"]["properties"]["replicationFactor"]),
-        ("topic.minInSyncReplicas", SCHEMA["spec"]["properties"]["topic"]["properties"]["minInSyncReplicas"]),
-        ("topic.reclaimPolicy", SCHEMA["spec"]["properties"]["topic"]["properties"]["reclaimPolicy"]),
-        ("writeMode", SCHEMA["spec"]["properties"]["writeMode"]),
-        ("leader.leaseSeconds", SCHEMA["spec"]["properties"]["leader"]["properties"]["leaseSeconds"]),
-        ("reads.defaultConsistency", SCHEMA["spec"]["properties"]["reads"]["properties"]["defaultConsistency"]),
-        ("reads.maxLagSeconds", SCHEMA["spec"]["properties"]["reads"]["properties"]["maxLagSeconds"]),
-        ("replicas", SCHEMA["spec"]["properties"]["replicas"]),
-    ],
-)
-def test_a_field_s_default_is_the_crd_s(field: str, schema: Mapping[str, Any]) -> None:
-    assert rows("The resource")[field].split(" | ")[0].strip("`") == str(schema["default"])
 
 
 @pytest.mark.parametrize("group", ["topic", "leader", "reads"])
@@ -141,12 +104,8 @@ def test_every_rule_is_explained_in_its_order() -> None:
     assert re.findall(r"^\| `(\w+)` \|", page, re.MULTILINE) == [rule.value for rule in Rule]
 
 
-def test_every_default_of_the_autoscaling_is_there_and_is_the_policy_s() -> None:
+def test_the_defaults_of_the_autoscaling_are_the_policy_s() -> None:
     autoscaling = SCHEMA["spec"]["properties"]["autoscaling"]
-    documented = rows("The resource")
-    for name, field in autoscaling["properties"].items():
-        if name not in ("behavior", "maxBrokerEgressBytesPerSecond"):
-            assert documented[f"autoscaling.{name}"].split(" | ")[0].strip("`") == str(field["default"])
     assert autoscaling["default"] == build_autoscaling(mode="None")
     resource = build_resource(spec={"autoscaling": autoscaling["default"]})
     assert resource.spec.autoscaling.policy == Policy()
@@ -167,11 +126,6 @@ def test_every_variable_is_there_with_its_default() -> None:
     config = parse_config([], {PREFIX + "REPLICA_IMAGE": "x"})
     for name in ("HTTP_PORT", "LOG_LEVEL", "WORKERS", "RESYNC_SECONDS"):
         assert documented[PREFIX + name].split(" | ")[0] == str(getattr(config, name.lower()))
-
-
-def test_every_metric_is_there() -> None:
-    names = {metric.name + ("_total" if metric.type == "counter" else "") for metric in Metrics().registry.collect()}
-    assert set(rows("The operator's metrics")) == names
 
 
 def test_the_crd_fits_into_the_annotation_of_a_client_side_apply() -> None:

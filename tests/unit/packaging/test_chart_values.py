@@ -1,7 +1,6 @@
-"""The chart's values: the schema is closed, the defaults pass it, and the README tells of each."""
+"""The chart's values: the schema is closed, and the defaults pass it."""
 
 import json
-import re
 from collections.abc import Iterator
 from typing import Any
 
@@ -9,8 +8,8 @@ import jsonschema
 import pytest
 import yaml
 
-from tests.support.cluster.chart_values import VALUES, leaves
-from tests.support.cluster.kubectl import CHART
+from tools.generate.chart_values import VALUES, leaves
+from tools.project import CHART
 
 SCHEMA = json.loads((CHART / "values.schema.json").read_text())
 
@@ -52,20 +51,6 @@ def test_every_value_is_in_the_schema_with_a_description() -> None:
         assert schema.get("description"), f"{path} has no description in values.schema.json"
 
 
-def test_every_value_is_in_the_readme_and_nothing_else_is() -> None:
-    rows = re.findall(r"^\| `([A-Za-z.]+)` \| (.*?) \|", (CHART / "README.md").read_text(), re.MULTILINE)
-    assert [name for name, _ in rows] == list(leaves(VALUES))
-
-
-def test_the_defaults_in_the_readme_are_those_of_the_chart() -> None:
-    rows = re.findall(r"^\| `([A-Za-z.]+)` \| `(.*?)` \|", (CHART / "README.md").read_text(), re.MULTILINE)
-    for name, default in rows:
-        value: Any = VALUES
-        for part in name.split("."):
-            value = value[part]
-        assert yaml.safe_load(default) == value, name
-
-
 @pytest.mark.parametrize(
     "values",
     [
@@ -93,3 +78,9 @@ def test_the_defaults_in_the_readme_are_those_of_the_chart() -> None:
 def test_what_can_t_be_meant_is_refused(values: dict[str, Any]) -> None:
     with pytest.raises(jsonschema.ValidationError):
         jsonschema.validate(values, SCHEMA, cls=jsonschema.Draft7Validator)
+
+
+def test_the_values_that_an_old_release_gets_with_reuse_values_are_the_defaults():
+    template = (CHART / "templates/_legacy.tpl").read_text()
+    added = yaml.safe_load(template.partition('"sharedlogkv.addedValues" -}}')[2].partition("{{-")[0])
+    assert added == {name: VALUES[name] for name in ("clusterName", "topicPrefixes", "upgrade", "networkPolicy")}

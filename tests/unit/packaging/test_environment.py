@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 from tools.environment import EnvironmentIncomplete, has_own_cluster, parse_environment
+from tools.project import VERSION
 
 
 def test_inside_a_testbed_its_kafka_and_its_cluster_are_used() -> None:
@@ -22,7 +23,7 @@ def test_inside_a_testbed_its_kafka_and_its_cluster_are_used() -> None:
         "/t",
         Path("/r/n/log"),
     )
-    assert found.image == "localhost/sharedlogkv:0.1.0"
+    assert found.image == f"localhost/sharedlogkv:{VERSION}"
     with pytest.raises(EnvironmentIncomplete, match="inside a testbed already"):
         has_own_cluster(environ)
 

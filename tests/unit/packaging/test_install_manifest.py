@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 import yaml
 
-from tools.environment import DEFAULT_IMAGE
+from tools.project import DEFAULT_IMAGE
 
 REPOSITORY = Path(__file__).parents[3]
 MANIFEST = REPOSITORY / "dist/install.yaml"
@@ -16,6 +16,7 @@ MANIFEST = REPOSITORY / "dist/install.yaml"
 def make_manifests(folder: Path, *arguments: str) -> str:
     """Run `make manifests` in a copy of the repository and return the file that it writes."""
     shutil.copy(REPOSITORY / "Makefile", folder)
+    shutil.copy(REPOSITORY / "pyproject.toml", folder)
     (folder / "dist").mkdir()
     shutil.copy(MANIFEST, folder / "dist")
     subprocess.run(["make", "manifests", *arguments], cwd=folder, env={"PATH": "/usr/bin:/bin"}, check=True)

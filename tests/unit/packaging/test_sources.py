@@ -9,7 +9,6 @@ import tomllib
 from pathlib import Path
 
 import pytest
-import yaml
 
 REPOSITORY = Path(__file__).parents[3]
 TEXTS = {".cfg", ".json", ".md", ".py", ".sh", ".toml", ".txt", ".xml", ".yaml", ".yml", ""}
@@ -60,20 +59,6 @@ def test_nothing_is_left_unfinished_or_in_conflict() -> None:
 def test_no_module_has_a_name_that_says_nothing() -> None:
     empty = {"common", "helper", "helpers", "manager", "misc", "util", "utils"}
     assert [str(path) for path in sources() if path.suffix == ".py" and path.stem in empty] == []
-
-
-def test_the_version_is_the_same_everywhere() -> None:
-    version = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]["version"]
-    chart = yaml.safe_load((REPOSITORY / "charts/sharedlogkv/Chart.yaml").read_text())
-    in_image = re.search(r"^ARG VERSION=(\S+)$", (REPOSITORY / "Dockerfile").read_text(), re.MULTILINE)
-    assert in_image
-    assert {chart["version"], chart["appVersion"], in_image.group(1)} == {version}
-
-
-def test_the_chart_s_copy_of_the_crd_is_the_source() -> None:
-    source = {path.name: path.read_text() for path in (REPOSITORY / "crds").glob("*.yaml")}
-    copy = {path.name: path.read_text() for path in (REPOSITORY / "charts/sharedlogkv/files/crds").glob("*.yaml")}
-    assert copy == source, "run `make chart-crds`"
 
 
 def test_every_target_of_the_makefile_has_a_line_of_help() -> None:

@@ -4,13 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.config import SETTINGS, Setting, default_history_bytes, find_unknown_variables, parse_config
+from sharedlogkv_replica.config import SETTINGS, default_history_bytes, find_unknown_variables, parse_config
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
-
-REFERENCE = Path(__file__).parents[3] / "docs" / "replica.md"
 
 
 def test_the_log_is_all_that_must_be_told() -> None:
@@ -110,13 +108,6 @@ def test_every_setting_has_a_field_a_variable_and_help() -> None:
         assert hasattr(config, setting.field)
         assert setting.variable == f"SLKV_REPLICA_{setting.field.upper()}"
         assert setting.help
-
-
-@pytest.mark.parametrize("setting", SETTINGS, ids=lambda setting: setting.field)
-def test_every_setting_is_documented_with_its_default(setting: Setting) -> None:
-    default = f"`{setting.default}`" if setting.default else "" if setting.default == "" else "(required)"
-    row = f"| `{setting.flag}` | `{setting.variable}` | {default} | {setting.help} |"
-    assert row in REFERENCE.read_text()
 
 
 @pytest.mark.parametrize(("memory_mib", "history_mib"), [(128, 8), (256, 8), (384, 72), (512, 128), (4096, 256)])

@@ -133,8 +133,3 @@ async def test_acknowledged_queued_and_failed_writes_are_counted_in_every_write_
 
 
 METRICS = sorted(set(re.findall(r"^# TYPE (slkv_\w+)", exposed(WriteMode.LEADER), re.MULTILINE)))
-
-
-@pytest.mark.parametrize("name", METRICS)
-def test_every_metric_is_documented(name: str) -> None:
-    assert f"`{name}`" in REFERENCE.read_text()

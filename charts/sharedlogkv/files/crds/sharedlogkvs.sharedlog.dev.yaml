@@ -1,4 +1,4 @@
-# The API of SharedLogKV. Written by hand; the chart's copy is tested to be the same.
+# The API of SharedLogKV. Written by hand; `make generate` derives the chart's copy and the reference from it.
 # Schemas that occur more than once are YAML anchors (&name ... *name), defined where they first occur.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -172,7 +172,9 @@ spec:
                               pattern: *secretEntry
                     sasl:
                       type: object
-                      description: SASL authentication. If unset, SASL is not used.
+                      description: >-
+                        SASL authentication. If unset, SASL is not used. A client certificate can be used at the same
+                        time.
                       required: [mechanism, username, passwordSecretRef]
                       x-kubernetes-validations:
                         - rule: (self.mechanism == 'OAUTHBEARER') == has(self.oauth)
@@ -180,7 +182,9 @@ spec:
                       properties:
                         mechanism:
                           type: string
-                          description: The SASL mechanism. The brokers' listener must have it enabled.
+                          description: >-
+                            The SASL mechanism. The brokers' listener must have it enabled. PLAIN and OAUTHBEARER need
+                            tls.
                           enum: [PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER]
                         username:
                           type: string
@@ -277,7 +281,7 @@ spec:
                       description: >-
                         Minimum number of brokers that must have a write before it is acknowledged
                         (min.insync.replicas). The operator raises a lower value on the topic, up to the topic's
-                        replication factor. It never lowers the value.
+                        replication factor. It never lowers the value. Must not exceed replicationFactor.
                       default: 2
                       minimum: 1
                       maximum: 32
@@ -285,7 +289,9 @@ spec:
                       type: object
                       description: >-
                         Additional Kafka settings of the topic, which override the operator's defaults. Later changes on
-                        the topic are handled according to driftPolicy. Ignored with writeMode ReadOnly.
+                        the topic are handled according to driftPolicy. Ignored with writeMode ReadOnly. The operator
+                        itself sets cleanup.policy, message.timestamp.type, min.insync.replicas and
+                        unclean.leader.election.enable.
                       maxProperties: 64
                       additionalProperties:
                         type: string
@@ -343,7 +349,8 @@ spec:
                     Selects which replicas write to the topic. With "Leader", replicas forward all writes to an elected
                     leader, and conditional writes are supported. With "Leaderless", every replica appends unconditional
                     writes, and the last write of a key wins. With "ReadOnly", the replicas serve an existing topic that
-                    another application writes. Cannot be changed from ReadOnly.
+                    another application writes. Cannot be changed from ReadOnly. ReadOnly excludes topic.reclaimPolicy
+                    Delete.
                   default: Leader
                   enum: [Leader, Leaderless, ReadOnly]
                 leader:
@@ -374,8 +381,9 @@ spec:
                         Consistency level of reads that do not specify a level. "Eventual" includes the writes that the
                         replica has read from the topic. "Bounded" includes all writes acknowledged more than
                         maxLagSeconds ago. "Linearizable" includes all writes acknowledged before the read began.
+                        "Session" is a deprecated name of "Eventual".
                       default: Eventual
-                      enum: [Eventual, Bounded, Linearizable]
+                      enum: [Eventual, Bounded, Linearizable, Session]
                     maxLagSeconds:
                       type: number
                       description: Maximum lag of a Bounded read that does not specify `max_lag_ms`.
@@ -395,6 +403,22 @@ spec:
                       default: 30
                       minimum: 0
                       maximum: 3600
+                    maxLagMs:
+                      type: integer
+                      format: int32
+                      description: >-
+                        Deprecated: use reads.maxLagSeconds. This field is the same limit in milliseconds. It applies
+                        while reads.maxLagSeconds has its default.
+                      minimum: 1
+                      maximum: 3600000
+                maxLagSeconds:
+                  type: integer
+                  format: int32
+                  description: >-
+                    Deprecated: use reads.shedAtLagSeconds, not reads.maxLagSeconds. This field applies while
+                    reads.shedAtLagSeconds has its default.
+                  minimum: 0
+                  maximum: 3600
                 suspend:
                   type: boolean
                   description: If true, stops all replicas and keeps the topic. Set it to false to resume the store.
@@ -410,7 +434,9 @@ spec:
                   maximum: 100
                 autoscaling:
                   type: object
-                  description: Settings of the built-in autoscaler.
+                  description: >-
+                    Settings of the built-in autoscaler. Except for mode, they have an effect only with the mode
+                    BuiltIn.
                   default:
                     mode: None
                     minReplicas: 2
@@ -430,8 +456,9 @@ spec:
                       description: >-
                         None: spec.replicas sets the count, and a HorizontalPodAutoscaler or KEDA may change it.
                         BuiltIn: the operator scales by the lag and its cause, starting at spec.replicas.
+                        External is a deprecated name of None.
                       default: None
-                      enum: [None, BuiltIn]
+                      enum: [None, BuiltIn, External]
                     minReplicas:
                       type: integer
                       format: int32
@@ -515,7 +542,7 @@ spec:
                     Size limit of the store, which counts all keys and values, and 300 bytes for each key. A write that
                     would make the store larger than the limit is refused (507). The default is half of the replicas'
                     memory limit, or half of the node's memory if they have none. Each replica needs about twice
-                    maxBytes as memory.
+                    maxBytes as memory. Deletions always succeed. A change restarts the replicas one by one.
                   minimum: 1048576
                 image:
                   type: string
@@ -557,7 +584,8 @@ spec:
                   properties:
                     labels:
                       type: object
-                      description: Additional labels of the pods.
+                      description: >-
+                        Additional labels of the pods. The labels that the operator sets are not allowed.
                       maxProperties: 64
                       additionalProperties: &labelValue
                         type: string
@@ -762,7 +790,8 @@ spec:
                       type: array
                       description: >-
                         Constraints that spread the replicas across topology domains. They replace the default, a
-                        best-effort spread across zones and nodes. An empty list disables the default.
+                        best-effort spread across zones and nodes. An empty list disables the default. A constraint
+                        without a labelSelector selects the pods of this store.
                       maxItems: 16
                       items:
                         type: object
@@ -830,16 +859,23 @@ spec:
                     # The full schemas of the next fields would make the CRD too large for client-side `kubectl apply`.
                     securityContext:
                       type: object
-                      description: Security context of the pods. Each field replaces the operator's default for it.
+                      description: >-
+                        Security context of the pods. Each field replaces the operator's default for it. The defaults
+                        are runAsNonRoot and the RuntimeDefault seccomp profile. No user id is set, so OpenShift can
+                        assign one.
                       x-kubernetes-preserve-unknown-fields: true
                     containerSecurityContext:
                       type: object
                       description: >-
                         Security context of the replica's container. Each field replaces the operator's default for it.
+                        The defaults are no capabilities, a read-only root file system and no privilege escalation.
                       x-kubernetes-preserve-unknown-fields: true
                     env:
                       type: array
-                      description: Additional environment variables of the replica's container.
+                      description: >-
+                        Additional environment variables of the replica's container. POD_IP and SLKV_REPLICA_* are
+                        reserved, except for the settings LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
+                        WRITE_TIMEOUT_SECONDS and ZONE.
                       maxItems: 64
                       items: &namedItem
                         type: object
@@ -859,7 +895,8 @@ spec:
                             READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
                     volumes:
                       type: array
-                      description: Additional volumes of the pods.
+                      description: >-
+                        Additional volumes of the pods. The names replica, tls, client-ca and kafka are reserved.
                       maxItems: 64
                       items: *namedItem
                       x-kubernetes-validations:
@@ -867,7 +904,8 @@ spec:
                           message: the volume names replica, tls, client-ca and kafka are reserved for the operator
                     volumeMounts:
                       type: array
-                      description: Additional mounts of the replica's container.
+                      description: >-
+                        Additional mounts of the replica's container. The path /etc/sharedlogkv is reserved.
                       maxItems: 64
                       items:
                         type: object
@@ -883,7 +921,8 @@ spec:
                           message: the path /etc/sharedlogkv is reserved for the operator
                     containers:
                       type: array
-                      description: Sidecars, which run next to the replica's container.
+                      description: >-
+                        Sidecars, which run next to the replica's container. The name replica is reserved.
                       maxItems: 16
                       items: *namedItem
                       x-kubernetes-validations: &notTheReplica
@@ -905,7 +944,8 @@ spec:
                   properties:
                     type:
                       type: string
-                      description: Type of the Service. The store has no authentication, so expose it with care.
+                      description: >-
+                        Type of the Service.
                       enum: [ClusterIP, NodePort, LoadBalancer]
                       default: ClusterIP
                     annotations:
@@ -924,8 +964,9 @@ spec:
                     trafficDistribution:
                       type: string
                       description: >-
-                        PreferClose sends clients to replicas in their own zone, if there are any. None uses all replicas.
-                        Ignored before Kubernetes 1.31.
+                        PreferClose sends clients to replicas in their own zone, if there are any. None uses all
+                        replicas. Ignored before Kubernetes 1.31. Use None if most clients are in one zone, because
+                        replicas in other zones would take no load.
                       enum: [PreferClose, None]
                       default: PreferClose
                 networkPolicy:
@@ -976,7 +1017,8 @@ spec:
                           maximum: 1000000000
                     corsOrigins:
                       type: array
-                      description: Origins of the pages that may send requests from a browser.
+                      description: >-
+                        Origins of the pages that may send requests from a browser, such as https://app.example.
                       maxItems: 64
                       items:
                         type: string
@@ -986,7 +1028,8 @@ spec:
                             message: an origin is in lower case, without a path or a wildcard, like https://app.example
                     users:
                       type: array
-                      description: Users in addition to admin. Two users must not share a credential.
+                      description: >-
+                        Up to 64 users in addition to admin. Two users must not share a credential.
                       maxItems: 64
                       x-kubernetes-list-type: map
                       x-kubernetes-list-map-keys: [name]
@@ -1181,6 +1224,9 @@ spec:
                       description: >-
                         Origin of the topic. "Created" means that the operator created it for this resource. Otherwise
                         it is "Adopted", and the operator never deletes it.
+                    exemptFromPrefixes:
+                      type: boolean
+                      description: True if the store had this topic before namespaces had topic prefixes, and keeps it.
                     storeId:
                       type: string
                       description: Id of the store in the topic's log. It changes with each take-over.
@@ -1199,7 +1245,9 @@ spec:
                 lagSeconds:
                   type: integer
                   format: int64
-                  description: Approximate lag of the slowest ready replica. A lag below 5 seconds is reported as 0.
+                  description: >-
+                    Approximate lag of the slowest ready replica. A lag below 5 seconds is reported as 0. The value
+                    changes only when it is wrong by half. The metric slkv_replica_lag_seconds is exact.
                 plan:
                   type: array
                   description: Pending changes, listed while the annotation sharedlog.dev/plan pauses the store.

@@ -1,14 +1,11 @@
-"""Render dist/install.yaml, which installs the operator without helm, from the chart.
-
-After a change of the chart, `tools/testbed/testbed sh python3 -m tools.install_manifest` writes the file again.
-"""
+"""Renders dist/install.yaml, which installs the operator without helm, from the chart."""
 
 import re
+from pathlib import Path
 
 from tools.commands import run
-from tools.testbed.layout import REPOSITORY
+from tools.project import CHART, REPOSITORY
 
-CHART = REPOSITORY / "charts/sharedlogkv"
 PATH = REPOSITORY / "dist/install.yaml"
 NAMESPACE = "sharedlogkv-system"
 HEADER = f"""\
@@ -23,12 +20,8 @@ metadata:
 HELM_LINE = re.compile(r"^(# Source: .*| *helm\.sh/chart: .*| *app\.kubernetes\.io/managed-by: Helm)\n", re.MULTILINE)
 
 
-def render_install_manifest() -> str:
-    """Return the text of dist/install.yaml for the chart's default values; needs helm on PATH."""
+def render_install_manifest(helm: Path) -> str:
+    """Return the text of dist/install.yaml for the chart's default values."""
     words = ("--namespace", NAMESPACE, "--kube-version", "1.34.0", "--set", "crds.keep=false", "--no-hooks")
-    rendered = run("helm", "template", "sharedlogkv", str(CHART), *words)
+    rendered = run(str(helm), "template", "sharedlogkv", str(CHART), *words)
     return HEADER + HELM_LINE.sub("", rendered)
-
-
-if __name__ == "__main__":
-    PATH.write_text(render_install_manifest())

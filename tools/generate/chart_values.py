@@ -5,7 +5,7 @@ from typing import Any, Final
 
 import yaml
 
-from tests.support.cluster.kubectl import CHART
+from tools.project import CHART
 
 VALUES: Final[dict[str, Any]] = yaml.safe_load((CHART / "values.yaml").read_text())
 """The defaults."""
