@@ -1,4 +1,4 @@
-# Everything that a developer types; `make help` lists it. What is more than a few lines is in tools/pipeline.py.
+# Everything that a developer types; `make help` lists it. What is more than a few lines is in tools/.
 #
 # The targets below "On a cluster" start a testbed. To use your own cluster instead, set KUBECONFIG, SLKV_KAFKA and IMAGE
 # (see CONTRIBUTING.md).
@@ -10,7 +10,8 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 
 PYTHON ?= python3
-export IMAGE ?= localhost/sharedlogkv:0.1.0
+VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' pyproject.toml)
+export IMAGE ?= localhost/sharedlogkv:$(VERSION)
 # The chart and the install.yaml of `make release` install the image REGISTRY/sharedlogkv.
 REGISTRY ?= localhost
 # Further arguments of pytest, as in `make unit ARGS="-k token -x"`.
@@ -27,8 +28,11 @@ BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
 # One process for each processor. Add `-n 0` to ARGS for a debugger.
 PARALLEL := -n auto --maxprocesses 4 --dist loadfile
-# Tests marked `slow` run in `make test-all`, and when their own target is called.
-check test: export PYTEST_ADDOPTS = -m 'not slow'
+# Tests marked `slow` run in `make test-rest`, and when their own target is called.
+check test coverage: export PYTEST_ADDOPTS = -m 'not slow'
+# These targets test the sources that `pip install` gives to users, even if build/compiled exists.
+check test coverage: export UNCOMPILED = 1
+WITH_BROKER := $(BIN)/python -m tests.support.log.kafka_broker
 PIPELINE := $(PYTHON) -m tools.pipeline
 TESTBED := tools/testbed/testbed
 
@@ -62,7 +66,7 @@ $(VENV)/.replica: pyproject.toml constraints.txt
 ##@ Without a cluster
 
 .PHONY: test
-test: ## Run all checks and tests that need no cluster and no root (ten minutes the first time)
+test: ## Run all checks and tests that need no cluster and no root
 	@$(PIPELINE) test
 
 .PHONY: check
@@ -81,7 +85,7 @@ lint: venv ## Lint
 	$(BIN)/ruff check .
 
 .PHONY: types
-types: venv ## Check the types
+types: venv ## Check the types of the sources, the demo and the tools
 	$(BIN)/mypy client operator replica demo tools
 
 .PHONY: layers
@@ -90,8 +94,7 @@ layers: venv ## Check the import layers
 
 .PHONY: workflows
 workflows: ## Check the GitHub Actions workflows
-	"$$($(PYTHON) -c 'from tools.testbed import toolchain; print(toolchain.go())')" \
-	  run -trimpath github.com/rhysd/actionlint/cmd/actionlint@v1.7.12 .github/workflows/*.yaml
+	$(PYTHON) -m tools.workflows
 
 .PHONY: unit
 unit: venv ## Run the unit tests
@@ -105,9 +108,14 @@ property: venv ## Run the property tests
 models: venv ## Check the TLA+ models of the election, compacted logs, watches and leases
 	$(BIN)/python -m tests.models
 
+# Three processes, because these tests mostly wait.
 .PHONY: integration
 integration: venv ## Run the tests of the replica's servers, its processes, and its log on a real Kafka
-	$(BIN)/python -m tests.support.log.kafka_broker $(PYTEST) tests/integration $(ARGS)
+	$(WITH_BROKER) $(PYTEST) tests/integration -n 3 --dist loadfile $(ARGS)
+
+.PHONY: coverage
+coverage: venv ## Print the lines that the unit, property and integration tests run in their own processes
+	$(WITH_BROKER) $(PYTEST) tests/unit tests/property tests/integration $(PARALLEL) --cov $(ARGS)
 
 # The four recipes run at the same time, because they mostly wait.
 .PHONY: recipes
@@ -130,8 +138,21 @@ simulate: venv ## Run the autoscaler's simulation, and update docs/autoscaling.m
 ##@ On a cluster
 
 .PHONY: test-all
-test-all: ## Run all checks and tests (needs root)
-	@$(PIPELINE) test-all
+test-all: ## Run `make test` and `make test-rest`, as CI does (needs root)
+	$(MAKE) test
+	$(MAKE) test-rest
+
+.PHONY: test-rest
+test-rest: ## Run the checks and tests that `make test` leaves out, with the compiled replica (needs root)
+	@$(PIPELINE) test-rest
+
+.PHONY: test-long
+test-long: ## Run what CI leaves out: all nemeses, long fuzzing, other versions, the testbed's own tests (two hours)
+	@$(PIPELINE) test-long
+
+.PHONY: test-upgrade
+test-upgrade: ## Test the data, the clients, the replicas and the chart of each earlier release against this checkout
+	@$(PIPELINE) test-upgrade
 
 .PHONY: system
 system: ## Run the tests against a real API server, and against brokers that fail or demand a login
@@ -183,14 +204,16 @@ image: ## Build the image
 	$(TESTBED) image --tag $(IMAGE)
 
 .PHONY: manifests
-manifests: ## Set the image in dist/install.yaml, as in `make manifests IMAGE=registry.example/sharedlogkv:0.1.0`
+manifests: ## Set the image in dist/install.yaml, as in `make manifests IMAGE=registry.example/sharedlogkv:TAG`
 	sed -E 's|^( +image: ).+|\1$(IMAGE)|; /SLKV_OPERATOR_REPLICA_IMAGE/{n;s|value: .+|value: "$(IMAGE)"|;}' \
 	  dist/install.yaml > dist/install.yaml.new
 	mv dist/install.yaml.new dist/install.yaml
 
-.PHONY: chart-crds
-chart-crds: ## Copy the CRD into the chart
-	cp crds/*.yaml charts/sharedlogkv/files/crds/
+.PHONY: generate chart-crds
+generate: venv ## Write all derived files: the chart's CRD, install.yaml, the version, and the tables in the docs
+	$(BIN)/python -m tools.generate
+
+chart-crds: generate ## The same as `make generate`
 
 .PHONY: testbed-build
 testbed-build: ## Build the testbed, with helm for the tests of the chart (several minutes the first time)

@@ -25,7 +25,7 @@ from demo.replicas import replicas_in_temporary_folder
 from demo.terminal import DemoFailed, Terminal, require_programs
 from tools.diagnosis import sections
 from tools.environment import EnvironmentIncomplete, has_own_cluster, parse_environment
-from tools.pipeline import TestbedInUse, reserve_testbeds
+from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 
 LOGS = Path("build/demo")
 OWN_NAMESPACE = "sharedlogkv-demo"

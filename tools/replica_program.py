@@ -2,8 +2,9 @@
 
     python -m tools.replica_program     build `build/compiled/` unless it is current (`make compiled`)
 
-A replica runs from `build/compiled/` if that is the build of the present sources, and else from the sources. A replica
-that is altered on purpose always runs from the sources, since compiled code cannot be replaced from outside.
+A replica runs from `build/compiled/` if that is the build of the present sources, and else from the sources. With
+`UNCOMPILED=1`, which `make test` sets, it runs from the sources. So does a replica that is altered on purpose, since
+compiled code cannot be replaced from outside.
 """
 
 import functools
@@ -16,7 +17,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-REPOSITORY: Final = Path(__file__).parents[1]
+from tools.project import REPOSITORY
+
 COMPILED: Final = REPOSITORY / "build/compiled"
 _PACKAGE: Final = REPOSITORY / "replica/sharedlogkv_replica"
 DIGEST: Final = "digest"
@@ -36,7 +38,7 @@ def replica_program() -> tuple[str, ...]:
 @functools.cache
 def is_compiled() -> bool:
     """Return whether `replica_program` starts the compiled replica."""
-    return _holds(COMPILED, digest_of_sources())
+    return not os.environ.get("UNCOMPILED") and _holds(COMPILED, digest_of_sources())
 
 
 def require_compiled(folder: Path = COMPILED) -> None:

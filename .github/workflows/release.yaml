@@ -11,7 +11,7 @@ jobs:
   test:
     strategy:
       matrix:
-        target: [test-all, test-versions]
+        target: [test-all, test-long]
     uses: ./.github/workflows/tests.yaml
     with:
       target: ${{ matrix.target }}

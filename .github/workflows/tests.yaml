@@ -17,13 +17,14 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 240
     env:
       TARGET: ${{ inputs.target || 'test-all' }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          fetch-depth: 0 # the upgrade tests take the earlier releases from the history
       # The testbed builds a Debian image, and the runner has only Ubuntu's keys.
       - run: sudo tools/install-debian-packages debian-archive-keyring
       - run: sudo --preserve-env=CI make "$TARGET"

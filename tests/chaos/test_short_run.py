@@ -1,6 +1,7 @@
 """A short run with a random seed and each quick nemesis. `make chaos` makes a long run.
 
 Other tests show that the checks find faults: replicas that break a promise on purpose, and a nemesis that does nothing.
+`make test-long` runs them.
 """
 
 import os
@@ -85,12 +86,14 @@ async def test_all_promises_hold_while_replicas_and_brokers_fail(environment: En
     assert all(report.judged.values()), report.judged
 
 
+@pytest.mark.slow
 async def test_replicas_whose_linearizable_reads_are_stale_are_caught(environment: Environment, say: Say) -> None:
     breaches = await breaches_of(environment, say, fault="stale-reads", nemeses=["pause-leader"])
     assert any(STALE_READ.fullmatch(breach) for breach in breaches), breaches
     assert any(re.match(r"key \S+ is violated", breach) for breach in breaches), breaches
 
 
+@pytest.mark.slow
 async def test_leaders_that_are_not_fenced_are_caught(environment: Environment, say: Say) -> None:
     breaches = await breaches_of(environment, say, fault="unfenced", nemeses=["cut-leader-from-brokers"] * 2)
     late = [tuple(map(int, found.groups())) for breach in breaches if (found := LATE_BATCH.fullmatch(breach))]
@@ -99,6 +102,7 @@ async def test_leaders_that_are_not_fenced_are_caught(environment: Environment, 
         assert of < term < offset, "a batch of the term before, behind the claim that ended it"
 
 
+@pytest.mark.slow
 async def test_replicas_that_lack_compacted_writes_are_caught(environment: Environment, say: Say) -> None:
     # With a leader, this fault can't be seen with a token: compaction also removes the batch headers between the two
     # writes to a key. So the map gets the revision of the first write only together with the second one.
@@ -112,6 +116,7 @@ async def test_replicas_that_lack_compacted_writes_are_caught(environment: Envir
     assert any(LOST_KEY.fullmatch(breach) for breach in breaches), breaches
 
 
+@pytest.mark.slow
 async def test_a_run_fails_if_its_nemesis_does_nothing(
     environment: Environment, say: Say, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 
-from tests.support.cluster.kubectl import REPOSITORY, Cluster
+from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, Manifest, build_store, condition, connect, unique, until
 from tests.support.cluster.live_store import NO_NODE
 from tests.support.cluster.load import Load
@@ -21,6 +21,7 @@ from tests.support.operator.process import running
 from tests.support.replica.client import ReplicaClient
 from tools.commands import run
 from tools.environment import Environment
+from tools.project import REPOSITORY
 
 pytestmark = [pytest.mark.faults, pytest.mark.timeout(600), pytest.mark.asyncio]
 

@@ -10,10 +10,11 @@ from confluent_kafka.admin import AdminClient
 
 from tests.e2e.session_recorder import SessionRecorder, record_session
 from tests.support.cluster.breakage import Fault, breaking
-from tests.support.cluster.kubectl import CHART, Cluster, image_settings
+from tests.support.cluster.kubectl import Cluster, image_settings
 from tests.support.cluster.store import Store
 from tools.diagnosis import sections
 from tools.environment import Environment
+from tools.project import CHART
 from tools.testbed.layout import CLIENT_IP, Instance
 
 RELEASE = "sharedlogkv"

@@ -18,12 +18,13 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
 from tests.support.certificates import Certificate, create_authority, issue
-from tests.support.cluster.kubectl import ADMIN_PORT, DATA_PORT, PEER_PORT, REPOSITORY, Cluster, Manifest
+from tests.support.cluster.kubectl import ADMIN_PORT, DATA_PORT, PEER_PORT, Cluster, Manifest
 from tests.support.cluster.load import Load
 from tests.support.cluster.store import Store
 from tests.support.credentials import ANONYMOUS, Credentials
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
+from tools.project import REPOSITORY
 
 pytestmark = pytest.mark.timeout(400)
 

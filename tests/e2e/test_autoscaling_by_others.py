@@ -8,10 +8,11 @@ import yaml
 
 from tests.e2e.custom_metrics import METRIC, custom_metrics
 from tests.e2e.readers import Readers
-from tests.support.cluster.kubectl import REPOSITORY, Cluster, condition_of
+from tests.support.cluster.kubectl import Cluster, condition_of
 from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 from tools.environment import Environment
+from tools.project import REPOSITORY
 from tools.testbed.layout import CLIENT_IP
 
 

@@ -2,7 +2,6 @@
 
 import random
 
-import pytest
 from confluent_kafka import Producer
 
 from tests.support.cluster.store import Store
@@ -48,20 +47,17 @@ def test_an_empty_value_is_a_value_and_a_deleted_key_is_gone(store: Store) -> No
         assert first.get(b"key", consistency="linearizable").status == 404
 
 
-@pytest.mark.parametrize(
-    ("key", "value", "status", "problem"),
-    [
+def test_an_invalid_key_or_value_is_refused_with_the_reason(store: Store) -> None:
+    cases = [
         (b"\x00L", b"", 400, "key-reserved"),
         (b"k" * 4097, b"", 414, "uri-too-long"),
         (b"key", bytes(MIB + 1), 413, "value-too-large"),
-    ],
-)
-def test_an_invalid_key_or_value_is_refused_with_the_reason(
-    store: Store, key: bytes, value: bytes, status: int, problem: str
-) -> None:
-    with store.clients(store.await_pods(3)[:1]) as (client,):
-        refused = client.request("PUT", key_path(key), body=value)
-        assert (refused.status, refused.json()["type"].rpartition("/")[2]) == (status, problem)
+    ]
+    pods = store.await_pods(3)
+    for key, value, status, problem in cases:
+        with store.clients(pods[:1]) as (client,):
+            refused = client.request("PUT", key_path(key), body=value)
+            assert (refused.status, refused.json()["type"].rpartition("/")[2]) == (status, problem)
 
 
 def test_a_hundred_thousand_keys_that_another_program_wrote_are_listed_by_pages(

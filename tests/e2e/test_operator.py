@@ -6,9 +6,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.assigned_user import assigned_user
-from tests.support.cluster.kubectl import CHART, Cluster
+from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
+from tools.project import CHART
 
 RELEASE = "sharedlogkv"
 OPERATOR_NAMESPACE = "sharedlogkv-system"

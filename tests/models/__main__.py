@@ -1,6 +1,7 @@
 """Check the TLA+ models in this folder with the model checker TLC.
 
-    python -m tests.models
+    python -m tests.models          check all models
+    python -m tests.models fetch    only download TLC
 
 Each model `NAME.tla` is checked in at least two configurations. In `NAME.cfg` and `NAME-CASE.cfg` all rules hold, and
 TLC must find no fault. In `NAME-without-RULE.cfg` one rule is switched off, and TLC must find a fault. This shows that
@@ -83,6 +84,8 @@ def main() -> int:
     except TestbedError as error:
         print(error, file=sys.stderr)
         return 1
+    if sys.argv[1:] == ["fetch"]:
+        return 0
     results = []
     for model in sorted(FOLDER.glob("*.tla")):
         without_rule = sorted(FOLDER.glob(f"{model.stem}-without-*.cfg"))

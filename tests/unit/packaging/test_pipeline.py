@@ -3,160 +3,155 @@
 import signal
 import subprocess
 import sys
+import threading
 from pathlib import Path
 
 import pytest
 
 from tests.support.waiting import wait_until
-from tools import pipeline
-from tools.pipeline import Stage, TestbedInUse, execute_stage, format_table, groups_of, plan, run
+from tools.pipeline import stages, targets
+from tools.pipeline.report import find_failed_tests, format_table
+from tools.pipeline.runner import execute_stage, run
+from tools.pipeline.stages import SideBySide, Stage, list_stages
+from tools.pipeline.targets import OWN_CLUSTER_TARGETS, TARGETS, Options
+from tools.project import REPOSITORY
+from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 
 
-def run_with_failures(stages: list[Stage], *failing: str) -> tuple[list[str], list[str]]:
-    """Return the names of the stages that were executed, and each stage's result."""
-    executed: list[str] = []
-
-    def execute(stage: Stage) -> int:
-        executed.append(stage.name)
-        return int(stage.name in failing)
-
-    outcomes = run(stages, execute=execute, clock=lambda: float(len(executed)))
-    return executed, [outcome.result for outcome in outcomes]
+def plan(target, *, table=TARGETS, keep=False):
+    return table[target](Options(("-x",), "registry/image:1", keep))
 
 
-def stages_of(target: str, *, own_cluster: bool = False, keep: bool = False) -> list[Stage]:
-    groups = groups_of(target, arguments=("-x",), own_cluster=own_cluster)
-    return plan(groups, image="registry/image:1", own_cluster=own_cluster, keep=keep)
+def commands_of(pipeline):
+    return {stage.name: stage.command for stage in list_stages(pipeline)}
 
 
-CHECKS = ["venv", "format-check", "lint", "layers", "types", "models", "fuzz-short"]
-TESTS = ["unit", "property", "integration"]
+def run_with_failure(pipeline, failing):
+    """Return the result of each stage that ran, by name."""
+    outcomes = run(pipeline, execute=lambda stage, is_alone: int(stage.name == failing), clock=lambda: 0.0)
+    return {outcome.stage.name: outcome.result for outcome in outcomes if outcome.result != "not run"}
 
 
-def test_the_tests_for_newcomers_need_no_testbed() -> None:
-    assert [stage.name for stage in stages_of("test")] == [*CHECKS, *TESTS]
+def test_the_tests_for_newcomers_need_no_testbed():
+    checks = ["venv", "format-check", "lint", "layers", "types", "models", "fuzz-short"]
+    assert list(commands_of(plan("test"))) == [*checks, "unit", "property", "integration"]
 
 
-def test_all_tests_run_quickest_first_and_the_testbeds_are_removed() -> None:
-    names = [stage.name for stage in stages_of("test-all")]
-    start = ["gitops", "promtool", "sslscan", "clear testbed", "testbed-build", "image", "testbed up", "load image"]
-    chaos = ["chaos prepare", "clear testbed", "testbed up", "chaos", "testbed down"]
-    page = ["broker image", "clear testbed", "testbed up", "load image", "getting_started", "testbed down"]
-    assert names == [
-        *CHECKS,
-        "workflows",
-        "compiled",
-        *TESTS,
-        "recipes",
-        *start,
-        "system",
-        "e2e",
-        "testbed down",
-        *page,
-        "demo",
-        "demo-down",
-        *chaos,
+def test_each_suite_is_in_a_target_of_the_pipeline():
+    commands = [command for name in ("test", "test-rest", "test-long") for command in commands_of(plan(name)).values()]
+    makefile = (REPOSITORY / "Makefile").read_text()
+    made = [
+        makefile.partition(f"\n{command[-1]}:")[2].partition("\n\n")[0] for command in commands if "make" in command
     ]
+    text = " ".join([*made, *map(" ".join, commands)])
+    suites = {path.relative_to(REPOSITORY).parts[1] for path in REPOSITORY.glob("tests/*/**/test_*.py")}
+    assert {suite for suite in suites if f"tests/{suite}" not in text} == set()
 
 
-def test_a_failure_stops_what_follows_but_for_the_clean_up() -> None:
-    executed, results = run_with_failures(stages_of("test-all"), "system")
-    assert executed[-2:] == ["system", "testbed down"]
-    assert results[-16:] == ["FAILED", "not run", "ok", *["not run"] * 13]
+def test_the_rest_includes_the_upgrade_tests():
+    assert commands_of(plan("test-upgrade")).items() <= commands_of(plan("test-rest")).items()
 
 
-def test_a_testbed_that_was_not_begun_is_not_removed() -> None:
-    executed, results = run_with_failures(stages_of("test-all"), "unit")
-    assert executed[-1] == "unit"
-    assert set(results[executed.index("unit") + 1 :]) == {"not run"}
+@pytest.mark.parametrize("target", TARGETS)
+def test_stages_have_names_of_their_own_and_each_testbed_is_cleared_started_and_removed(target):
+    found = list(list_stages(plan(target)))
+    assert len({stage.name for stage in found}) == len(found)
+    for testbed in {stage.testbed for stage in found} - {None}:
+        actions = [stage.command[3] for stage in found if stage.testbed == testbed]
+        assert (actions[:2], actions[-1]) == (["down", "up"], "down")
 
 
-def test_a_testbed_that_failed_to_come_up_is_removed() -> None:
-    executed, _ = run_with_failures(stages_of("e2e"), "testbed up")
-    assert executed[-2:] == ["testbed up", "testbed down"]
+def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_alone():
+    pipeline = plan("test-rest")
+    for part in (part for part in pipeline if isinstance(part, SideBySide)):
+        first, second = ({stage.testbed for stage in lane} - {None} for lane in part.lanes)
+        assert not first & second
+    assert {"chaos", "e2e exclusive"} <= {part.name for part in pipeline if isinstance(part, Stage)}
 
 
-def test_system_tests_run_inside_the_testbed_with_the_arguments_of_pytest() -> None:
-    commands = {stage.name: stage.command for stage in stages_of("e2e")}
-    assert commands["e2e"][:4] == ("tools/testbed/testbed", "--name", "test", "sh")
-    assert commands["e2e"][-2:] == ("tests/e2e", "-x")
+def test_lanes_run_at_the_same_time():
+    both_started = threading.Barrier(2, timeout=30)
+
+    def execute(stage, *, is_alone):
+        assert not is_alone
+        both_started.wait()
+        return 0
+
+    lanes = SideBySide([[Stage("a", (), 1)], [Stage("b", (), 1)]])
+    assert [outcome.result for outcome in run([lanes], execute=execute, clock=lambda: 0.0)] == ["ok", "ok"]
 
 
-def test_system_tests_alone_need_no_nodes_and_no_image() -> None:
-    names = [stage.name for stage in stages_of("system")]
-    tools = ["venv", "gitops", "promtool", "sslscan"]
-    assert names == [*tools, "clear testbed", "testbed-build", "testbed up", "system", "testbed down"]
+def test_a_failure_stops_what_follows_but_for_the_clean_up():
+    results = run_with_failure(plan("test-rest"), "system")
+    assert (results["system"], results["system down"]) == ("FAILED", "ok")
+    assert ("test up" in results) == ("test down" in results)
+    assert not {"e2e exclusive", "chaos down", "demo-down"} & results.keys()
 
 
-def test_on_the_user_s_cluster_no_testbed_is_touched_and_no_broker_is_broken() -> None:
-    stages = stages_of("e2e", own_cluster=True)
-    assert [stage.name for stage in stages] == ["venv", "e2e"]
-    assert stages[-1].command[-3:] == ("-m", "not faults and not secured", "-x")
+def test_a_testbed_that_failed_to_come_up_is_removed():
+    assert list(run_with_failure(plan("e2e"), "test up"))[-2:] == ["test up", "test down"]
 
 
-def test_the_tests_of_other_versions_exist() -> None:
-    assert [path for path in pipeline.VERSION_TESTS if not (pipeline.REPOSITORY / path).exists()] == []
+def test_a_testbed_that_can_t_be_taken_down_is_not_used():
+    assert list(run_with_failure(plan("system"), "system clear"))[-1] == "system clear"
 
 
-def test_a_testbed_that_is_to_be_kept_is_not_removed() -> None:
-    assert "testbed down" not in [stage.name for stage in stages_of("test-all", keep=True)]
+def test_a_testbed_that_is_to_be_kept_is_not_removed():
+    assert list(commands_of(plan("e2e", keep=True)))[-1] == "e2e"
 
 
-@pytest.mark.parametrize("target", ["system", "e2e", "test-all", "chaos", "bench"])
-@pytest.mark.parametrize("keep", [False, True])
-def test_no_test_runs_on_a_testbed_that_an_earlier_run_has_left(target: str, *, keep: bool) -> None:
-    commands = [stage.command for stage in stages_of(target, keep=keep)]
-    starts = [index for index, command in enumerate(commands) if command[3:4] == ("up",)]
-    assert starts
-    for start in starts:
-        assert (*commands[start][:3], "down") in commands[:start]
+def test_end_to_end_tests_run_inside_the_testbed_with_the_arguments_of_pytest():
+    command = commands_of(plan("e2e"))["e2e"]
+    assert (command[:4], command[-2:]) == (("tools/testbed/testbed", "--name", "test", "sh"), ("tests/e2e", "-x"))
 
 
-def test_a_testbed_that_can_t_be_taken_down_is_not_used() -> None:
-    executed, results = run_with_failures(stages_of("system"), "clear testbed")
-    assert executed[-1] == "clear testbed"
-    assert results[-5:] == ["FAILED", *["not run"] * 4]
+def test_system_tests_alone_need_no_image():
+    assert not [command for command in commands_of(plan("system")).values() if {"--image", "load"} & {*command}]
+
+
+@pytest.mark.parametrize(
+    ("target", "outside", "inside"), [("bench", "prepare", "bench run"), ("chaos", "programs", "all nemeses")]
+)
+def test_programs_are_built_outside_and_run_inside_a_testbed_with_three_brokers(target, outside, inside):
+    commands = commands_of(plan(target))
+    assert commands[f"{target} {outside}"][0] == ".venv/bin/python"
+    assert "--brokers 3" in " ".join(commands[f"{target} up"])
+    assert (commands[inside][:4], commands[inside][-1]) == (("tools/testbed/testbed", "--name", target, "sh"), "-x")
+
+
+def test_on_the_user_s_cluster_no_testbed_is_touched_and_no_broker_is_broken():
+    assert "chaos" not in OWN_CLUSTER_TARGETS
+    for target in OWN_CLUSTER_TARGETS:
+        assert {stage.testbed for stage in list_stages(plan(target, table=OWN_CLUSTER_TARGETS))} == {None}
+    command = commands_of(plan("e2e", table=OWN_CLUSTER_TARGETS))["e2e"]
+    assert command[-3:] == ("-m", "not faults and not secured", "-x")
+
+
+def test_the_selected_tests_exist():
+    assert [
+        path for path in (*targets.VERSION_TESTS, *targets.COMPILED_TESTS) if not (REPOSITORY / path).exists()
+    ] == []
 
 
 def test_a_testbed_is_not_taken_down_while_another_run_works_on_it(tmp_path: Path) -> None:
     for _ in range(2):  # it is free again afterwards
-        with pipeline.reserve_testbeds(["test", "chaos"], folder=tmp_path):
-            with pipeline.reserve_testbeds(["bench"], folder=tmp_path):
+        with reserve_testbeds(["test", "chaos"], folder=tmp_path):
+            with reserve_testbeds(["bench"], folder=tmp_path):
                 pass
             with pytest.raises(TestbedInUse, match="another run works on the testbed 'chaos'"):
-                pipeline.reserve_testbeds(["demo", "chaos"], folder=tmp_path).__enter__()
+                reserve_testbeds(["demo", "chaos"], folder=tmp_path).__enter__()
 
 
-def test_benchmarks_are_prepared_outside_and_run_inside_a_testbed_of_their_own() -> None:
-    stages = {stage.name: stage.command for stage in stages_of("bench")}
-    assert stages["bench prepare"][0] == ".venv/bin/python"
-    assert stages["testbed up"][-2:] == ("--brokers", "3")
-    assert stages["bench run"][:4] == ("tools/testbed/testbed", "--name", "bench", "sh")
-    assert stages["bench run"][-2:] == ("run", "-x")
-
-
-def test_chaos_has_a_testbed_of_its_own_with_hosts_for_the_replicas_and_its_checker_is_built_outside() -> None:
-    stages = {stage.name: stage.command for stage in stages_of("chaos")}
-    before = ["venv", "compiled", "chaos prepare", "clear testbed", "testbed-build"]
-    assert list(stages) == [*before, "testbed up", "chaos", "testbed down"]
-    assert stages["testbed up"][2:] == ("chaos", "up", "--nodes", "0", "--brokers", "3", "--hosts", "4")
-    assert stages["chaos"][:4] == ("tools/testbed/testbed", "--name", "chaos", "sh")
-    assert stages["chaos"][-2:] == ("run", "-x")
-
-
-def test_on_the_user_s_cluster_there_is_no_chaos() -> None:
-    assert stages_of("chaos", own_cluster=True) == []
-    assert stages_of("test-all", own_cluster=True)[-1].name == "e2e"
-
-
-def test_the_table_shows_each_stage_that_ran_with_its_seconds_and_the_sum() -> None:
-    stages = [Stage("first", ("true",)), Stage("second", ("false",)), Stage("third", ("never",))]
-    times = iter([0.0, 1.5, 2.0, 4.0])
-    outcomes = run(stages, execute=lambda stage: int(stage.name == "second"), clock=lambda: next(times))
-    assert [line.split() for line in format_table(outcomes).splitlines()] == [
-        ["first", "ok", "1.5", "s"],
-        ["second", "FAILED", "2.0", "s"],
-        ["total", "3.5", "s"],
+def test_the_table_shows_each_stage_that_ran_and_names_a_stage_over_its_budget():
+    pipeline = [Stage("first", (), 1), Stage("second", (), 5), Stage("third", (), 5)]
+    times = iter([0.0, 3.0, 3.0, 5.0])
+    outcomes = run(pipeline, execute=lambda stage, is_alone: int(stage.name == "second"), clock=lambda: next(times))
+    assert [" ".join(line.split()) for line in format_table(outcomes, total_seconds=5).splitlines()] == [
+        "stage result seconds budget",
+        "first ok 3.0 1",
+        "second FAILED 2.0 5",
+        "total 5.0",
+        "OVER BUDGET: first took 3 s, and its budget is 1 s",
     ]
 
 
@@ -166,22 +161,21 @@ def test_the_failed_tests_are_found_in_the_output_of_pytest(tmp_path: Path) -> N
         "def test_fails(): print('FAILED in the captured output'); raise OSError('why')\n"
         "def test_lacks_a_fixture(absent): pass\n"
     )
-    configuration = ("--config-file", str(pipeline.REPOSITORY / "pyproject.toml"), "--rootdir=.")
+    configuration = ("--config-file", str(REPOSITORY / "pyproject.toml"), "--rootdir=.")
     command = [sys.executable, "-m", "pytest", *configuration, "test_a.py"]
     environ = {"PYTEST_PLUGINS": "pytest_asyncio.plugin,pytest_timeout", "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
     output = subprocess.run(command, cwd=tmp_path, env=environ, capture_output=True, text=True, check=False).stdout
-    assert pipeline.find_failed_tests(output) == [
+    assert find_failed_tests(output) == [
         "ERROR test_a.py::test_lacks_a_fixture",
         "FAILED test_a.py::test_fails - OSError: why",
     ]
 
 
-def test_the_output_of_a_stage_is_shown_and_kept(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
-) -> None:
-    monkeypatch.setattr(pipeline, "LOGS", tmp_path)
-    stage = Stage("some tests", ("sh", "-c", "echo one; echo two >&2; exit 3"))
-    assert execute_stage(stage, []) == 3
+@pytest.mark.parametrize("is_alone", [True, False])
+def test_the_output_of_a_stage_is_shown_and_kept(tmp_path, monkeypatch, capfd, is_alone):
+    monkeypatch.setattr(stages, "LOGS", tmp_path)
+    stage = Stage("some tests", ("sh", "-c", "echo one; echo two >&2; exit 3"), 1)
+    assert execute_stage(stage, is_alone=is_alone, signals=[]) == 3
     assert capfd.readouterr().out == (tmp_path / "some-tests.log").read_text() == "one\ntwo\n"
 
 
@@ -190,16 +184,14 @@ def test_an_interrupted_stage_ends_before_its_clean_up_begins(tmp_path: Path, nu
     traps = tmp_path / "traps.sh"
     traps.write_text("trap 'echo caught; exit 1' INT; echo waiting; while :; do sleep 0.05; done")
     program = f"""if True:
-        import time
+        import functools, time
         from pathlib import Path
-        from tools import pipeline
-        pipeline.LOGS = Path({str(tmp_path)!r})
-        signals = pipeline.collect_signals()
-        begun = pipeline.Stage("begun", ("sh", {str(traps)!r}))
-        clean = pipeline.Stage("clean", ("echo", "cleaned"), cleans_up=begun.command)
-        outcomes = pipeline.run(
-            [begun, clean], execute=lambda stage: pipeline.execute_stage(stage, signals), clock=time.monotonic
-        )
+        from tools.pipeline import runner, stages
+        stages.LOGS = Path({str(tmp_path)!r})
+        execute = functools.partial(runner.execute_stage, signals=runner.collect_signals())
+        begun = stages.Stage("begun", ("sh", {str(traps)!r}), 1)
+        clean = stages.Stage("clean", ("echo", "cleaned"), 1, cleans_up="begun")
+        outcomes = runner.run([stages.SideBySide([[begun]]), clean], execute=execute, clock=time.monotonic)
         for outcome in outcomes:
             print(outcome.stage.name, outcome.result)
     """

@@ -1,0 +1,112 @@
+"""Runs stages. After a failure, no further stage starts, except for the stages that clean up."""
+
+import os
+import shlex
+import signal
+import subprocess
+import sys
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Final, Literal, Protocol
+
+from tools.pipeline.stages import Pipeline, Stage
+
+OUTPUT_SECONDS: Final = 0.2
+"""How often the output of a stage is copied."""
+INTERRUPTED: Final = 130
+RESULTS: Final[Mapping[int, Literal["ok", "interrupted"]]] = {0: "ok", INTERRUPTED: "interrupted"}
+"""By exit status; any other is a failure."""
+
+_output_lock: Final = threading.Lock()
+
+
+@dataclass(frozen=True, slots=True)
+class Outcome:
+    """How a stage ended, and the wall-clock seconds it took."""
+
+    stage: Stage
+    result: Literal["ok", "FAILED", "interrupted", "not run"]
+    seconds: float = 0.0
+
+
+class Execute(Protocol):
+    """Runs a stage, and returns its exit status. `is_alone` is False while other stages may run."""
+
+    def __call__(self, stage: Stage, *, is_alone: bool) -> int:
+        """See the class."""
+
+
+def run(pipeline: Pipeline, *, execute: Execute, clock: Callable[[], float]) -> list[Outcome]:
+    """Run the pipeline, and return the outcome of each stage in the order of `list_stages`."""
+    started: set[str] = set()
+    has_failed = threading.Event()
+
+    def run_stage(stage: Stage, *, is_alone: bool) -> Outcome:
+        if has_failed.is_set() and stage.cleans_up not in started:
+            return Outcome(stage, "not run")
+        _write(f"\n==> {stage.name}: {shlex.join(stage.command)}\n".encode())
+        started.add(stage.name)
+        begin = clock()
+        status = execute(stage, is_alone=is_alone)
+        outcome = Outcome(stage, RESULTS.get(status, "FAILED"), clock() - begin)
+        if status:
+            has_failed.set()
+        _write(f"==> {stage.name}: {outcome.result} after {outcome.seconds:.1f} s\n".encode())
+        return outcome
+
+    def run_lane(lane: Sequence[Stage]) -> list[Outcome]:
+        return [run_stage(stage, is_alone=False) for stage in lane]
+
+    outcomes: list[Outcome] = []
+    for part in pipeline:
+        if isinstance(part, Stage):
+            outcomes.append(run_stage(part, is_alone=True))
+            continue
+        with ThreadPoolExecutor(len(part.lanes)) as pool:
+            outcomes += [outcome for lane in pool.map(run_lane, part.lanes) for outcome in lane]
+    return outcomes
+
+
+def execute_stage(stage: Stage, *, is_alone: bool, signals: Sequence[int]) -> int:
+    """Run a stage, copy its output to ours, and return its exit status.
+
+    Args:
+        stage: The stage.
+        is_alone: True to copy the output as it comes. Otherwise it is copied at the end, in one piece.
+        signals: The list of `collect_signals`. For each new signal, all processes of the stage get SIGINT, so that
+            tests can clean up.
+    """
+    stage.log.parent.mkdir(parents=True, exist_ok=True)
+    signals_before = forwarded = len(signals)
+    with stage.log.open("wb") as log, stage.log.open("rb") as output:
+        # Not a new session: Linux schedules each session as a group, and `nice` would have no effect on other stages.
+        process = subprocess.Popen(
+            stage.command, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, process_group=0
+        )
+        while process.returncode is None:
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(OUTPUT_SECONDS)
+            if forwarded < len(signals):
+                forwarded += 1
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGINT)
+            if is_alone or process.returncode is not None:
+                _write(output.read())
+    return INTERRUPTED if forwarded > signals_before else process.returncode
+
+
+def collect_signals() -> list[int]:
+    """Return a list to which Ctrl-C and `kill` append from now on, instead of ending this process."""
+    signals: list[int] = []
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, lambda number, _: signals.append(number))
+    return signals
+
+
+def _write(data: bytes) -> None:
+    with _output_lock:
+        sys.stdout.buffer.write(data)
+        sys.stdout.flush()

@@ -1,0 +1,100 @@
+"""The parts of a pipeline. A stage is a command that could be typed."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import TypeAlias
+
+LOGS = Path("build/log")
+
+
+@dataclass(frozen=True, slots=True)
+class Stage:
+    """One step of a pipeline.
+
+    Attributes:
+        name: The name in the table of results, and of the log file.
+        command: The words of the command line.
+        budget_seconds: The longest expected duration on two processors with empty caches. A stage that takes longer is
+            named in the report, and does not fail.
+        cleans_up: The name of an earlier stage. If that stage was started, this stage runs even after a failure.
+        testbed: The name of the testbed that the stage uses, if any.
+    """
+
+    name: str
+    command: tuple[str, ...]
+    budget_seconds: float
+    cleans_up: str | None = None
+    testbed: str | None = None
+
+    @property
+    def log(self) -> Path:
+        """The file with its output."""
+        return LOGS / f"{self.name.replace(' ', '-')}.log"
+
+
+@dataclass(frozen=True, slots=True)
+class SideBySide:
+    """Lanes that run at the same time. The stages of one lane run in order."""
+
+    lanes: Sequence[Sequence[Stage]]
+
+
+Pipeline: TypeAlias = Sequence[Stage | SideBySide]
+
+
+def list_stages(pipeline: Pipeline) -> Iterator[Stage]:
+    """Yield all stages, lane by lane."""
+    for part in pipeline:
+        if isinstance(part, Stage):
+            yield part
+        else:
+            yield from (stage for lane in part.lanes for stage in lane)
+
+
+@dataclass(frozen=True, slots=True)
+class Testbed:
+    """A testbed, and the stages that start, use and stop it.
+
+    Attributes:
+        name: The name of the instance.
+        nodes: The number of its nodes.
+        brokers: The number of its Kafka brokers.
+        hosts: The number of its plain hosts.
+        image: The image to load on its nodes.
+        keep: Leave it running at the end.
+    """
+
+    __test__ = False  # for pytest
+
+    name: str
+    nodes: int
+    brokers: int
+    hosts: int
+    image: str
+    keep: bool
+
+    def start(self) -> list[Stage]:
+        """Return the stages that start it. An instance of an earlier run goes first: its operator would interfere."""
+        size = ("--nodes", str(self.nodes), "--brokers", str(self.brokers), "--hosts", str(self.hosts))
+        load = [self._stage("load", 60, "load", self.image)] if self.nodes else []
+        return [self._stage("clear", 30, "down"), self._stage("up", 90, "up", *size), *load]
+
+    def inside(self, stage: Stage) -> Stage:
+        """Return the stage that runs the command of `stage` in the testbed."""
+        return replace(stage, command=(*self._program, "sh", *stage.command), testbed=self.name)
+
+    def stop(self) -> list[Stage]:
+        """Return the stages that remove it."""
+        return [] if self.keep else [replace(self._stage("down", 30, "down"), cleans_up=f"{self.name} up")]
+
+    def around(self, *stages: Stage) -> list[Stage]:
+        """Return the stages that start it, run `stages` inside, and remove it."""
+        return [*self.start(), *map(self.inside, stages), *self.stop()]
+
+    @property
+    def _program(self) -> tuple[str, ...]:
+        return "tools/testbed/testbed", "--name", self.name
+
+    def _stage(self, action: str, budget_seconds: float, *words: str) -> Stage:
+        return Stage(f"{self.name} {action}", (*self._program, *words), budget_seconds, testbed=self.name)

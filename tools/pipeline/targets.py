@@ -1,0 +1,232 @@
+"""The stages of each target of the Makefile, with their budgets in seconds."""
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from tools.pipeline.stages import Pipeline, SideBySide, Stage, Testbed
+from tools.project import REPOSITORY
+
+PYTHON: Final = ".venv/bin/python"
+
+VERSION_TESTS: Final = (
+    "tests/integration/log/test_kafka.py",
+    "tests/integration/log/test_kafka_fenced.py",
+    "tests/integration/log/test_kafka_writer.py",
+    "tests/system/chart/test_variants.py",
+    "tests/system/operator/test_children.py",
+    "tests/system/operator/test_clients.py",
+    "tests/system/operator/test_crd_rules.py",
+    "tests/system/operator/test_reconcile.py",
+)
+"""The tests that depend most on the versions of Kafka and of the API server."""
+
+COMPILED_TESTS: Final = ("tests/unit/aio", "tests/unit/core", "tests/unit/http_api", "tests/unit/replication")
+"""The quick tests of the modules that mypyc compiles. Compiled code checks types at run time, so it can fail alone."""
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The user's settings.
+
+    Attributes:
+        arguments: Further arguments of pytest, or of the benchmarks or the chaos run.
+        image: The product's image.
+        keep: Leave the testbeds running.
+    """
+
+    arguments: Sequence[str]
+    image: str
+    keep: bool
+
+    def testbed(self, name: str, *, nodes: int = 0, brokers: int = 1, hosts: int = 0) -> Testbed:
+        """Return a testbed with these settings."""
+        return Testbed(name, nodes, brokers, hosts, self.image, self.keep)
+
+    def pytest(self, name: str, budget_seconds: float, *words: str) -> Stage:
+        """Return a stage that runs pytest."""
+        return _python(name, budget_seconds, "pytest", *words, *self.arguments)
+
+
+def _make(target: str, budget_seconds: float, *variables: str) -> Stage:
+    return Stage(target, ("make", target, *variables), budget_seconds)
+
+
+def _python(name: str, budget_seconds: float, module: str, *words: str) -> Stage:
+    return Stage(name, (PYTHON, "-m", module, *words), budget_seconds)
+
+
+def _compiled(stage: Stage) -> Stage:
+    """Return the stage with the compiled replica in the process of the tests."""
+    return replace(stage, command=("env", f"PYTHONPATH={REPOSITORY}/build/compiled", *stage.command))
+
+
+def _with_broker(stage: Stage) -> Stage:
+    return replace(stage, command=(PYTHON, "-m", "tests.support.log.kafka_broker", *stage.command))
+
+
+# --- downloads and builds. A testbed can't reach the registries, so they come first. ---------------------------------
+
+_VENV: Final = _make("venv", 60)
+_COMPILE: Final = _make("compiled", 240)
+_BUILD: Final = _make("testbed-build", 600)
+_BUILD_WITH_IMAGE: Final = Stage("testbed and image", ("tools/testbed/testbed", "build", "--helm", "--image"), 840)
+_BROKER_IMAGE: Final = _python("broker image", 90, "tests.getting_started.broker_image")
+_RELEASE_IMAGES: Final = _python("release images", 90, "tests.upgrade.images")
+_CHAOS_PROGRAMS: Final = _python("chaos programs", 180, "tests.chaos", "prepare")
+_SYSTEM_PROGRAMS: Final = (
+    _python("gitops", 90, "tests.system.operator.gitops"),
+    _python("promtool", 60, "tests.support.cluster.promtool"),
+    Stage("sslscan", ("tools/install-debian-packages", "sslscan"), 60),
+)
+_RECIPE_PROGRAMS: Final = _python("recipe programs", 180, "tests.recipes.programs")
+
+
+def _prepare(_: Options) -> Pipeline:
+    # Builds wait for each other. So the downloads of `make test`, which may run at the same time, come first.
+    tlc = _python("TLC", 60, "tests.models", "fetch")
+    kafka = _python("Kafka", 90, "tests.support.log.kafka_broker", "true")
+    images = (_BUILD_WITH_IMAGE, _BROKER_IMAGE, _RELEASE_IMAGES)
+    return [_VENV, tlc, kafka, *images, _COMPILE, _RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS]
+
+
+# --- suites ----------------------------------------------------------------------------------------------------------
+
+
+def _system(options: Options) -> list[Stage]:
+    return options.testbed("system").around(options.pytest("system", 900, "tests/system"))
+
+
+def _getting_started(options: Options) -> list[Stage]:
+    # The commands of docs/getting-started.md install the operator and a broker themselves: they need an empty cluster.
+    testbed = options.testbed("empty", nodes=2, brokers=0)
+    return testbed.around(options.pytest("getting started", 240, "tests/getting_started"))
+
+
+def _upgrade(options: Options) -> list[Stage]:
+    processes = _with_broker(options.pytest("upgrade processes", 180, "tests/upgrade/processes", "-n", "2"))
+    cluster = options.pytest("upgrade cluster", 420, "tests/upgrade/cluster")
+    return [processes, *options.testbed("upgrade", nodes=1).around(cluster)]
+
+
+def _chaos(options: Options, *stages: Stage) -> list[Stage]:
+    return options.testbed("chaos", brokers=3, hosts=4).around(*stages)
+
+
+def _test(_: Options) -> Pipeline:
+    budgets = {"format-check": 10, "lint": 10, "layers": 10, "types": 90, "models": 180, "fuzz-short": 45}
+    budgets |= {"unit": 120, "property": 120, "integration": 300}
+    return [_VENV, *(_make(target, budget_seconds) for target, budget_seconds in budgets.items())]
+
+
+def _quick_rest(options: Options) -> list[Stage]:
+    """Return the stages of `test-rest` that need no cluster."""
+    suites = ("tests/unit", "tests/property", "tests/integration")
+    return [
+        _python("generate", 30, "tools.generate", "--check"),
+        _make("workflows", 60),
+        _compiled(options.pytest("compiled unit", 60, *COMPILED_TESTS, "-n", "2")),
+        _compiled(_with_broker(options.pytest("slow", 120, *suites, "-m", "slow", "-n", "2"))),
+        _compiled(_make("recipes", 120)),
+    ]
+
+
+def _test_rest(options: Options) -> Pipeline:
+    """Return all tests that `make test` leaves out, except those of `make test-long`.
+
+    Suites that mostly wait run side by side. Each has its own testbed, so its faults reach no other suite. Tests that
+    measure processor time (the marker `exclusive`) and the chaos run have the machine to themselves.
+    """
+    e2e = options.testbed("test", nodes=3)
+    shared = e2e.inside(options.pytest("e2e", 1080, "tests/e2e", "-m", "not exclusive"))
+    exclusive = e2e.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
+    demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
+    return [
+        *_prepare(options),
+        *_quick_rest(options),
+        SideBySide([[*e2e.start(), shared], _system(options)]),
+        exclusive,
+        *e2e.stop(),
+        SideBySide([_upgrade(options), [*_getting_started(options), *demo]]),
+        *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
+    ]
+
+
+def _test_long(options: Options) -> Pipeline:
+    suites = ("tests/unit", "tests/property", "tests/integration")
+    return [
+        _VENV,
+        _COMPILE,
+        _CHAOS_PROGRAMS,
+        _BUILD,
+        _compiled(_with_broker(options.pytest("all compiled", 600, *suites, "-n", "2", "--dist", "loadfile"))),
+        _make("verify-testbed", 1200),
+        _make("test-versions", 2400),
+        *_chaos(options, options.pytest("chaos checkers", 300, "tests/chaos", "-m", "slow"), _chaos_run(options, 1800)),
+        _make("fuzz", 2000),
+    ]
+
+
+def _chaos_run(options: Options, seconds: int) -> Stage:
+    """Return a run of all nemeses. A duration in the user's arguments replaces `seconds`."""
+    return _python("all nemeses", seconds + 600, "tests.chaos", "run", "--seconds", str(seconds), *options.arguments)
+
+
+def _bench(options: Options) -> Pipeline:
+    run = _python("bench run", 7200, "tests.bench", "run", *options.arguments)
+    # Some benchmarks keep three copies of the data, so they need three brokers.
+    benchmarks = options.testbed("bench", brokers=3).around(run)
+    return [_VENV, _COMPILE, _python("bench prepare", 600, "tests.bench", "prepare"), _BUILD, *benchmarks]
+
+
+TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
+    "test": _test,
+    "prepare": _prepare,
+    "test-rest": _test_rest,
+    "test-long": _test_long,
+    "test-upgrade": lambda options: [_VENV, _BUILD_WITH_IMAGE, _RELEASE_IMAGES, *_upgrade(options)],
+    "system": lambda options: [_VENV, *_SYSTEM_PROGRAMS, _BUILD, *_system(options)],
+    "e2e": lambda options: [
+        _VENV,
+        _BUILD_WITH_IMAGE,
+        *options.testbed("test", nodes=3).around(options.pytest("e2e", 1260, "tests/e2e")),
+    ],
+    "getting-started": lambda options: [_VENV, _BUILD_WITH_IMAGE, _BROKER_IMAGE, *_getting_started(options)],
+    "test-versions": lambda options: [
+        _VENV,
+        _SYSTEM_PROGRAMS[0],
+        _BUILD,
+        *options.testbed("versions").around(options.pytest("versions", 600, *VERSION_TESTS)),
+    ],
+    "chaos": lambda options: [_VENV, _COMPILE, _CHAOS_PROGRAMS, _BUILD, *_chaos(options, _chaos_run(options, 1800))],
+    "bench": _bench,
+}
+
+
+# --- on the user's own cluster ---------------------------------------------------------------------------------------
+
+
+def _harmless(options: Options, suite: str) -> Stage:
+    """Return a suite without the tests that break brokers or need the testbed's users."""
+    return options.pytest(suite, 1200, f"tests/{suite}", "-m", "not faults and not secured")
+
+
+OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
+    "test-rest": lambda options: [
+        _VENV,
+        _COMPILE,
+        *_quick_rest(options),
+        *_SYSTEM_PROGRAMS,
+        _harmless(options, "system"),
+        _harmless(options, "e2e"),
+    ],
+    "system": lambda options: [_VENV, *_SYSTEM_PROGRAMS, _harmless(options, "system")],
+    "e2e": lambda options: [_VENV, _harmless(options, "e2e")],
+    "bench": lambda options: [
+        _VENV,
+        _COMPILE,
+        _python("bench prepare", 600, "tests.bench", "prepare"),
+        _python("bench run", 7200, "tests.bench", "run", *options.arguments),
+    ],
+}
+"""The targets that can run without a testbed."""
