@@ -374,8 +374,8 @@ spec:
                     type: integer
                   maxReplicas:
                     default: 10
-                    description: Maximum number of replicas. One extra replica may
-                      run while a slow one is replaced.
+                    description: Maximum number of replicas, not below minReplicas.
+                      One extra replica may run while a slow one is replaced.
                     format: int32
                     maximum: 100
                     minimum: 1
@@ -1569,7 +1569,7 @@ spec:
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                   serviceAccountName:
-                    description: Service account of the pods.
+                    description: Service account of the pods. Defaults to "default".
                     maxLength: 253
                     type: string
                   tolerations:
@@ -2018,11 +2018,11 @@ spec:
                     additionalProperties:
                       maxLength: 1024
                       type: string
-                    description: Additional Kafka settings of the topic, which override
-                      the operator's defaults. Later changes on the topic are handled
-                      according to driftPolicy. Ignored with writeMode ReadOnly. The
-                      operator itself sets cleanup.policy, message.timestamp.type,
-                      min.insync.replicas and unclean.leader.election.enable.
+                    description: 'Additional Kafka settings of the topic, which override
+                      the operator''s defaults. Later changes on the topic are handled
+                      according to driftPolicy. Ignored with writeMode ReadOnly. Not
+                      allowed, because the operator sets them: cleanup.policy, message.timestamp.type,
+                      min.insync.replicas and unclean.leader.election.enable.'
                     maxProperties: 64
                     type: object
                     x-kubernetes-validations:

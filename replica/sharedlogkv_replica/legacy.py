@@ -76,12 +76,12 @@ def translate_settings(arguments: Sequence[str], environment: Mapping[str, str])
     known, other_arguments = parser.parse_known_args(arguments)
     flags = {flag: text for flag, text in vars(known).items() if text}
     variables = dict(environment)
-    replaced = _rename(flags, name_of=str) | _rename(variables, name_of=_name_variable)
-    # Of two equal flags, argparse takes the last one.
+    replaced = _rename(flags, name_of=str) | _rename(variables, name_of=_variable_of_flag)
+    # The translated flags come first, so an explicit successor wins.
     return Settings([*(f"{flag}={text}" for flag, text in flags.items()), *other_arguments], variables, replaced)
 
 
-def _name_variable(flag: str) -> str:
+def _variable_of_flag(flag: str) -> str:
     return "SLKV_REPLICA_" + flag.removeprefix("--").replace("-", "_").upper()
 
 
@@ -155,7 +155,7 @@ def migrate_log(url: str) -> None:
     the path has either the new file or the original, and the next start converts the original again.
 
     Raises:
-        ConfigError: the URL is malformed, the file is damaged, or the new file can't be written. The file is unchanged.
+        ConfigError: the URL is malformed, the file is damaged, or the new file can't be written. No data is lost.
     """
     if not url.startswith("file:"):
         return
@@ -239,7 +239,7 @@ def _read_checked(file: BinaryIO, layout: struct.Struct) -> bytes | None:
 
 
 def _decode_records(body: bytes) -> Iterator[tuple[bytes, bytes | None, None]]:
-    """Yield the key, the value and the missing header `slkv-rev` of each record."""
+    """Yield `(key, value, None)` for each record. Old records have no header `slkv-rev`."""
     end = 0
     while end < len(body):
         key_bytes, value_bytes = _RECORD_LENGTHS.unpack_from(body, end)

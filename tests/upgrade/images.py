@@ -1,4 +1,4 @@
-"""Build an image of each release for the testbed: today's image, with the release's sources before today's.
+"""Build an image of each release for the testbed: the current image, with the release's sources on PYTHONPATH.
 
 python -m tests.upgrade.images
 """

@@ -4,7 +4,7 @@ The Deployment of such a store has another selector, and selectors are immutable
 Deployment, while the old pods continue to serve reads:
 
 1. `prepare` records that the store may keep its topic, and sets the spec to the store's old behaviour.
-2. `release_old_replicas` deletes the Deployment without its ReplicaSets. It gives their pods the present store label,
+2. `orphan_old_replicas` deletes the Deployment without its ReplicaSets. It gives their pods the current store label,
    so the Service keeps selecting them. The pass then creates the new Deployment like any missing child.
 3. `stop_old_replicas` deletes the old ReplicaSets as soon as one new replica is ready. Old replicas refuse the tokens
    of new replicas, and can't reach a new leader. So the two kinds must serve together as briefly as possible.
@@ -91,7 +91,7 @@ def translate(resource: Resource) -> Resource:
 
 
 class Migration:
-    """The three steps of the migration. They send no request for a store that has a present Deployment."""
+    """The three steps of the migration. They send no request for a running store of a later release."""
 
     def __init__(self, kube: KubeClient) -> None:
         """Create the steps. All stores share them."""
@@ -111,23 +111,24 @@ class Migration:
 
     async def _prepare(self, resource: Resource, *, is_paused: bool) -> bool:
         identity, binding = resource.identity, resource.binding
-        # Tenants can write annotations and Deployments, but not the status. Old replicas never report a store id.
+        # Trust only the status, which tenants can't write. A store id shows that new replicas have run.
         if binding is None or binding.store_id is not None or MIGRATION_ANNOTATION in resource.annotations:
             return False
         if await self._find_old_deployment(identity) is None:
             return False
         if not binding.exempt_from_prefixes:
             topic = structs.replace(binding, exempt_from_prefixes=True).to_json()
-            await self._kube.write_status(identity, {**resource.status, "topic": topic})
-            return True
+            written = await self._kube.write_status(identity, {**resource.status, "topic": topic})
+            return get_object(written or {}, "status", "topic") == topic  # an older CRD drops the field
         if is_paused:
             return False
-        chosen = set(_find_chosen_sections(resource))
-        await self._mark(identity, STARTED, {name: old for name, old in OLD_BEHAVIOUR.items() if name not in chosen})
+        written_sections = set(_find_user_written_sections(resource))
+        spec = {name: old for name, old in OLD_BEHAVIOUR.items() if name not in written_sections}
+        await self._write_progress(identity, STARTED, spec)
         return True
 
-    async def release_old_replicas(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
-        """Make room for the new Deployment. While the old one exists, a problem in the outcome stops the next step."""
+    async def orphan_old_replicas(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
+        """Orphan the old ReplicaSets. Until the old Deployment is gone, a problem keeps the children unchanged."""
         if resource.annotations.get(MIGRATION_ANNOTATION) != STARTED or outcome.problem is not None:
             return resource, outcome
         identity = resource.identity
@@ -150,10 +151,14 @@ class Migration:
     async def stop_old_replicas(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Finish the migration if a new replica is ready. Until then, count the old replicas in the outcome."""
         identity, replicas = resource.identity, outcome.replicas
-        if resource.annotations.get(MIGRATION_ANNOTATION) != STARTED or outcome.problem is not None or replicas is None:
+        # The status tells of the migration even if `kubectl replace` has dropped the annotation.
+        has_begun = resource.binding is not None and resource.binding.exempt_from_prefixes
+        if not has_begun or resource.annotations.get(MIGRATION_ANNOTATION) == FINISHED or replicas is None:
             return outcome
         new = replicas.deployment
         try:
+            if await self._find_old_deployment(identity) is not None:
+                return outcome
             replica_sets = await self._list_old_replica_sets(identity)
             if replicas.wanted and not new.ready:
                 old = [view_deployment(replica_set) for replica_set in replica_sets]
@@ -162,15 +167,15 @@ class Migration:
                 return replace(outcome, replicas=replace(replicas, deployment=both))
             for replica_set in replica_sets:
                 await self._delete(identity, "ReplicaSet", replica_set)
-            await self._mark(identity, FINISHED, {})
+            await self._write_progress(identity, FINISHED, {})
         except (KubeUnavailable, KubeRefused) as error:
             return replace(outcome, problem=_describe_failure(error))
         event = Event(False, EventReason.MIGRATED.value, "the replicas of the release b693092 were replaced")
-        return replace(outcome, events=(*outcome.events, event))
+        return replace(outcome, events=(*outcome.events, event)) if replica_sets else outcome
 
     async def _find_old_deployment(self, identity: Identity) -> JsonObject | None:
         key = ("Deployment", identity.namespace, identity.name)
-        # The cache holds only children with the present store label.
+        # The cache holds only children with the current store label.
         deployment = await self._kube.get_child(*key) or await self._kube.get_child(*key, fresh=True)
         return deployment if deployment and is_owned(deployment, identity) and _has_old_selector(deployment) else None
 
@@ -199,15 +204,15 @@ class Migration:
         uid = str(get_object(live, "metadata")["uid"])
         await self._kube.delete_child(kind, identity.namespace, _read_name(live), uid=uid, orphan=orphan)
 
-    async def _mark(self, identity: Identity, progress: str, spec: JsonObject) -> None:
-        """Set the annotation and fields of the spec in one write. A change of the spec must not overwrite a user's."""
+    async def _write_progress(self, identity: Identity, progress: str, spec: JsonObject) -> None:
+        """Set the annotation and fields of the spec in one write. The version protects a user's concurrent change."""
         precondition = {"resourceVersion": identity.resource_version} if spec else {}
         metadata = {"uid": identity.uid, **precondition, "annotations": {MIGRATION_ANNOTATION: progress}}
         patch = {"metadata": metadata, "spec": spec}
         await self._kube.merge_patch(constants.KIND, identity.namespace, identity.name, patch)
 
 
-def _find_chosen_sections(resource: Resource) -> Iterator[str]:
+def _find_user_written_sections(resource: Resource) -> Iterator[str]:
     """Yield the sections of the spec that a user has written. The API server has filled in the others."""
     for entry in get_objects(resource.raw, "metadata", "managedFields"):
         yield from (name.removeprefix("f:") for name in get_object(entry, "fieldsV1", "f:spec"))

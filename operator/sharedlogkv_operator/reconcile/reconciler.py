@@ -145,7 +145,7 @@ class Reconciler:
         access = await self._access.reconcile(resource)
         resource = await self._deletion.update_finalizer(resource)
         resource, outcome = await self._topic.reconcile(resource)
-        resource, outcome = await self._migration.release_old_replicas(resource, access.add_to(outcome))
+        resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
         outcome = await self._children.reconcile(resource, outcome)
         outcome = await self._observer.check(resource, outcome)
         outcome = await self._migration.stop_old_replicas(resource, outcome)

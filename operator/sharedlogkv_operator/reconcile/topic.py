@@ -155,7 +155,9 @@ class TopicStep:
         name, binding = resource.spec.topic.name, resource.binding
         events: list[Event] = []
         if binding is None or binding.id != decision.id:
-            binding = TopicBinding(name, decision.id, TopicOrigin.ADOPTED if decision.adopted else TopicOrigin.CREATED)
+            origin = TopicOrigin.ADOPTED if decision.adopted else TopicOrigin.CREATED
+            is_exempt = binding is not None and binding.exempt_from_prefixes  # the exemption is for the name
+            binding = TopicBinding(name, decision.id, origin, exempt_from_prefixes=is_exempt)
             events += _build_binding_events(resource, binding)
         is_new_topic = binding != resource.binding and binding.is_created
         if decision.missing_acls:

@@ -145,6 +145,20 @@ def test_permissions_that_outlive_namespaces_cover_only_stores(cluster: Cluster)
     assert wide == render(cluster), "an operator for the whole cluster has these rights anyway"
 
 
+@pytest.mark.parametrize("setting", ["workers=8", "metrics.prometheusRule.enabled=true", "networkPolicy.enabled=false"])
+def test_the_reused_values_of_the_first_chart_render_like_the_present_defaults(cluster, tmp_path, setting):
+    chart = shutil.copytree(CHART, tmp_path / "chart")
+    values = yaml.safe_load((chart / "values.yaml").read_text())
+    for name in ("clusterName", "topicPrefixes", "extraTopicPrefixes", "upgrade", "networkPolicy"):
+        del values[name]
+    del values["metrics"]["prometheusRule"]
+    (chart / "values.yaml").write_text(yaml.safe_dump(values))
+    old, new = (
+        cluster.helm("template", str(each), "--kube-version=1.34.0", "--set", setting) for each in (chart, CHART)
+    )
+    assert old == new
+
+
 def test_roles_and_cluster_role_hold_the_same_rules(cluster: Cluster) -> None:
     wide = one(render(cluster), "ClusterRole", "shop-sharedlogkv")["rules"]
     narrow = one(render(cluster, watchNamespaces=["a"]), "Role", "shop-sharedlogkv")["rules"]

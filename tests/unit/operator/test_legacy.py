@@ -161,6 +161,29 @@ async def test_the_old_deployment_stays_while_kafka_is_unavailable():
     assert world.condition("Ready").reason == "KafkaUnavailable"
 
 
+async def test_the_old_replicas_stop_even_if_the_annotation_was_dropped():
+    world = await running_old_store()
+    await start_migration(world)
+    world.body["metadata"]["annotations"].clear()
+    await world.reconcile()
+    world.serve()
+    await world.reconcile()
+    assert world.kube.pods == []
+
+
+async def test_a_migrated_store_may_accept_the_loss_of_its_topic():
+    world = await running_old_store(spec={"topic": {"name": TOPIC, "allowDataLoss": True}})
+    await start_migration(world)
+    lost = world.status["topic"]["id"]
+    await world.kafka.delete_topic(TOPIC)
+    await world.confirm_loss()
+    world.annotate({"sharedlog.dev/accept-topic-loss": lost})
+    for _ in range(2):
+        await world.reconcile()
+    assert world.status["topic"]["id"] != lost
+    assert world.condition("TopicReady").reason == "TopicBound"
+
+
 async def test_a_missing_right_is_reported():
     world = await running_old_store()
     set_interference(world, failing("delete_child", KubeRefused("cannot delete deployments")))

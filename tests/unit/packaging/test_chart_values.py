@@ -83,4 +83,5 @@ def test_what_can_t_be_meant_is_refused(values: dict[str, Any]) -> None:
 def test_the_values_that_an_old_release_gets_with_reuse_values_are_the_defaults():
     template = (CHART / "templates/_legacy.tpl").read_text()
     added = yaml.safe_load(template.partition('"sharedlogkv.addedValues" -}}')[2].partition("{{-")[0])
+    assert added.pop("metrics") == {"prometheusRule": VALUES["metrics"]["prometheusRule"]}
     assert added == {name: VALUES[name] for name in ("clusterName", "topicPrefixes", "upgrade", "networkPolicy")}

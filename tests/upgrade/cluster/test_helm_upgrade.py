@@ -14,7 +14,7 @@ REPLICAS = 2
 
 @pytest.mark.timeout(900)
 @each_release_with_revisions
-def test_no_request_fails_during_upgrades_and_a_rollback(release, cluster):
+def test_no_request_of_a_client_with_retries_fails_during_upgrades_and_a_rollback(release, cluster):
     store, today = Store(cluster, NAMESPACE, f"from-{release}", brokers=1), cluster.environment.image
     store.apply(replicas=REPLICAS)
     await_image(store, release.image, replicas=REPLICAS)

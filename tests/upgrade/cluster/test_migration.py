@@ -1,9 +1,11 @@
 """The operator takes over a running store of the release that had no access control and another selector."""
 
 import http.client
+import itertools
 import json
 import time
 from collections import Counter
+from contextlib import suppress
 
 import pytest
 
@@ -44,6 +46,22 @@ class Reader(ClientThreads):
             time.sleep(0.05)
 
 
+class Writer(ClientThreads):
+    """Writes new keys, on a new connection each time, and notes when each write was acknowledged."""
+
+    def __init__(self, connect):
+        self.acknowledged = {}
+        super().__init__("writer", [lambda: self._write(connect)])
+
+    def _write(self, connect):
+        for key in (f"written/{number}" for number in itertools.count()):
+            with suppress(OSError, http.client.HTTPException), connect() as client:
+                if client.put(key.encode(), b"x").status == 204:
+                    self.acknowledged[key] = time.monotonic()
+            if self._stop.wait(0.1):
+                return
+
+
 @pytest.mark.timeout(900)
 @each_release_without_revisions
 def test_a_store_keeps_its_data_its_settings_and_its_readers(release, cluster):
@@ -54,13 +72,17 @@ def test_a_store_keeps_its_data_its_settings_and_its_readers(release, cluster):
     with connect() as client:
         token = client.put(b"colour", b"blue").token
 
-    with Reader(connect, token) as reader:
+    with Reader(connect, token) as reader, Writer(connect) as writer:
         run_helm(cluster, "upgrade", str(CHART), "--reuse-values", *image_settings(today))
         pods = await_image(store, today, replicas=REPLICAS)
     assert set(reader.results) == {(200, b"blue")}, reader.results
 
     with connect() as client:
         assert client.put(b"colour", b"green").status == 204
+        assert client.get(b"colour", consistency="linearizable").body == b"green"
+        assert set() < writer.acknowledged.keys() <= client.map(prefix=b"written/").keys()
+    pauses = [later - earlier for earlier, later in itertools.pairwise(writer.acknowledged.values())]
+    print(f"{reader.results.total()} reads, {len(pauses) + 1} writes, longest pause of writes {max(pauses):.1f} s")
     variables = read_variables(pods[0])
     names = ("TOPIC_ID", "SHED_AT_LAG_SECONDS", "DEFAULT_MAX_LAG_SECONDS", "DEFAULT_CONSISTENCY")
     assert [variables[f"SLKV_REPLICA_{name}"] for name in names] == [topic_id, "20", "0.2", "eventual"]

@@ -27,7 +27,8 @@ spec:
       additionalPrinterColumns:
         - name: Ready
           type: string
-          description: Ready replicas and desired replicas.
+          description: >-
+            Ready replicas and desired replicas.
           jsonPath: .status.replicaSummary
         - name: Status
           type: string
@@ -289,8 +290,8 @@ spec:
                       type: object
                       description: >-
                         Additional Kafka settings of the topic, which override the operator's defaults. Later changes on
-                        the topic are handled according to driftPolicy. Ignored with writeMode ReadOnly. The operator
-                        itself sets cleanup.policy, message.timestamp.type, min.insync.replicas and
+                        the topic are handled according to driftPolicy. Ignored with writeMode ReadOnly. Not allowed,
+                        because the operator sets them: cleanup.policy, message.timestamp.type, min.insync.replicas and
                         unclean.leader.election.enable.
                       maxProperties: 64
                       additionalProperties:
@@ -469,7 +470,9 @@ spec:
                     maxReplicas:
                       type: integer
                       format: int32
-                      description: Maximum number of replicas. One extra replica may run while a slow one is replaced.
+                      description: >-
+                        Maximum number of replicas, not below minReplicas. One extra replica may run while a slow one is
+                        replaced.
                       default: 10
                       minimum: 1
                       maximum: 100
@@ -847,7 +850,8 @@ spec:
                             maxLength: 253
                     serviceAccountName:
                       type: string
-                      description: Service account of the pods.
+                      description: >-
+                        Service account of the pods. Defaults to "default".
                       maxLength: 253
                     automountServiceAccountToken:
                       type: boolean
