@@ -77,6 +77,16 @@ def _start_node(hosts: Hosts, arguments: list[str]) -> None:
     node.restart(hosts, _number(arguments))
 
 
+def _start_api_server(hosts: Hosts, _: list[str]) -> None:
+    hosts.start("kube-apiserver")
+    control_plane.await_api_server(hosts)
+    # After an outage, kube-proxy may wait a minute before it watches again. New Services would not work until then.
+    proxy = f"kube-proxy-{layout.CLIENT}"
+    if proxy in hosts.state.processes and hosts.state.processes[proxy].pid.alive():
+        hosts.signal(proxy, signal.SIGKILL)
+        hosts.start(proxy)
+
+
 def _signal(name: Callable[[list[str]], str], number: signal.Signals) -> Act:
     return lambda hosts, arguments: hosts.signal(name(arguments), number)
 
@@ -127,12 +137,7 @@ FAULTS: dict[str, Fault] = {
         lambda hosts, arguments: node.await_ready(hosts, _number(arguments)),
     ),
     "apiserver-stop": Fault("", "SIGKILL the API server", _signal(_api_server, _KILL)),
-    "apiserver-start": Fault(
-        "",
-        "start the API server again; returns when it is ready",
-        lambda hosts, _: hosts.start("kube-apiserver"),
-        lambda hosts, _: control_plane.await_api_server(hosts),
-    ),
+    "apiserver-start": Fault("", "start the API server again; returns when it is ready", _start_api_server),
     "cut": Fault("HOST HOST", "no packet between two hosts (cp, client, nodeN, kafkaN, hostN)", _cut),
     "drop": Fault("HOST HOST", "no packet from the first host to the second one", _drop),
     "heal": Fault("[HOST]", "undo partitions, cuts and drops: those of one host, or all", _heal),
