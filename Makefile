@@ -10,6 +10,8 @@ SHELL := /bin/bash
 MAKEFLAGS += --no-builtin-rules --no-print-directory
 
 PYTHON ?= python3
+# The tests start hundreds of Python processes. Without bytecode files, each one compiles all its dependencies again.
+unexport PYTHONDONTWRITEBYTECODE
 VERSION := $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' pyproject.toml)
 export IMAGE ?= localhost/sharedlogkv:$(VERSION)
 # The chart and the install.yaml of `make release` install the image REGISTRY/sharedlogkv.

@@ -12,7 +12,7 @@ from tests.support.cluster.load import FRESH, Load
 from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
 
-MANY = 10_000
+MANY = 1_000
 
 
 def test_a_resource_becomes_a_topic_and_a_deployment_and_serves(

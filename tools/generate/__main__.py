@@ -1,7 +1,7 @@
 """Write all derived files.
 
-    python -m tools.generate            write the files that are out of date
-    python -m tools.generate --check    also exit with status 1 if there was such a file
+    python -m tools.generate                      write the files that are out of date
+    python -m tools.generate --fail-if-changed    also exit with status 1 if there was such a file
 
 | derived | source |
 |---|---|
@@ -64,8 +64,8 @@ def derive_files() -> Iterator[tuple[Path, str]]:
 def main() -> int:
     """Write the files that are out of date, and return the exit status."""
     parser = argparse.ArgumentParser(prog="python -m tools.generate", description="Write all derived files.")
-    parser.add_argument("--check", action="store_true", help="exit with status 1 if a file was out of date")
-    check = parser.parse_args().check
+    parser.add_argument("--fail-if-changed", action="store_true", help="exit with status 1 if a file was out of date")
+    fail_if_changed = parser.parse_args().fail_if_changed
     has_changed = False
     try:
         for path, text in derive_files():
@@ -76,7 +76,7 @@ def main() -> int:
     except TestbedError as error:
         print(error, file=sys.stderr)
         return 1
-    if check and has_changed:
+    if fail_if_changed and has_changed:
         print("These files were out of date. Edit their sources instead, and commit the result.", file=sys.stderr)
         return 1
     return 0

@@ -23,7 +23,7 @@ def main() -> int:
     )
     begin = time.monotonic()
     try:
-        targets = OWN_CLUSTER_TARGETS if target != "test" and has_own_cluster(environ) else TARGETS
+        targets = OWN_CLUSTER_TARGETS if target not in ("test", "prepare") and has_own_cluster(environ) else TARGETS
         if target not in targets:
             print(f"{target} runs on a testbed of its own, not on your cluster", file=sys.stderr)
             return 2

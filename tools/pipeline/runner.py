@@ -33,10 +33,10 @@ class Outcome:
 
 
 class Execute(Protocol):
-    """Runs a stage, and returns its exit status. `is_alone` is False while other stages may run."""
+    """The function that runs one stage."""
 
     def __call__(self, stage: Stage, *, is_alone: bool) -> int:
-        """See the class."""
+        """Run the stage, and return its exit status. `is_alone` is False while other stages may run."""
 
 
 def run(pipeline: Pipeline, *, execute: Execute, clock: Callable[[], float]) -> list[Outcome]:

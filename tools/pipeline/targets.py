@@ -5,9 +5,10 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from tools.pipeline.stages import Pipeline, SideBySide, Stage, Testbed
-from tools.project import REPOSITORY
+from tools.project import DEFAULT_IMAGE, REPOSITORY
 
 PYTHON: Final = ".venv/bin/python"
+_LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
 
 VERSION_TESTS: Final = (
     "tests/integration/log/test_kafka.py",
@@ -21,8 +22,13 @@ VERSION_TESTS: Final = (
 )
 """The tests that depend most on the versions of Kafka and of the API server."""
 
+WAITING_SYSTEM_TESTS: Final = tuple(
+    f"tests/system/operator/test_{name}.py" for name in ("move", "namespaces", "outages", "process")
+)
+"""The system tests that wait longest, for leases, silent watches and deadlines. They take half of the suite's time."""
+
 COMPILED_TESTS: Final = ("tests/unit/aio", "tests/unit/core", "tests/unit/http_api", "tests/unit/replication")
-"""The quick tests of the modules that mypyc compiles. Compiled code checks types at run time, so it can fail alone."""
+"""The quick tests of the modules that mypyc compiles. Only compiled code checks types at run time."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,27 +80,39 @@ _BUILD_WITH_IMAGE: Final = Stage("testbed and image", ("tools/testbed/testbed", 
 _BROKER_IMAGE: Final = _python("broker image", 90, "tests.getting_started.broker_image")
 _RELEASE_IMAGES: Final = _python("release images", 90, "tests.upgrade.images")
 _CHAOS_PROGRAMS: Final = _python("chaos programs", 180, "tests.chaos", "prepare")
+_GITOPS: Final = _python("gitops", 90, "tests.system.operator.gitops")
 _SYSTEM_PROGRAMS: Final = (
-    _python("gitops", 90, "tests.system.operator.gitops"),
+    _GITOPS,
     _python("promtool", 60, "tests.support.cluster.promtool"),
     Stage("sslscan", ("tools/install-debian-packages", "sslscan"), 60),
 )
+_BENCH_PROGRAMS: Final = _python("bench prepare", 600, "tests.bench", "prepare")
 _RECIPE_PROGRAMS: Final = _python("recipe programs", 180, "tests.recipes.programs")
 
 
-def _prepare(_: Options) -> Pipeline:
-    # Builds wait for each other. So the downloads of `make test`, which may run at the same time, come first.
+def _build_with_image(options: Options) -> list[Stage]:
+    """Return the stages that build the testbed and the image. The user's name for the image needs a second stage."""
+    return [_BUILD_WITH_IMAGE, *([] if options.image == DEFAULT_IMAGE else [_make("image", 60)])]
+
+
+def _prepare(options: Options) -> Pipeline:
+    # Builds share one lock. So the downloads of `make test`, which may run at the same time, come first.
     tlc = _python("TLC", 60, "tests.models", "fetch")
     kafka = _python("Kafka", 90, "tests.support.log.kafka_broker", "true")
-    images = (_BUILD_WITH_IMAGE, _BROKER_IMAGE, _RELEASE_IMAGES)
+    images = (*_build_with_image(options), _BROKER_IMAGE, _RELEASE_IMAGES)
     return [_VENV, tlc, kafka, *images, _COMPILE, _RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS]
 
 
 # --- suites ----------------------------------------------------------------------------------------------------------
 
 
-def _system(options: Options) -> list[Stage]:
-    return options.testbed("system").around(options.pytest("system", 900, "tests/system"))
+def _system_lanes(options: Options) -> list[list[Stage]]:
+    """Return the system tests in two halves, each on its own testbed."""
+    ignored = (f"--ignore={path}" for path in WAITING_SYSTEM_TESTS)
+    return [
+        options.testbed("system").around(options.pytest("system", 960, "tests/system", *ignored)),
+        options.testbed("waiting").around(options.pytest("system waiting", 960, *WAITING_SYSTEM_TESTS)),
+    ]
 
 
 def _getting_started(options: Options) -> list[Stage]:
@@ -119,14 +137,13 @@ def _test(_: Options) -> Pipeline:
     return [_VENV, *(_make(target, budget_seconds) for target, budget_seconds in budgets.items())]
 
 
-def _quick_rest(options: Options) -> list[Stage]:
+def _stages_without_cluster(options: Options) -> list[Stage]:
     """Return the stages of `test-rest` that need no cluster."""
-    suites = ("tests/unit", "tests/property", "tests/integration")
     return [
-        _python("generate", 30, "tools.generate", "--check"),
+        _python("generate", 30, "tools.generate", "--fail-if-changed"),
         _make("workflows", 60),
         _compiled(options.pytest("compiled unit", 60, *COMPILED_TESTS, "-n", "2")),
-        _compiled(_with_broker(options.pytest("slow", 120, *suites, "-m", "slow", "-n", "2"))),
+        _compiled(_with_broker(options.pytest("slow", 120, *_LOCAL_SUITES, "-m", "slow", "-n", "2"))),
         _compiled(_make("recipes", 120)),
     ]
 
@@ -139,12 +156,13 @@ def _test_rest(options: Options) -> Pipeline:
     """
     e2e = options.testbed("test", nodes=3)
     shared = e2e.inside(options.pytest("e2e", 1080, "tests/e2e", "-m", "not exclusive"))
+    # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
     exclusive = e2e.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
     demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
     return [
         *_prepare(options),
-        *_quick_rest(options),
-        SideBySide([[*e2e.start(), shared], _system(options)]),
+        *_stages_without_cluster(options),
+        SideBySide([[*e2e.start(), shared], *_system_lanes(options)]),
         exclusive,
         *e2e.stop(),
         SideBySide([_upgrade(options), [*_getting_started(options), *demo]]),
@@ -153,30 +171,32 @@ def _test_rest(options: Options) -> Pipeline:
 
 
 def _test_long(options: Options) -> Pipeline:
-    suites = ("tests/unit", "tests/property", "tests/integration")
     return [
         _VENV,
         _COMPILE,
         _CHAOS_PROGRAMS,
         _BUILD,
-        _compiled(_with_broker(options.pytest("all compiled", 600, *suites, "-n", "2", "--dist", "loadfile"))),
+        _compiled(_with_broker(options.pytest("all compiled", 600, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile"))),
         _make("verify-testbed", 1200),
         _make("test-versions", 2400),
-        *_chaos(options, options.pytest("chaos checkers", 300, "tests/chaos", "-m", "slow"), _chaos_run(options, 1800)),
+        *_chaos(options, options.pytest("chaos checkers", 300, "tests/chaos", "-m", "slow"), _chaos_run(())),
         _make("fuzz", 2000),
     ]
 
 
-def _chaos_run(options: Options, seconds: int) -> Stage:
-    """Return a run of all nemeses. A duration in the user's arguments replaces `seconds`."""
-    return _python("all nemeses", seconds + 600, "tests.chaos", "run", "--seconds", str(seconds), *options.arguments)
+def _chaos_run(arguments: Sequence[str]) -> Stage:
+    """Return a run of all nemeses for half an hour, or for the duration in `arguments`."""
+    return _python("all nemeses", 2400, "tests.chaos", "run", "--seconds", "1800", *arguments)
+
+
+def _bench_run(options: Options) -> Stage:
+    return _python("bench run", 7200, "tests.bench", "run", *options.arguments)
 
 
 def _bench(options: Options) -> Pipeline:
-    run = _python("bench run", 7200, "tests.bench", "run", *options.arguments)
     # Some benchmarks keep three copies of the data, so they need three brokers.
-    benchmarks = options.testbed("bench", brokers=3).around(run)
-    return [_VENV, _COMPILE, _python("bench prepare", 600, "tests.bench", "prepare"), _BUILD, *benchmarks]
+    benchmarks = options.testbed("bench", brokers=3).around(_bench_run(options))
+    return [_VENV, _COMPILE, _BENCH_PROGRAMS, _BUILD, *benchmarks]
 
 
 TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
@@ -184,21 +204,32 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "prepare": _prepare,
     "test-rest": _test_rest,
     "test-long": _test_long,
-    "test-upgrade": lambda options: [_VENV, _BUILD_WITH_IMAGE, _RELEASE_IMAGES, *_upgrade(options)],
-    "system": lambda options: [_VENV, *_SYSTEM_PROGRAMS, _BUILD, *_system(options)],
+    "test-upgrade": lambda options: [_VENV, *_build_with_image(options), _RELEASE_IMAGES, *_upgrade(options)],
+    "system": lambda options: [
+        _VENV,
+        *_SYSTEM_PROGRAMS,
+        _BUILD,
+        *options.testbed("system").around(options.pytest("system", 1500, "tests/system")),
+    ],
     "e2e": lambda options: [
         _VENV,
-        _BUILD_WITH_IMAGE,
+        *_build_with_image(options),
         *options.testbed("test", nodes=3).around(options.pytest("e2e", 1260, "tests/e2e")),
     ],
-    "getting-started": lambda options: [_VENV, _BUILD_WITH_IMAGE, _BROKER_IMAGE, *_getting_started(options)],
+    "getting-started": lambda options: [_VENV, *_build_with_image(options), _BROKER_IMAGE, *_getting_started(options)],
     "test-versions": lambda options: [
         _VENV,
-        _SYSTEM_PROGRAMS[0],
+        _GITOPS,
         _BUILD,
         *options.testbed("versions").around(options.pytest("versions", 600, *VERSION_TESTS)),
     ],
-    "chaos": lambda options: [_VENV, _COMPILE, _CHAOS_PROGRAMS, _BUILD, *_chaos(options, _chaos_run(options, 1800))],
+    "chaos": lambda options: [
+        _VENV,
+        _COMPILE,
+        _CHAOS_PROGRAMS,
+        _BUILD,
+        *_chaos(options, _chaos_run(options.arguments)),
+    ],
     "bench": _bench,
 }
 
@@ -206,7 +237,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
 # --- on the user's own cluster ---------------------------------------------------------------------------------------
 
 
-def _harmless(options: Options, suite: str) -> Stage:
+def _without_faults(options: Options, suite: str) -> Stage:
     """Return a suite without the tests that break brokers or need the testbed's users."""
     return options.pytest(suite, 1200, f"tests/{suite}", "-m", "not faults and not secured")
 
@@ -215,18 +246,13 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "test-rest": lambda options: [
         _VENV,
         _COMPILE,
-        *_quick_rest(options),
+        *_stages_without_cluster(options),
         *_SYSTEM_PROGRAMS,
-        _harmless(options, "system"),
-        _harmless(options, "e2e"),
+        _without_faults(options, "system"),
+        _without_faults(options, "e2e"),
     ],
-    "system": lambda options: [_VENV, *_SYSTEM_PROGRAMS, _harmless(options, "system")],
-    "e2e": lambda options: [_VENV, _harmless(options, "e2e")],
-    "bench": lambda options: [
-        _VENV,
-        _COMPILE,
-        _python("bench prepare", 600, "tests.bench", "prepare"),
-        _python("bench run", 7200, "tests.bench", "run", *options.arguments),
-    ],
+    "system": lambda options: [_VENV, *_SYSTEM_PROGRAMS, _without_faults(options, "system")],
+    "e2e": lambda options: [_VENV, _without_faults(options, "e2e")],
+    "bench": lambda options: [_VENV, _COMPILE, _BENCH_PROGRAMS, _bench_run(options)],
 }
 """The targets that can run without a testbed."""

@@ -16,7 +16,7 @@ from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 from tools.project import REPOSITORY
 
-EVERY_SECONDS = 0.25  # each poll starts kubectl
+EVERY_SECONDS = 0.5  # each poll starts kubectl
 OPEN_AND_PLAIN: Manifest = {"access": {"mode": "Open"}, "tls": {"mode": "Disabled"}}
 """The fields of the spec for a data port without authentication and TLS."""
 

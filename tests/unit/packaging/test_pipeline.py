@@ -64,8 +64,8 @@ def test_stages_have_names_of_their_own_and_each_testbed_is_cleared_started_and_
 def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_alone():
     pipeline = plan("test-rest")
     for part in (part for part in pipeline if isinstance(part, SideBySide)):
-        first, second = ({stage.testbed for stage in lane} - {None} for lane in part.lanes)
-        assert not first & second
+        testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
+        assert len(testbeds) == len(set(testbeds))
     assert {"chaos", "e2e exclusive"} <= {part.name for part in pipeline if isinstance(part, Stage)}
 
 
@@ -129,7 +129,9 @@ def test_on_the_user_s_cluster_no_testbed_is_touched_and_no_broker_is_broken():
 
 def test_the_selected_tests_exist():
     assert [
-        path for path in (*targets.VERSION_TESTS, *targets.COMPILED_TESTS) if not (REPOSITORY / path).exists()
+        path
+        for path in (*targets.VERSION_TESTS, *targets.WAITING_SYSTEM_TESTS, *targets.COMPILED_TESTS)
+        if not (REPOSITORY / path).exists()
     ] == []
 
 
