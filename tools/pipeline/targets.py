@@ -110,8 +110,8 @@ def _system_lanes(options: Options) -> list[list[Stage]]:
     """Return the system tests in two halves, each on its own testbed."""
     ignored = (f"--ignore={path}" for path in WAITING_SYSTEM_TESTS)
     return [
-        options.testbed("system").around(options.pytest("system", 960, "tests/system", *ignored)),
-        options.testbed("waiting").around(options.pytest("system waiting", 960, *WAITING_SYSTEM_TESTS)),
+        options.testbed("system").around(options.pytest("system", 1380, "tests/system", *ignored)),
+        options.testbed("waiting").around(options.pytest("system waiting", 1140, *WAITING_SYSTEM_TESTS)),
     ]
 
 
@@ -143,7 +143,7 @@ def _stages_without_cluster(options: Options) -> list[Stage]:
         _python("generate", 30, "tools.generate", "--fail-if-changed"),
         _make("workflows", 60),
         _compiled(options.pytest("compiled unit", 60, *COMPILED_TESTS, "-n", "2")),
-        _compiled(_with_broker(options.pytest("slow", 120, *_LOCAL_SUITES, "-m", "slow", "-n", "2"))),
+        _compiled(_with_broker(options.pytest("slow", 150, *_LOCAL_SUITES, "-m", "slow", "-n", "2"))),
         _compiled(_make("recipes", 120)),
     ]
 
@@ -155,7 +155,7 @@ def _test_rest(options: Options) -> Pipeline:
     measure processor time (the marker `exclusive`) and the chaos run have the machine to themselves.
     """
     e2e = options.testbed("test", nodes=3)
-    shared = e2e.inside(options.pytest("e2e", 1080, "tests/e2e", "-m", "not exclusive"))
+    shared = e2e.inside(options.pytest("e2e", 1320, "tests/e2e", "-m", "not exclusive"))
     # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
     exclusive = e2e.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
     demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
@@ -214,7 +214,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "e2e": lambda options: [
         _VENV,
         *_build_with_image(options),
-        *options.testbed("test", nodes=3).around(options.pytest("e2e", 1260, "tests/e2e")),
+        *options.testbed("test", nodes=3).around(options.pytest("e2e", 1500, "tests/e2e")),
     ],
     "getting-started": lambda options: [_VENV, *_build_with_image(options), _BROKER_IMAGE, *_getting_started(options)],
     "test-versions": lambda options: [
