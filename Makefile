@@ -149,7 +149,7 @@ test-rest: ## Run the checks and tests that `make test` leaves out, with the com
 	@$(PIPELINE) test-rest
 
 .PHONY: test-long
-test-long: ## Run what CI leaves out: all nemeses, long fuzzing, other versions, the testbed's own tests (two hours)
+test-long: ## Run what CI leaves out: all nemeses, long fuzzing, other versions, the testbed's own tests
 	@$(PIPELINE) test-long
 
 .PHONY: test-upgrade

@@ -65,7 +65,10 @@ RELEASES = (
 
 
 def for_each(releases):
-    """Return a decorator that runs a test for each release, as its argument `release`."""
+    """Return a decorator that runs a test for each release, as its argument `release`.
+
+    A release whose commit is missing can't be run, so its cases are skipped. Its stored samples are still tested.
+    """
     reason = "the history lacks this release: run `git fetch --unshallow`. Only its stored samples are tested"
     cases = [pytest.param(each, marks=pytest.mark.skipif(not each.is_in_history, reason=reason)) for each in releases]
     return pytest.mark.parametrize("release", cases, ids=str)

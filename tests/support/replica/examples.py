@@ -27,6 +27,7 @@ def check_curl(page, url):
             command, _, output = part.partition("\n")
             if output.endswith("^C\n"):  # the reader interrupts the command after these lines
                 output = output.removesuffix("^C\n")
+                # `kill` fails if the command has already ended on the closed pipe.
                 command = f"head -n {len(output.splitlines())} <(exec {command} 2>&-); kill $! || true"
             commands.append(command)
             expected.append(comparable(output))
