@@ -123,14 +123,15 @@ class Hosts:
         """Returns as soon as the condition holds; gives up at once when a program that was started here has ended.
 
         Raises:
-            TestbedError: It does not hold; the message names the log of the program that has ended.
+            TestbedError: It does not hold; the message quotes the log of the program that has ended.
         """
 
         def holds() -> bool:
             for name in self._started:
                 if not self.state.processes[name].pid.alive():
                     log = self.instance.logs / f"{name}.log"
-                    raise TestbedError(f"{name} ended while this command waited for {what}; see {log}")
+                    last = self.log_of_present_run(name).decode(errors="replace").strip().rpartition("\n")[2]
+                    raise TestbedError(f"{name} ended while this command waited for {what}; {log} ends with: {last}")
             return condition()
 
         wait_for(

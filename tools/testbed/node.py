@@ -14,6 +14,7 @@ from .processes import run
 # Snapshotters that only warn about what a machine lacks.
 UNUSED_PLUGINS = [f"io.containerd.snapshotter.v1.{name}" for name in ("aufs", "btrfs", "devmapper", "zfs")]
 _NODE_MEMORY_MIB = 6144  # what pods may request; every node sees the memory of the whole machine
+_RUNTIME_READY = b"Start streaming server"  # containerd logs this once it has recovered its containers
 _SNAPSHOTS = "io.containerd.snapshotter.v1.overlayfs/snapshots"
 
 # The kubelet sets these for the whole machine unless they have these values. It gets files of its own in their place:
@@ -58,6 +59,9 @@ def create(hosts: Hosts, number: int) -> None:
 def start_kubelet(hosts: Hosts, number: int) -> None:
     """Starts the kubelet and the kube-proxy of a node, once the API server is ready."""
     name = layout.node_name(number)
+    # A kubelet ends at once if containerd does not answer yet.
+    runtime = f"containerd-{name}"
+    hosts.wait_for(runtime, lambda: _RUNTIME_READY in hosts.log_of_present_run(runtime), timeout_seconds=300)
     path = hosts.instance.run / name / "kubelet.json"
     path.write_text(json.dumps(_kubelet_configuration(hosts, name)))
     labels = f"topology.kubernetes.io/zone={layout.zone(number)},topology.kubernetes.io/region=testbed"
