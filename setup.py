@@ -108,6 +108,7 @@ def extensions() -> list[Extension]:
     missing = [name for name in DEPENDENCIES if importlib.util.find_spec(name) is None]
     if missing:
         sys.exit(f"SHAREDLOGKV_COMPILE: {', '.join(missing)} must be installed as well, as in constraints.txt")
+    os.environ["MYPYPATH"] = "client"  # for the types of sharedlogkv.inputs
     sources = [f"replica/sharedlogkv_replica/{module}.py" for module in COMPILED]
     return mypycify([*MYPY_OPTIONS, *sources], opt_level="3", debug_level="0", group_name="sharedlogkv_replica")
 

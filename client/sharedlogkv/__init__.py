@@ -1,1 +1,3 @@
-"""Programs and libraries that use a SharedLogKV store through its HTTP API."""
+"""The Python client and the command `slkv`, and the small modules that all programs of SharedLogKV share."""
+
+__version__ = "0.2.0"

@@ -5,7 +5,7 @@
 
 | derived | source |
 |---|---|
-| the version in the chart, the Dockerfile, the OpenAPI document and the docs | pyproject.toml |
+| the version in the code, the chart, the Dockerfile, the OpenAPI document and the docs | pyproject.toml |
 | the chart's copy of the CRD | crds/ |
 | dist/install.yaml | the chart |
 | tables between `<!-- generated: NAME -->` and `<!-- end -->` | see `tables.py` |
@@ -27,6 +27,7 @@ from tools.testbed.errors import TestbedError
 _IMAGE_OR_ARCHIVE: Final = r"sharedlogkv[:-]"
 VERSION_PLACES: Final = {
     "charts/sharedlogkv/Chart.yaml": r'^version: |^appVersion: "',
+    "client/sharedlogkv/__init__.py": r'^__version__ = "',
     "Dockerfile": r"^ARG VERSION=",
     "replica/sharedlogkv_replica/openapi.yaml": r"^  version: ",
     "docs/getting-started.md": _IMAGE_OR_ARCHIVE,

@@ -1,0 +1,12 @@
+"""Parsers for everything that people type or save. All programs use them, so a form that works once works everywhere.
+
+| module | reads |
+|---|---|
+| `typed` | durations, sizes, words and paths |
+| `addresses` | the URL of a store, lists of brokers, and the origin of a web page |
+| `saved` | the content of a file or a Secret: text, passwords, tokens and PEM |
+| `files` | files, and TLS contexts made from them |
+
+A parser raises `ValueError`. The message continues the name of the input, as in "must be one of A, B" or "is empty".
+It never quotes a secret. This package needs only the standard library, and only `files` does IO.
+"""

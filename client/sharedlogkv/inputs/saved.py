@@ -1,0 +1,90 @@
+"""The content of files and Secrets, as editors save it.
+
+All parsers accept a byte order mark, UTF-16 with such a mark, any kind of line breaks, and line breaks at the end.
+"""
+
+import codecs
+import contextlib
+import re
+from typing import Final
+
+_PEM_BEGIN: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----[ \t]*(?=[\r\n]|$)")
+_CERTIFICATE_LABELS: Final = ("CERTIFICATE", "TRUSTED CERTIFICATE", "X509 CERTIFICATE")
+
+
+def to_utf8(content: bytes) -> bytes:
+    """Return text as UTF-8 without a byte order mark. Content without a mark stays as it is."""
+    if content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        with contextlib.suppress(UnicodeDecodeError):
+            return content.decode("utf-32" if content.startswith(codecs.BOM_UTF32_LE) else "utf-16").encode()
+    return content.removeprefix(codecs.BOM_UTF8)
+
+
+def parse_text(content: bytes) -> str:
+    """Return the text of a file that must not be empty."""
+    try:
+        text = to_utf8(content).decode()
+    except UnicodeDecodeError:
+        text = None
+    if text is None or "\0" in text:
+        raise ValueError("is not text; save it as UTF-8")
+    if not text.strip("\r\n"):
+        raise ValueError("is empty")
+    return text
+
+
+def parse_password(content: bytes) -> str:
+    """Return a password without the line breaks around it. Spaces are part of the password."""
+    return parse_text(content).strip("\r\n")
+
+
+def parse_token(content: bytes) -> str:
+    """Return a bearer token without the white space around it. The result is empty if there is nothing else."""
+    token = to_utf8(content).strip()
+    if not re.fullmatch(rb"[!-~]*", token):
+        raise ValueError("must contain only the token: one word of ASCII characters")
+    return token.decode()
+
+
+def parse_certificates(content: bytes) -> str:
+    """Return the PEM blocks of the certificates, without comments and other blocks."""
+    blocks = _find_pem_blocks(content)
+    certificates = [block for label, block in blocks if label in _CERTIFICATE_LABELS]
+    if not certificates:
+        raise ValueError(_describe_missing("certificate", blocks, content))
+    return "".join(certificates)
+
+
+def parse_private_key(content: bytes, *, may_be_encrypted: bool = False) -> str:
+    """Return the PEM block of the first private key."""
+    blocks = _find_pem_blocks(content)
+    key = next((block for label, block in blocks if label.endswith("PRIVATE KEY")), None)
+    if key is None:
+        raise ValueError(_describe_missing("private key", blocks, content))
+    if not may_be_encrypted and re.search(r"BEGIN ENCRYPTED|Proc-Type: 4,ENCRYPTED", key):
+        raise ValueError("has a private key with a passphrase; remove the passphrase with `openssl pkey`")
+    return key
+
+
+def _find_pem_blocks(content: bytes) -> list[tuple[str, str]]:
+    """Return the label and the text of each block (RFC 7468). Comments between blocks may have any encoding."""
+    text, blocks = to_utf8(content).decode("ascii", "ignore"), []
+    for begin in _PEM_BEGIN.finditer(text):
+        label = begin[1]
+        end_line = f"-----END {label}-----"
+        body, has_end, _ = text[begin.end() :].partition(end_line)
+        if not has_end or "-----" in body:
+            raise ValueError(f"is cut off: the line {end_line} is missing")
+        lines = [line.strip() for line in body.strip().splitlines()]
+        if ":" not in body:  # only after header lines, as in an encrypted key, an empty line has a meaning
+            lines = list(filter(None, lines))
+        blocks.append((label, "\n".join([f"-----BEGIN {label}-----", *lines, end_line, ""])))
+    return blocks
+
+
+def _describe_missing(wanted: str, blocks: list[tuple[str, str]], content: bytes) -> str:
+    if blocks:
+        return f"has no {wanted}, but a block {blocks[0][0]}"
+    if not to_utf8(content).strip():
+        return "is empty"
+    return f"has no {wanted} in the format PEM, which begins with the line -----BEGIN ...-----"
