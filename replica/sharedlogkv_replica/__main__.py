@@ -1,59 +1,16 @@
-"""Program `sharedlogkv-replica`: reads the configuration, and runs the replica until it is told to stop."""
+"""The entry point of `sharedlogkv-replica`."""
 
-import gc
-import logging
 import os
-import resource
 import sys
-from typing import Final
 
-import uvloop
-
-from sharedlogkv_replica import legacy
-from sharedlogkv_replica.app import App
-from sharedlogkv_replica.config import find_unknown_variables, parse_config
-from sharedlogkv_replica.errors import ConfigError
-from sharedlogkv_replica.json_logs import configure_logging
-
-logger = logging.getLogger(__name__)
-
-GARBAGE_OBJECTS: Final = 50_000
-"""Number of new objects that start a garbage collection, which takes two or three milliseconds. A thousand writes in
-progress are ten thousand objects. With Python's default of 700, the collector would scan them repeatedly and find no
-garbage."""
+from sharedlogkv.dependencies import explain_missing_package
 
 
 def main() -> None:
-    """Run the program. Exit status: 0 after a graceful stop, 1 after a failure, 2 if the configuration is invalid."""
-    try:
-        settings = legacy.translate_settings(sys.argv[1:], os.environ)
-        config = parse_config(settings.arguments, settings.environment)
-        configure_logging(config.log_level)
-        legacy.migrate_log(config.log)
-        app = App(config)
-    except ConfigError as error:
-        print(f"sharedlogkv-replica: the configuration can't be used:\n{error}", file=sys.stderr)
-        sys.exit(2)
-    for deprecated, successor in settings.replaced.items():
-        legacy.warn_once(deprecated, successor)
-    if unknown := find_unknown_variables(settings.environment):
-        logger.warning("unknown environment variables are ignored", extra={"variables": unknown})
-    _allow_open_files()
-    gc.set_threshold(GARBAGE_OBJECTS, 20, 20)
-    try:
-        uvloop.run(app.run())
-    except OSError as error:
-        logger.error("can't listen", extra={"detail": str(error)})  # noqa: TRY400 # the text names the address
-        sys.exit(1)
-
-
-def _allow_open_files() -> None:
-    """Raise the soft limit of open files to the hard limit.
-
-    Each connection is an open file, and many systems start programs with a soft limit of 1,024.
-    """
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    """Run the program."""
+    with explain_missing_package("sharedlogkv-replica"):
+        from sharedlogkv_replica.program import run  # noqa: PLC0415 # its imports may fail
+    sys.exit(run(sys.argv[1:], os.environ))
 
 
 if __name__ == "__main__":

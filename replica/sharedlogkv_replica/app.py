@@ -20,9 +20,11 @@ import contextlib
 import logging
 import random
 import signal
+import socket
 import time
 from pathlib import Path
 
+from sharedlogkv.inputs.files import Content
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
@@ -100,9 +102,7 @@ class App:
         clock, audit = CoarseClock(), AuditLog()
         self._data_guard = Guard(OPEN_POLICY, clock=clock, audit=audit)
         self._admin_guard = Guard(OPEN_POLICY, clock=CoarseClock(), audit=audit)
-        if config.access_file is None:
-            logger.warning("everyone who reaches this replica may read and write all keys; set --access-file")
-        else:
+        if config.access_file is not None:
             self._reloader.watch("access", [config.access_file], self._load_access)
         metrics = Metrics(
             self.replica,
@@ -164,8 +164,12 @@ class App:
             is_eligible=self.replica.leader_mode is not None and self.replica.leader_mode.election_driver.is_eligible,
         )
 
-    def _load_access(self, content: bytes) -> None:
-        policy = parse_access_policy(content)
+    def _load_access(self, content: Content) -> None:
+        policy = content.parse(parse_access_policy)
+        if policy.ignored:
+            logger.warning(
+                "parts of the access file are ignored", extra={"file": content.name, "parts": policy.ignored}
+            )
         self._data_guard.set_policy(policy)
         self._admin_guard.set_policy(policy.for_admin_port())
 
@@ -175,8 +179,8 @@ class App:
             self._stop_now.set()
         self._stop.set()
 
-    async def run(self) -> None:
-        """Serve until a signal arrives or `stop` is called.
+    async def run(self, data_socket: socket.socket | None = None) -> None:
+        """Serve until a signal arrives or `stop` is called. `data_socket` replaces the configured data port.
 
         Raises:
             OSError: a port is not available.
@@ -189,7 +193,7 @@ class App:
             await self.admin.listen(self._config.host, self._config.admin_port, self._tls.get("admin"))
             if self.peers is not None:
                 await self.peers.listen(self._config.host, self._config.peer_port, self._tls.get("peer"))
-            await self.data.listen(self._config.host, self._config.http_port, self._tls.get("data"))
+            await self.data.listen(self._config.host, data_socket or self._config.http_port, self._tls.get("data"))
             logger.info(
                 "replica started",
                 extra={

@@ -12,12 +12,24 @@ from dataclasses import dataclass, field, fields
 from pathlib import Path
 from typing import Any, Final, TypeVar, cast
 
+from sharedlogkv import __version__
+from sharedlogkv.inputs.addresses import add_scheme
+from sharedlogkv.inputs.typed import (
+    parse_boolean,
+    parse_integer,
+    parse_member,
+    parse_path,
+    parse_seconds,
+    parse_size,
+    parse_word,
+)
 from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, KafkaSecurity
+from sharedlogkv_replica.log.open import complete_log_url
 from sharedlogkv_replica.peers.address import complete_address
 from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes
 
@@ -66,19 +78,10 @@ def _setting(default: str | None, parse: Callable[[str], T], text: str) -> T:
 def _number(kind: Callable[[str], N], *, minimum: float, maximum: float = math.inf) -> Callable[[str], N]:
     def parse(text: str) -> N:
         value = kind(text)
-        if not minimum <= value <= maximum or math.isinf(value):
-            limits = f"from {minimum:g} to {maximum:g}" if maximum < math.inf else f"{minimum:g} or more"
+        if not minimum <= value <= maximum:
+            limits = f"from {minimum} to {maximum}" if maximum < math.inf else f"{minimum} or more"
             raise ValueError(f"must be {limits}")
         return value
-
-    return parse
-
-
-def _one_of(*words: str) -> Callable[[str], str]:
-    def parse(text: str) -> str:
-        if text not in words:
-            raise ValueError(f"must be one of {', '.join(words)}")
-        return text
 
     return parse
 
@@ -88,7 +91,11 @@ def _text(text: str) -> str | None:
 
 
 def _file(text: str) -> Path | None:
-    return Path(text) if text else None
+    return parse_path(text) if text else None
+
+
+def _https_url(text: str) -> str | None:
+    return add_scheme(text, "https") if text else None
 
 
 def _peer_address(text: str) -> str | None:
@@ -98,11 +105,11 @@ def _peer_address(text: str) -> str | None:
 
 
 def _max_bytes(text: str) -> int:
-    return _number(int, minimum=1)(text) if text else read_memory_limit_bytes() // 2
+    return _number(parse_size, minimum=1)(text) if text else read_memory_limit_bytes() // 2
 
 
 def _history_bytes(text: str) -> int:
-    return _number(int, minimum=1)(text) if text else default_history_bytes(read_memory_limit_bytes())
+    return _number(parse_size, minimum=1)(text) if text else default_history_bytes(read_memory_limit_bytes())
 
 
 def default_history_bytes(memory_bytes: int) -> int:
@@ -112,22 +119,22 @@ def default_history_bytes(memory_bytes: int) -> int:
 
 
 def _write_mode(text: str) -> WriteMode:
-    return WriteMode(_one_of(*(mode.value for mode in WriteMode))(text))
+    return parse_member(text, WriteMode)
 
 
 def _level(text: str) -> ConsistencyLevel:
-    return ConsistencyLevel(_one_of(*(level.value for level in ConsistencyLevel))(text))
+    return parse_member(text, ConsistencyLevel)
 
 
-def _boolean(text: str) -> bool:
-    return _one_of("true", "false")(text) == "true"
+def _log_level(text: str) -> str:
+    return parse_word(text, ("debug", "info", "warning", "error"))
 
 
 def _mechanism(text: str) -> str | None:
-    return _one_of(*MECHANISMS)(text) if text else None
+    return parse_word(text, MECHANISMS) if text else None
 
 
-_port: Final = _number(int, minimum=0, maximum=65535)
+_port: Final = _number(parse_integer, minimum=0, maximum=65535)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -139,7 +146,9 @@ class Config:
     is part of `stop_seconds`.
     """
 
-    log: str = _setting(None, str, "URL of the log: memory:, file:///path or kafka://host:port[,host:port...]/topic")
+    log: str = _setting(
+        None, complete_log_url, "the log: kafka://host:port[,host:port...]/topic, the path of a file, or memory:"
+    )
     topic_id: str | None = _setting(
         "", _text, "id of the topic; a topic with another id is not served (default: the id found at the start)"
     )
@@ -158,8 +167,10 @@ class Config:
     host: str | None = _setting("", _text, "address to listen on (default: all addresses)")
     http_port: int = _setting("8080", _port, "port for clients")
     admin_port: int = _setting("9090", _port, "port of /livez, /readyz, /metrics and /status")
-    lease_seconds: float = _setting("3", _number(float, minimum=0.5, maximum=60), "duration of a leader's lease")
-    peer_port: int = _setting("8081", _number(int, minimum=1, maximum=65535), "port for other replicas")
+    lease_seconds: float = _setting(
+        "3", _number(parse_seconds, minimum=0.5, maximum=60), "duration of a leader's lease"
+    )
+    peer_port: int = _setting("8081", _number(parse_integer, minimum=1, maximum=65535), "port for other replicas")
     peer_address: str | None = _setting(
         "", _peer_address, "host[:port] at which other replicas reach this one (default: the host's own address)"
     )
@@ -190,13 +201,13 @@ class Config:
     )
     default_consistency: ConsistencyLevel = _setting("eventual", _level, "consistency level of a read that sets none")
     default_max_lag_seconds: float = _setting(
-        "1", _number(float, minimum=0, maximum=3600), "greatest lag that a bounded read accepts if it sets none"
+        "1", _number(parse_seconds, minimum=0, maximum=3600), "greatest lag that a bounded read accepts if it sets none"
     )
     read_timeout_seconds: float = _setting(
-        "1", _number(float, minimum=0.001, maximum=60), "longest time that a read waits"
+        "1", _number(parse_seconds, minimum=0.001, maximum=60), "longest time that a read waits"
     )
     write_timeout_seconds: float = _setting(
-        "5", _number(float, minimum=0.1, maximum=60), "longest time that a write waits"
+        "5", _number(parse_seconds, minimum=0.1, maximum=60), "longest time that a write waits"
     )
     max_bytes: int = _setting(
         "", _max_bytes, "size limit of the store (default: half of the memory that the replica can use)"
@@ -206,27 +217,25 @@ class Config:
         _history_bytes,
         "size limit of the history for watches and past reads (default: up to a quarter of the memory, and 256 MiB)",
     )
-    value_limit_bytes: int = _setting("1048576", _number(int, minimum=1, maximum=64 << 20), "size limit of a value")
+    value_limit_bytes: int = _setting(
+        "1048576", _number(parse_size, minimum=1, maximum=64 << 20), "size limit of a value"
+    )
     shed_at_lag_seconds: float = _setting(
         "30",
-        _number(float, minimum=0, maximum=3600),
+        _number(parse_seconds, minimum=0, maximum=3600),
         "limit of the map's lag; some reads are refused before the lag reaches it; 0: no limit",
     )
     max_connections: int = _setting(
-        "10000", _number(int, minimum=1), "limit of open connections on the port for clients"
+        "10000", _number(parse_integer, minimum=1), "limit of open connections on the port for clients"
     )
     drain_seconds: float = _setting(
-        "5", _number(float, minimum=0, maximum=600), "time from NotReady until new connections are refused"
+        "5", _number(parse_seconds, minimum=0, maximum=600), "time from NotReady until new connections are refused"
     )
     stop_seconds: float = _setting(
-        "20", _number(float, minimum=0, maximum=3600), "limit of the duration of a graceful stop"
+        "20", _number(parse_seconds, minimum=0, maximum=3600), "limit of the duration of a graceful stop"
     )
-    log_level: str = _setting(
-        "info",
-        _one_of("debug", "info", "warning", "error"),
-        "level of the program's own log: debug, info, warning or error",
-    )
-    kafka_tls: bool = _setting("false", _boolean, "whether to use TLS for connections to Kafka: true or false")
+    log_level: str = _setting("info", _log_level, "level of the program's own log: debug, info, warning or error")
+    kafka_tls: bool = _setting("false", parse_boolean, "whether to use TLS for connections to Kafka: true or false")
     kafka_ca_file: Path | None = _setting(
         "", _file, "PEM file of the authorities that sign the brokers' certificates (default: the system's)"
     )
@@ -243,7 +252,7 @@ class Config:
     kafka_sasl_password_file: Path | None = _setting(
         "", _file, "file of the password or OAuth client secret of the login to Kafka"
     )
-    kafka_oauth_token_url: str | None = _setting("", _text, "https URL of the token endpoint for OAUTHBEARER")
+    kafka_oauth_token_url: str | None = _setting("", _https_url, "https URL of the token endpoint for OAUTHBEARER")
     kafka_oauth_scope: str | None = _setting("", _text, "scope of the access tokens")
     kafka_oauth_ca_file: Path | None = _setting(
         "", _file, "PEM file of the token endpoint's CAs; the system's CAs unless given"
@@ -297,8 +306,10 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
     parser = argparse.ArgumentParser(
         prog="sharedlogkv-replica",
         description="A stateless replica of a key-value store on a shared log.",
-        epilog=f"Every option can be set in the environment as {PREFIX}<NAME>; the option wins.",
+        epilog=f"Every option can be set in the environment as {PREFIX}<NAME>; the option wins. "
+        "Durations may have units (500ms, 1h30m), and so may sizes (64MB, 1Gi).",
     )
+    parser.add_argument("--version", action="version", version=f"%(prog)s {__version__}")
     for setting in SETTINGS:
         shown = "" if setting.default in (None, "") else f" (default: {setting.default})"
         parser.add_argument(setting.flag, dest=setting.field, help=setting.help + shown)
@@ -315,6 +326,8 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
             values[setting.field] = setting.parse(text)
         except ValueError as error:
             problems.append(f"{setting.flag} (or {setting.variable}) is {text!r}: {error}")
+        except ConfigError as error:
+            problems.append(str(error))
     if (values.get("write_mode"), values.get("default_consistency")) == (
         WriteMode.READ_ONLY,
         ConsistencyLevel.LINEARIZABLE,

@@ -117,7 +117,7 @@ def translate_read(
     An old token names an offset, and the map knows only revisions. So the read must include all acknowledged writes:
     it becomes linearizable. A replica that can't append has no linearizable reads, and reads to the log's end instead.
     """
-    level = parameters.get("consistency")
+    level = parameters.get("consistency", b"eventual").lower()
     if level == b"session":
         warn_once("consistency=session", "consistency=eventual")
         parameters = {**parameters, "consistency": b"eventual"}
@@ -125,7 +125,7 @@ def translate_read(
     if match is None:
         return token, parameters
     warn_once("SLKV-Token: <log id>:<partition>:<offset>", "the SLKV-Token of the response")
-    if level in (None, b"session", b"eventual", b"bounded"):
+    if level in (b"session", b"eventual", b"bounded"):
         strict = {"consistency": b"linearizable"} if can_append else {"consistency": b"bounded", "max_lag_ms": b"0"}
         parameters = {name: value for name, value in parameters.items() if name != "max_lag_ms"} | strict
     return match[1] + b":0", parameters  # the id remains, so that a token of another log is refused

@@ -872,14 +872,15 @@ components:
       type: integer
       minimum: 0
     Duration:
+      description: Seconds, or a time with units, such as `500ms` or `1m30s`.
       type: string
-      pattern: "^[0-9]+(ms|s|m)$"
+      pattern: "^([0-9]+([.][0-9]+)?|([0-9]+([.][0-9]+)?(ms|s|m|h|d))+)$"
     Base64:
       description: Bytes that are not UTF-8 (RFC 4648 section 4).
       type: string
       contentEncoding: base64
     Ttl:
-      description: Time to live in seconds.
+      description: Time to live in seconds. In a query, it may also have units, as in `1h30m`.
       type: integer
       minimum: 2
       maximum: 31536000

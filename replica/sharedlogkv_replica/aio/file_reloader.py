@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from sharedlogkv.inputs.files import Content, UnusableFile, read_file
 from sharedlogkv_replica.errors import ConfigError
 
 logger = logging.getLogger(__name__)
@@ -25,8 +26,8 @@ class _Group:
 
     paths: Sequence[Path]
     load: Callable[..., None]
-    loaded: list[bytes]
-    last_seen: list[bytes]
+    loaded: list[Content]
+    last_seen: list[Content]
     logged_problem: str = ""
 
 
@@ -47,9 +48,8 @@ class FileReloader:
         Args:
             name: name of the group in logs and metrics.
             paths: the files.
-            load: takes the bytes of each file as one argument, and puts them to use. If they are broken, it changes
-                nothing and raises a `ValueError` or an `OSError`. The error's text is logged, so it must not quote a
-                secret.
+            load: takes the `Content` of each file as one argument, and puts it to use. If a file is broken, it changes
+                nothing and raises `UnusableFile`.
 
         Raises:
             ConfigError: a file is unreadable or broken now.
@@ -57,8 +57,8 @@ class FileReloader:
         try:
             contents = _read(paths)
             load(*contents)
-        except (OSError, ValueError) as error:
-            raise ConfigError(_describe(paths, error)) from error
+        except UnusableFile as error:
+            raise ConfigError(str(error)) from error
         self._groups[name] = _Group(paths, load, loaded=contents, last_seen=contents)
         self.failures[name] = 0
 
@@ -78,18 +78,14 @@ class FileReloader:
                     group.loaded = group.last_seen
                     logger.info("files reloaded", extra={"files": name})
                 group.logged_problem = ""
-            except (OSError, ValueError) as error:
+            except UnusableFile as error:
                 self.failures[name] += 1
-                if (problem := _describe(group.paths, error)) != group.logged_problem:
+                if (problem := str(error)) != group.logged_problem:
                     group.logged_problem = problem
                     logger.warning(
                         "reload failed; the last good content stays in use", extra={"files": name, "detail": problem}
                     )
 
 
-def _read(paths: Sequence[Path]) -> list[bytes]:
-    return [path.read_bytes() for path in paths]
-
-
-def _describe(paths: Sequence[Path], error: Exception) -> str:
-    return f"can't load {', '.join(map(str, paths))}: {error}"
+def _read(paths: Sequence[Path]) -> list[Content]:
+    return [read_file(path) for path in paths]

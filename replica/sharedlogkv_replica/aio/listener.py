@@ -1,6 +1,7 @@
 """A port with its open connections. All servers of a replica use it."""
 
 import asyncio
+import socket
 from collections.abc import Callable, Iterator
 from typing import Final, Generic, Protocol, TypeVar
 
@@ -47,14 +48,18 @@ class Listener(Generic[Member]):
         return int(self._server.sockets[0].getsockname()[1])
 
     async def listen(
-        self, connect: Callable[[], asyncio.Protocol], host: str | None, port: int, tls: TlsServer | None
+        self,
+        connect: Callable[[], asyncio.Protocol],
+        host: str | None,
+        port: int | socket.socket,
+        tls: TlsServer | None,
     ) -> None:
         """Accept connections from now on.
 
         Args:
             connect: creates the protocol of a new connection.
             host: the address; None means all interfaces, IPv4 and IPv6.
-            port: the port; 0 means any free port.
+            port: the port, or a socket that is bound to it; 0 means any free port.
             tls: encrypts the connections; None means plain TCP.
 
         Raises:
@@ -63,7 +68,10 @@ class Listener(Generic[Member]):
         loop = asyncio.get_running_loop()
         self._tls = tls
         accept = connect if tls is None else lambda: tls.wrap(connect())
-        self._server = await loop.create_server(accept, host, port, backlog=_BACKLOG)
+        if isinstance(port, socket.socket):
+            self._server = await loop.create_server(accept, sock=port, backlog=_BACKLOG)
+        else:
+            self._server = await loop.create_server(accept, host, port, backlog=_BACKLOG)
 
     def add(self, member: Member) -> None:
         """Add a new connection."""

@@ -3,6 +3,7 @@
 import asyncio
 from pathlib import Path
 
+from sharedlogkv.inputs.files import Content, load_authorities
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.tls_transport import TlsTransport, create_context
 
@@ -18,10 +19,10 @@ class TlsClient:
         self._server_name = server_name
         reloader.watch("peer-ca", [ca_file], self._load)
 
-    def _load(self, authorities: bytes) -> None:
+    def _load(self, authorities: Content) -> None:
         context = create_context(is_server=False)
         context.hostname_checks_common_name = False
-        context.load_verify_locations(cadata=authorities.decode("ascii", "ignore"))
+        load_authorities(context, authorities)
         self._context = context
 
     async def connect(self, protocol: asyncio.Protocol, host: str, port: int) -> None:

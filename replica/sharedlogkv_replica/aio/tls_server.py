@@ -18,6 +18,8 @@ from cryptography import x509
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from sharedlogkv.inputs.files import Content, load_key_pair
+from sharedlogkv.inputs.saved import parse_certificates
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.tls_transport import TlsTransport, create_context
 
@@ -75,17 +77,16 @@ class TlsServer:
         self.port_name = port_name
         self.failures = dict.fromkeys(HandshakeFailure, 0)
         self._next_log_at = dict.fromkeys(HandshakeFailure, 0.0)
-        self._certificate_file, self._key_file = certificate_file, key_file
         self._handshake_seconds, self._max_handshakes = handshake_seconds, max_handshakes
         self._handshakes: dict[TlsTransport, asyncio.TimerHandle] = {}  # oldest first
         self._certified: dict[TlsTransport, _CaKeys] = {}  # connections with a client certificate, and its issuers
         files = [certificate_file, key_file, *([client_ca_file] if client_ca_file else [])]
         reloader.watch(f"{port_name}-tls", files, self._load)
 
-    def _load(self, chain: bytes, _key: bytes, client_cas: bytes | None = None) -> None:
-        certificate = _parse_certificates(chain, role="certificate")[0]
-        authorities = [] if client_cas is None else _parse_certificates(client_cas, role="CA")
-        context = self._build_context(authorities)
+    def _load(self, chain: Content, key: Content, client_cas: Content | None = None) -> None:
+        certificate = chain.parse(_parse_certificates)[0]
+        authorities = [] if client_cas is None else client_cas.parse(_parse_certificates)
+        context = self._build_context(chain, key, authorities)
         self._trusted = _keys_of(authorities)
         self.certificate, self._context = certificate, context
         # A resumed session of TLS 1.2 has a certificate, but no chain. Only the context that made it can resume it.
@@ -94,17 +95,13 @@ class TlsServer:
             if not issuers & self._trusted:
                 transport.abort()
 
-    def _build_context(self, authorities: list[x509.Certificate]) -> ssl.SSLContext:
+    def _build_context(self, chain: Content, key: Content, authorities: list[x509.Certificate]) -> ssl.SSLContext:
         context = create_context(is_server=True)
         context.set_alpn_protocols(["http/1.1"])
         # Python can't rotate the key of session tickets, and a long-lived key defeats forward secrecy.
         context.options |= ssl.OP_NO_TICKET
         context.num_tickets = 0
-        try:
-            # This call accepts only paths. If the files have just changed again, the next polls load them again.
-            context.load_cert_chain(self._certificate_file, self._key_file, password="")
-        except ssl.SSLError as error:
-            raise ValueError(f"the key must be strong, unencrypted PEM, and match the certificate: {error}") from error
+        load_key_pair(context, chain, key)
         for authority in authorities:
             context.load_verify_locations(cadata=authority.public_bytes(Encoding.DER))
         context.verify_mode = ssl.CERT_OPTIONAL if authorities else ssl.CERT_NONE
@@ -170,21 +167,24 @@ def _read_issuers(session: ssl.SSLObject) -> _CaKeys:
     """Return the keys in the verified chain of the client's certificate, which may be its own CA."""
     chain = session._sslobj.get_verified_chain()  # type: ignore[attr-defined] # public only since Python 3.13
     try:
-        return _keys_of(_parse_certificates("".join(link.public_bytes() for link in chain).encode(), role="client's"))
+        return _keys_of(_parse_certificates("".join(link.public_bytes() for link in chain).encode()))
     except ValueError as error:
         raise ssl.SSLCertVerificationError("the client's certificate chain is malformed") from error
 
 
-def _parse_certificates(pem: bytes, *, role: str) -> list[x509.Certificate]:
+def _parse_certificates(content: bytes) -> list[x509.Certificate]:
+    """Return the certificates in a PEM file. `_keys_of` accepts them."""
+    pem = parse_certificates(content)
     try:
-        return x509.load_pem_x509_certificates(pem)
+        certificates = x509.load_pem_x509_certificates(pem.encode())
+        _keys_of(certificates)
     except (ValueError, x509.InvalidVersion) as error:
-        raise ValueError(f"the {role} file must contain valid PEM certificates") from error
+        raise ValueError("has a damaged certificate") from error
+    except UnsupportedAlgorithm as error:
+        raise ValueError(f"has a certificate with an unsupported key: {error}") from error
+    return certificates
 
 
 def _keys_of(certificates: Iterable[x509.Certificate]) -> _CaKeys:
-    try:
-        keys = [certificate.public_key() for certificate in certificates]
-    except UnsupportedAlgorithm as error:
-        raise ValueError(f"a certificate has an unsupported key: {error}") from error
+    keys = (certificate.public_key() for certificate in certificates)
     return frozenset(key.public_bytes(Encoding.DER, PublicFormat.SubjectPublicKeyInfo) for key in keys)

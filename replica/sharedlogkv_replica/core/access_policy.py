@@ -1,13 +1,16 @@
 """The access file as a value: users, their credentials, rules and limits. docs/replica.md describes the format."""
 
 import contextlib
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Any, Final
 
 import jwt
 import msgspec
 
+from sharedlogkv.inputs.addresses import parse_origin
+from sharedlogkv.inputs.saved import parse_text
+from sharedlogkv.inputs.typed import parse_member
 from sharedlogkv_replica.core.authorization import Action, Caller
 
 _ALGORITHMS: Final = frozenset({"RS256", "RS384", "RS512", "ES256", "ES384", "ES512"})
@@ -23,7 +26,7 @@ class _Limits(msgspec.Struct, frozen=True, rename="camel"):
 
 class _Rule(msgspec.Struct):
     prefix: str
-    actions: tuple[Action, ...]
+    actions: tuple[str, ...]
 
 
 class _User(msgspec.Struct, rename="camel"):
@@ -75,6 +78,7 @@ class AccessPolicy:
         issuer_keys: the issuer's public keys, by key id.
         limits: limits by the name of a caller. A missing caller has none.
         cors_origins: origins of the pages that may send requests from a browser.
+        ignored: a message for each part of the file that has no effect.
     """
 
     anonymous: Caller | None = None
@@ -85,6 +89,7 @@ class AccessPolicy:
     issuer_keys: Mapping[str | None, jwt.PyJWK] = field(default_factory=dict)
     limits: Mapping[str, CallerLimits] = field(default_factory=dict)
     cors_origins: frozenset[bytes] = frozenset()
+    ignored: tuple[str, ...] = ()
 
     def for_admin_port(self) -> "AccessPolicy":
         """Return the policy of the admin port. It has the same users, fixed limits and no CORS, and is never open."""
@@ -102,16 +107,25 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
     """Return the policy of the data port. A credential that several users list belongs to the first of them.
 
     Raises:
-        ValueError: `content` is not a valid access file.
+        ValueError: `content` is not a valid access file. The message continues the file's name.
     """
+    text = parse_text(content)
     try:
-        file = msgspec.json.decode(content, type=_AccessFile)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise ValueError(f"the access file is not valid: {error}") from error
+        file = msgspec.json.decode(text, type=_AccessFile)
+        ignored = [f"the member {path} is unknown" for path in _find_unknown(msgspec.json.decode(text), file, "$")]
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise ValueError(f"is not a valid access file: {error}") from error
+    origins = set()
+    for origin in file.cors_origins:
+        try:
+            origins.add(parse_origin(origin).encode())
+        except ValueError as error:
+            origins.add(origin.encode())  # such as `null`, which a browser sends for a local file
+            ignored.append(f"{origin!r} in corsOrigins matches only this exact text; it {error}")
     limits = {ANONYMOUS.name: _merge_limits(_Limits(), file.limits)}
     for user in file.users:
         if user.name in limits:
-            raise ValueError(f"the access file has two users with the name {user.name!r}; rename one")
+            raise ValueError(f"has two users with the name {user.name!r}; rename one")
         limits[user.name] = _merge_limits(user.limits, file.limits)
     users = [(user, _build_caller(user)) for user in reversed(file.users)]
     issuer = file.service_account_issuer or _Issuer("", ())
@@ -127,12 +141,35 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
         issuer=issuer.issuer,
         issuer_keys=_parse_keys(issuer),
         limits=limits,
-        cors_origins=frozenset(origin.encode() for origin in file.cors_origins),
+        cors_origins=frozenset(origins),
+        ignored=tuple(ignored),
     )
 
 
+def _find_unknown(document: Any, decoded: object, path: str) -> Iterator[str]:
+    """Yield the path of each member of a JSON document that decoding has left out."""
+    if isinstance(decoded, tuple):
+        for index, item in enumerate(decoded):
+            yield from _find_unknown(document[index], item, f"{path}[{index}]")
+    elif isinstance(decoded, msgspec.Struct):
+        fields = dict(zip(decoded.__struct_encode_fields__, msgspec.structs.astuple(decoded), strict=True))
+        for name, value in document.items():
+            if name in fields:
+                yield from _find_unknown(value, fields[name], f"{path}.{name}")
+            else:
+                yield f"{path}.{name}"
+
+
 def _build_caller(user: _User) -> Caller:
-    return Caller(user.name, [(action, rule.prefix.encode()) for rule in user.rules for action in rule.actions])
+    rights = [(_parse_action(text, user), rule.prefix.encode()) for rule in user.rules for text in rule.actions]
+    return Caller(user.name, rights)
+
+
+def _parse_action(text: str, user: _User) -> Action:
+    try:
+        return parse_member(text, Action)
+    except ValueError as error:
+        raise ValueError(f"gives the user {user.name!r} the action {text!r}, which {error}") from error
 
 
 def _merge_limits(own: _Limits, default: _Limits) -> CallerLimits:

@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.records import LEASE_ID_DIGITS, NO_LEASE, LeaseId
 from sharedlogkv_replica.http_api import preconditions
 from sharedlogkv_replica.http_api.messages import Request
 from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import parse_number, printable
+from sharedlogkv_replica.http_api.urls import parse_duration, printable
 
 PARAMETERS: Final = frozenset({"lease", "ttl"})
 
@@ -33,7 +33,10 @@ def parse_lease_options(request: Request, parameters: Mapping[str, bytes]) -> tu
 
 def parse_ttl(parameters: Mapping[str, bytes]) -> int | None:
     """Return the parameter `ttl` in seconds; None if it is missing. Raises `RequestRefused` if it is not valid."""
-    return parse_number(parameters, "ttl", minimum=MIN_TTL_SECONDS, maximum=MAX_TTL_SECONDS)
+    seconds = parse_duration(parameters, "ttl", minimum_seconds=MIN_TTL_SECONDS, maximum_seconds=MAX_TTL_SECONDS)
+    if seconds is not None and not seconds.is_integer():
+        raise RequestRefused("bad-request", f"ttl is {seconds:g}s; it must be a whole number of seconds")
+    return None if seconds is None else int(seconds)
 
 
 def parse_lease_id(text: bytes) -> LeaseId:

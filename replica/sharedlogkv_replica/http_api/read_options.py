@@ -6,11 +6,12 @@ from typing import Final
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import parse_number, printable
+from sharedlogkv_replica.http_api.urls import parse_choice, parse_duration, parse_number
 from sharedlogkv_replica.replication.reads import ReadOptions
 
 PARAMETERS: Final = frozenset({"consistency", "max_lag_ms", "timeout_ms"})
-_LIMIT_MS: Final = 3_600_000
+_LEVELS: Final = tuple(level.value for level in ConsistencyLevel)
+_LIMIT_SECONDS: Final = 3600
 
 
 def parse_revision(parameters: Mapping[str, bytes]) -> Revision | None:
@@ -25,22 +26,14 @@ def parse_read_options(parameters: Mapping[str, bytes], defaults: ReadOptions) -
     Raises:
         RequestRefused: a parameter is malformed, or does not fit the consistency level.
     """
-    level = defaults.level
-    if "consistency" in parameters:
-        name = parameters["consistency"]
-        try:
-            level = ConsistencyLevel(name.decode("latin-1"))
-        except ValueError:
-            levels = ", ".join(known.value for known in ConsistencyLevel)
-            raise RequestRefused(
-                "bad-request", f"consistency is {printable(name)!r}; it must be one of {levels}"
-            ) from None
-    max_lag_ms = parse_number(parameters, "max_lag_ms", minimum=0, maximum=_LIMIT_MS)
-    if max_lag_ms is not None and level is not ConsistencyLevel.BOUNDED:
+    name = parse_choice(parameters, "consistency", _LEVELS)
+    level = defaults.level if name is None else ConsistencyLevel(name)
+    max_lag_seconds = parse_duration(parameters, "max_lag_ms", minimum_seconds=0, maximum_seconds=_LIMIT_SECONDS)
+    if max_lag_seconds is not None and level is not ConsistencyLevel.BOUNDED:
         raise RequestRefused("bad-request", f"max_lag_ms requires consistency=bounded, and this read is {level.value}")
-    timeout_ms = parse_number(parameters, "timeout_ms", minimum=0, maximum=_LIMIT_MS)
+    timeout_seconds = parse_duration(parameters, "timeout_ms", minimum_seconds=0, maximum_seconds=_LIMIT_SECONDS)
     return ReadOptions(
-        defaults.timeout_seconds if timeout_ms is None else min(defaults.timeout_seconds, timeout_ms / 1000),
+        defaults.timeout_seconds if timeout_seconds is None else min(defaults.timeout_seconds, timeout_seconds),
         level,
-        defaults.max_lag_ms if max_lag_ms is None else max_lag_ms,
+        defaults.max_lag_ms if max_lag_seconds is None else round(max_lag_seconds * 1000),
     )

@@ -8,6 +8,7 @@ The caller stops it in this order:
 """
 
 import asyncio
+import socket
 
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.aio.tls_server import TlsServer
@@ -30,8 +31,8 @@ class HttpServer:
         """Port that the server listens on; if `listen` was called with port 0, the port that the system chose."""
         return self._connections.port
 
-    async def listen(self, host: str | None, port: int, tls: TlsServer | None = None) -> None:
-        """Accept connections. `host` None means all IPv4 and IPv6 interfaces, `port` 0 means any free port.
+    async def listen(self, host: str | None, port: int | socket.socket, tls: TlsServer | None = None) -> None:
+        """Accept connections. `Listener.listen` explains the arguments.
 
         Raises:
             OSError: the address is not available.

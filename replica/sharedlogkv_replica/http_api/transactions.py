@@ -8,6 +8,7 @@ import msgspec
 import orjson
 from msgspec import UNSET, UnsetType
 
+from sharedlogkv.inputs.saved import to_utf8
 from sharedlogkv_replica.core.authorization import Action, Caller, KeyRange, is_allowed, key_end
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import prefix_end
@@ -101,7 +102,7 @@ def parse_transaction(request: Request) -> tuple[Transaction, bool]:
         TransactionTooLarge: a list is too long. This is checked first, because parsing it would block the event loop.
     """
     try:
-        document = _DECODER.decode(request.body)
+        document = _DECODER.decode(to_utf8(request.body))
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise RequestRefused("bad-request", f"the body is not a transaction: {str(error)[:200]}") from None
     check_lengths(document.conditions, document.then, document.otherwise or ())

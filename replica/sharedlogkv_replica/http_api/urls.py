@@ -8,6 +8,7 @@ from collections.abc import Mapping
 from typing import Final
 from urllib.parse import unquote_to_bytes
 
+from sharedlogkv.inputs.typed import parse_seconds, parse_word
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RESERVED_PREFIX
 from sharedlogkv_replica.http_api.problems import RequestRefused
 
@@ -17,8 +18,6 @@ NO_PARAMETERS: Final[frozenset[str]] = frozenset()
 _PERCENT: Final = ord("%")
 _HASH: Final = ord("#")
 
-_DURATION: Final = re.compile(rb"([0-9]{1,9})(ms|s|m)")
-_UNIT_MS: Final = {b"ms": 1, b"s": 1000, b"m": 60_000}
 _BROKEN_ESCAPE: Final = re.compile(rb"%(?![0-9A-Fa-f]{2})")
 
 
@@ -109,20 +108,39 @@ def parse_duration(
 ) -> float | None:
     """Return the duration in the parameter `name` in seconds; None if it is missing.
 
+    A bare number is seconds, or milliseconds if the name ends in `_ms`.
+
     Raises:
-        RequestRefused: it is not a whole number with the unit `ms`, `s` or `m`, or it is out of range.
+        RequestRefused: it is not a duration, or it is out of range.
     """
     raw = parameters.get(name)
     if raw is None:
         return None
-    found = _DURATION.fullmatch(raw)
-    seconds = -1.0 if found is None else int(found[1]) * _UNIT_MS[found[2]] / 1000
+    try:
+        seconds: float = parse_seconds(raw.decode("latin-1"), default_unit="ms" if name.endswith("_ms") else "s")
+    except ValueError:
+        seconds = -1.0
     if not minimum_seconds <= seconds <= maximum_seconds:
         limits = f"from {minimum_seconds}s to {maximum_seconds}s"
         raise RequestRefused(
             "bad-request", f"{name} is {printable(raw)!r}; it must be a duration {limits}, such as 30s"
         )
     return seconds
+
+
+def parse_choice(parameters: Mapping[str, bytes], name: str, words: tuple[str, ...]) -> str | None:
+    """Return the one of `words` that the parameter `name` spells in any letter case; None if it is missing.
+
+    Raises:
+        RequestRefused: it is none of them.
+    """
+    raw = parameters.get(name)
+    if raw is None:
+        return None
+    try:
+        return parse_word(raw.decode("latin-1"), words)
+    except ValueError as error:
+        raise RequestRefused("bad-request", f"{name} is {printable(raw)!r}; it {error}") from None
 
 
 def printable(raw: bytes, limit: int = 80) -> str:

@@ -6,15 +6,16 @@ from typing import Final
 
 import orjson
 
+from sharedlogkv.inputs.saved import to_utf8
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import lease_of, revision_of
 from sharedlogkv_replica.core.store import Versioned
 from sharedlogkv_replica.http_api.items import JSON_TYPE
 from sharedlogkv_replica.http_api.messages import Request, Response
 from sharedlogkv_replica.http_api.preconditions import parse_version
-from sharedlogkv_replica.http_api.problems import RequestRefused, problem
+from sharedlogkv_replica.http_api.problems import problem
 from sharedlogkv_replica.http_api.state_headers import etag_header, lease_header
-from sharedlogkv_replica.http_api.urls import printable
+from sharedlogkv_replica.http_api.urls import parse_choice
 
 # Clients may store a response, but must revalidate it by its ETag before they use it again. Shared caches
 # must not store it, because it depends on the caller.
@@ -47,10 +48,7 @@ def accepted_types(request: Request) -> set[bytes]:
 
 def parse_formats(request: Request, parameters: Mapping[str, bytes]) -> Formats:
     """Return the formats that `format` or `Accept` ask for. Raises `RequestRefused` if `format` is not valid."""
-    name = parameters.get("format")
-    if name is not None:
-        if name != b"json":
-            raise RequestRefused("bad-request", f"format is {printable(name)!r}; the only format is json")
+    if parse_choice(parameters, "format", ("json",)):
         return Formats(json=True, raw=False)
     types = accepted_types(request)
     return Formats(json=True, raw=bool(types & _BYTES_TYPES)) if b"application/json" in types else Formats()
@@ -81,10 +79,15 @@ def render_value(request: Request, found: Versioned, formats: Formats, *, is_for
     headers = state + etag_header(revision_of(rev), is_weak=is_foreign) + lease_header(lease_of(rev))
     if request.headers and is_known_version(request, found):
         return Response(304, FRESHNESS + headers)
-    if formats.json and _is_json(value):
-        return Response(200, FRESHNESS + JSON_TYPE + headers, value)
-    if not formats.raw:
-        return problem("not-json", "the value is not valid JSON; write a JSON value, or read it as bytes")
+    if formats.json:
+        document = value if formats.raw else to_utf8(value)  # a client that accepts bytes gets them unchanged
+        try:
+            orjson.loads(document)
+        except orjson.JSONDecodeError as error:
+            if not formats.raw:
+                return problem("not-json", f"the value can't be served as JSON: {error}; read it as bytes")
+        else:
+            return Response(200, FRESHNESS + JSON_TYPE + headers, document)
     return Response(200, FRESHNESS + VALUE_TYPE + headers, value)
 
 
@@ -93,11 +96,3 @@ def render_missing(*, is_unchanged: bool, state: bytes) -> Response:
     if is_unchanged:
         return Response(304, FRESHNESS + state + etag_header(MISSING_VERSION))
     return problem("key-not-found", "no such key at the revision that was read", headers=etag_header(MISSING_VERSION))
-
-
-def _is_json(value: bytes) -> bool:
-    try:
-        orjson.loads(value)
-    except orjson.JSONDecodeError:
-        return False
-    return True

@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.http_api import listing, read_options
 from sharedlogkv_replica.http_api.messages import Request
 from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import check_key, parse_duration, printable
+from sharedlogkv_replica.http_api.urls import check_key, parse_choice, parse_duration, printable
 from sharedlogkv_replica.http_api.values import accepted_types
 
 PARAMETERS: Final = (
@@ -51,16 +51,13 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
     key = check_key(parameters["key"]) if "key" in parameters else None
     if key is not None and parameters.keys() & listing.RANGE_PARAMETERS:
         raise RequestRefused("bad-request", "a watch has either key, or prefix, start and end")
-    previous = parameters.get("previous", b"false")
-    if previous not in (b"true", b"false"):
-        raise RequestRefused("bad-request", f"previous is {printable(previous)!r}; it must be true or false")
     last_event_id = request.headers.get(b"last-event-id")
     return WatchOptions(
         listing.parse_range(parameters) if key is None else (key, key_end(key)),
         key,
         # A browser repeats the original URL when it reconnects, and adds the id of the last event.
         _parse_start("Last-Event-ID", last_event_id) if last_event_id else _parse_start("from", parameters.get("from")),
-        previous == b"true",
+        parse_choice(parameters, "previous", ("true", "false")) == "true",
         parse_duration(parameters, "progress", minimum_seconds=1, maximum_seconds=60) or DEFAULT_PROGRESS_SECONDS,
         b"text/event-stream" in accepted_types(request),
     )
@@ -69,7 +66,7 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
 def _parse_start(name: str, text: bytes | None) -> Revision | Token | Literal["now", "oldest"]:
     if text is None:
         return "now"
-    if text == b"oldest":
+    if text.lower() == b"oldest":
         return "oldest"
     if b":" in text:
         return parse_token(text.decode("latin-1"))

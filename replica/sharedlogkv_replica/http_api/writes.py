@@ -63,8 +63,7 @@ class Writes:
         """
         mode = self._replica.write_mode
         if mode is not WriteMode.LEADER:
-            detail = f"only a store with writeMode Leader has {feature}, and this one is {mode.value}"
-            raise RequestRefused("conditions-unsupported", detail)
+            raise RequestRefused("conditions-unsupported", _explain_write_mode(mode, feature))
         self._replica.require_ready()
 
     def send(
@@ -135,15 +134,14 @@ class Writes:
         mode = self._replica.write_mode
         refuse_fields(request, (b"if-unmodified-since",), "versions are numbers here, and have no date")
         if mode is not WriteMode.LEADER:
-            reason = f"only a store with writeMode Leader has it, and this one is {mode.value}"
-            refuse_fields(request, preconditions.FIELDS, reason)
+            if parameters:  # before the fields, because clients add an Idempotency-Key by themselves
+                self.require_leader("leases and times to live (TTL)")
+            refuse_fields(request, preconditions.FIELDS, _explain_write_mode(mode, "it"))
         if b"content-range" in request.headers:
             raise RequestRefused("bad-request", "a value is written as a whole: Content-Range is not possible")
         condition = preconditions.parse_condition(request.headers, key)
         preconditions.parse_idempotency_key(request.headers)
         lease_id, ttl_seconds = lease_options.parse_lease_options(request, parameters)
-        if lease_id:
-            self.require_leader("leases")
         return functools.partial(self._begin, request, key, condition, lease_id, ttl_seconds)
 
     def _begin_plain(self, request: Request, key: bytes) -> PendingResponse:
@@ -179,6 +177,10 @@ class Writes:
         token = f"SLKV-Token: {self._replica.log_id}:%d\r\n".encode("ascii")
         self._written_headers = token + lag_header(self._replica) + b'ETag: "%d"\r\n'
         self._written_headers_tick = self._clock.now
+
+
+def _explain_write_mode(mode: WriteMode, feature: str) -> str:
+    return f"only a store with writeMode Leader (--write-mode Leader) has {feature}, and this one is {mode.value}"
 
 
 def _report_failed_condition(result: TransactionResult, state: bytes) -> Response:

@@ -36,6 +36,7 @@ from urllib.parse import unquote
 
 import msgspec
 
+from sharedlogkv.inputs import typed
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import ConfigError, Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
@@ -65,15 +66,16 @@ _LAST_READ_PAUSE_SECONDS: Final = 0.01
 
 
 def parse_path(url: str) -> Path:
-    """Return the path in a URL of the form `file:///path`. Source: RFC 8089, without a host.
+    """Return the path in a URL of the form `file:///path` or `file:path`. Source: RFC 8089, without a host.
 
     Raises:
         ConfigError: the URL has another form.
     """
-    path = unquote(url.removeprefix("file://"))
-    if not url.startswith("file:///") or path.endswith("/") or "\0" in path:
-        raise ConfigError(f"the log {url!r} is not of the form file:///path")
-    return Path(path)
+    path = unquote(url.removeprefix("file:").removeprefix("//"), errors="surrogateescape")
+    has_host = url.startswith("file://") and not url.startswith("file:///")
+    if has_host or not path or path.endswith("/") or "\0" in path:
+        raise ConfigError(f"the log {url!r} is not of the form file:///path or ./path")
+    return typed.parse_path(path)
 
 
 # --- lines of the file -----------------------------------------------------------------------------------------------

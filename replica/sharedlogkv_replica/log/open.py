@@ -1,7 +1,9 @@
 """Opens the log for a configured URL. Only this module knows all implementations."""
 
+import re
 from typing import Final
 
+from sharedlogkv.inputs import typed
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.file import FileLog, parse_path
@@ -17,6 +19,29 @@ MEMORY_COMPACTION_LAG_SECONDS: Final = 10.0
 """Long enough for a client's retries. Short enough that a few keys take little memory, however often they are
 overwritten."""
 
+_BROKERS_AND_TOPIC: Final = re.compile(r"([A-Za-z_]+://)?[^/]+:[0-9]+([ ,][^/]*)?/[^/]+")
+_KINDS: Final = ("memory", "file", "kafka")
+
+
+def complete_log_url(text: str) -> str:
+    """Return the URL of the log that a user names. `host:port/topic` is a topic, and a path is a file.
+
+    Raises:
+        ConfigError: the text names no log. A misspelt URL does not become the name of a new file.
+    """
+    scheme, colon, rest = text.partition(":")
+    kind = scheme.lower()
+    if _BROKERS_AND_TOPIC.fullmatch(text) and not (kind in _KINDS and rest.startswith("/")):
+        if "://" not in text or kind.endswith(("plaintext", "ssl")):
+            return f"kafka://{text}"
+    elif colon and (kind in ("file", "kafka") or text.lower() == "memory:"):
+        return f"{kind}:{rest}"
+    elif text.startswith(("/", "./", "../", "~")) or not (colon or kind in ("", *_KINDS)):
+        return typed.parse_path(text).absolute().as_uri()
+    raise ConfigError(
+        f"the log {text!r} is none of `memory:`, `file:///path`, `./path` and `kafka://host:port[,host:port...]/topic`"
+    )
+
 
 def open_log(
     url: str, *, expected_id: str | None = None, security: KafkaSecurity = PLAINTEXT, zone: str = ""
@@ -25,14 +50,16 @@ def open_log(
 
     Args:
         url: `memory:` for a new log in this process's memory, `file:///path` for a log in a file, or
-            `kafka://host:port[,host:port...]/topic`. `open()` creates the file if it does not exist.
+            `kafka://host:port[,host:port...]/topic`. `open()` creates the file if it does not exist. The short
+            forms of `complete_log_url` work, too.
         expected_id: the only log id that `open()` accepts. None accepts any id.
         security: how to connect to Kafka. Other logs ignore it.
         zone: `broker.rack` of the Kafka brokers to read from, if possible. Other logs ignore it.
 
     Raises:
-        ConfigError: the URL names no log.
+        ConfigError: the URL names no log, or a broker's prefix asks for more security than `security` has.
     """
+    url = complete_log_url(url)
     if url == "memory:":
         partition = MemoryPartition(
             batch_limit_bytes=LOCAL_BATCH_LIMIT_BYTES, compaction_lag_seconds=MEMORY_COMPACTION_LAG_SECONDS
@@ -42,8 +69,6 @@ def open_log(
         return FileLog(
             parse_path(url), expected_id=expected_id, creates=True, batch_limit_bytes=LOCAL_BATCH_LIMIT_BYTES
         )
-    if url.startswith("kafka:"):
-        return KafkaLog(parse_location(url), expected_id=expected_id, security=security, zone=zone)
-    raise ConfigError(
-        f"the log {url!r} is none of `memory:`, `file:///path` and `kafka://host:port[,host:port...]/topic`"
-    )
+    location = parse_location(url)
+    security.require_protocols(location.protocols)
+    return KafkaLog(location, expected_id=expected_id, security=security, zone=zone)

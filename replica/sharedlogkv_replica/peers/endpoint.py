@@ -1,17 +1,21 @@
 """Client and server side of one replica's connections to its peers, put together."""
 
 import functools
+import logging
 from collections.abc import Callable
 from pathlib import Path
 
+from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.peers.counters import PeerCounters
-from sharedlogkv_replica.peers.handshake import IdentityProvider
+from sharedlogkv_replica.peers.handshake import IdentityProvider, read_secret
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector, connect_tcp
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.replication.leader import Leader, PeerReport
+
+logger = logging.getLogger(__name__)
 
 
 class PeerEndpoint:
@@ -41,6 +45,10 @@ class PeerEndpoint:
             log_id: returns the id of the log that this replica follows; None before it follows one.
             report: returns the state that the client sends to the leader once a second.
         """
+        try:
+            read_secret(secret_file)
+        except UnusableFile as error:
+            logger.warning("the peer secret can't be used, so no write can be forwarded", extra={"detail": str(error)})
         self._identity_provider = IdentityProvider(name, log_id, secret_file)
         self.client_counters, self.server_counters = PeerCounters(), PeerCounters()
         self.connector = PeerConnector(

@@ -26,6 +26,8 @@ from typing import Final, TypeVar
 
 import msgspec
 
+from sharedlogkv.inputs.files import UnusableFile, read_file
+from sharedlogkv.inputs.saved import to_utf8
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.peers.messages import PROTOCOL_VERSION, encode_frame
 
@@ -101,7 +103,7 @@ class IdentityProvider:
     Attributes:
         name: name of this replica.
         log_id: returns the id of the log that this replica follows; None before it follows one.
-        secret_file: file with the secret. Leading and trailing white space is ignored.
+        secret_file: file with the secret.
     """
 
     name: str
@@ -118,14 +120,21 @@ class IdentityProvider:
         if log_id is None:
             raise PeerRefused(PeerFault.LOG, "this replica follows no log yet")
         try:
-            secret = self.secret_file.read_bytes().strip()
-        except OSError as error:
-            text = f"the peer secret can't be read from {self.secret_file}: {error.strerror}"
-            raise PeerRefused(PeerFault.NO_SECRET, text) from error
-        if len(secret) < MIN_SECRET_BYTES:
-            text = f"the peer secret in {self.secret_file} has {len(secret)} bytes; it needs {MIN_SECRET_BYTES} or more"
-            raise PeerRefused(PeerFault.NO_SECRET, text)
-        return PeerIdentity(self.name, log_id, secret)
+            return PeerIdentity(self.name, log_id, read_secret(self.secret_file))
+        except UnusableFile as error:
+            raise PeerRefused(PeerFault.NO_SECRET, str(error)) from error
+
+
+def read_secret(path: Path) -> bytes:
+    """Return the peer secret in a file, without a byte order mark and the white space around it.
+
+    Raises:
+        UnusableFile: the file can't be read, or the secret is too short.
+    """
+    secret = to_utf8(read_file(path).data).strip()
+    if len(secret) < MIN_SECRET_BYTES:
+        raise UnusableFile(f"the peer secret in {path} has {len(secret)} bytes; it needs {MIN_SECRET_BYTES} or more")
+    return secret
 
 
 class ClientHandshake:

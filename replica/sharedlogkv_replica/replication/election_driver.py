@@ -70,6 +70,7 @@ class ElectionDriver:
         view: the current leader, as far as this replica knows.
         leader_changes: number of times that this replica saw a new term.
         is_eligible: whether this replica may become the leader.
+        claim_failure: the cause of this replica's last failed claim; None once a term has begun after it.
         reachability: decides when the leader counts as unreachable, and when it hands over.
     """
 
@@ -120,6 +121,7 @@ class ElectionDriver:
         self.view = election.view
         self.leader_changes = 0
         self.is_eligible = False
+        self.claim_failure: str | None = None
         self._is_stopping = False
         self._peers: dict[str, tuple[PeerReport, float]] = {}  # by name, with the time of the report
         self._timer: asyncio.TimerHandle | None = None
@@ -227,6 +229,7 @@ class ElectionDriver:
     def on_claim_failed(self, error: ReplicaError) -> None:
         """See `CommitterCallbacks`."""
         logger.warning("a claim failed", extra={"kind": type(error).__name__, "detail": str(error)})
+        self.claim_failure = str(error)
         self._dispatch(events.ClaimFailed(_failure_of(error), str(error)))
 
     def on_append_deadline(self) -> None:
@@ -405,7 +408,9 @@ class ElectionDriver:
 
     def _update_view(self, view: LeaderView) -> None:
         if view.term != self.view.term:
-            self.leader_changes += view.term is not None
+            if view.term is not None:
+                self.leader_changes += 1
+                self.claim_failure = None
             self.reachability.begin_term(view.term, self._clock())
         self.view = view
         self._on_view(view)

@@ -163,7 +163,7 @@ class LeaderMode:
         return is_leader
 
 
-def describe_leader(view: LeaderView, *, lease_holds: bool) -> dict[str, object]:
+def describe_leader(view: LeaderView, *, lease_holds: bool, claim_failure: str | None) -> dict[str, object]:
     """Return the `leader` object of the `/status` document. Its fields are a contract with the operator."""
     return {
         "role": view.role.value,
@@ -172,4 +172,5 @@ def describe_leader(view: LeaderView, *, lease_holds: bool) -> dict[str, object]
         "address": view.address,
         "leaseHolds": lease_holds,
         "refusal": view.refusal,
+        "claimFailure": claim_failure,
     }

@@ -6,9 +6,9 @@ import functools
 import time
 from collections.abc import Callable
 from dataclasses import replace
-from importlib.metadata import version
 from typing import Any, Final
 
+from sharedlogkv import __version__
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.completeness import Moment
@@ -41,7 +41,7 @@ from sharedlogkv_replica.replication.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.write_queue import SINGLE_RECORD_OVERHEAD_BYTES
 
-VERSION: Final = version("sharedlogkv")
+VERSION: Final = __version__
 COMPILED: Final = not records.__file__.endswith(".py")
 """True if the data path is compiled. Modules that are not compiled run from their source, and are slower."""
 
@@ -411,6 +411,7 @@ class Replica:
         readiness, warnings = self.readiness, follower.warnings()
         if self.leader_mode is not None and self.leader_mode.unreachable_warning:
             warnings["LeaderUnreachable"] = self.leader_mode.unreachable_warning
+        driver = None if self.leader_mode is None else self.leader_mode.election_driver
         return {
             "name": self.name,
             "version": VERSION,
@@ -438,7 +439,8 @@ class Replica:
             },
             "leader": describe_leader(
                 self.leader_view,
-                lease_holds=self.leader_mode is not None and self.leader_mode.election_driver.lease_holds(),
+                lease_holds=driver is not None and driver.lease_holds(),
+                claim_failure=None if driver is None else driver.claim_failure,
             ),
             "ownership": describe_ownership(self.ownership.current) if follower.has_map else None,
             "foreignRecords": follower.foreign_records,

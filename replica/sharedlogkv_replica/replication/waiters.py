@@ -19,6 +19,10 @@ RELEASED_PER_TURN: Final = 100
 """Number of reads released in one turn of the event loop. Answering them takes one or two milliseconds."""
 
 _REBUILD_FROM: Final = 1024  # a smaller heap is not worth a rebuild
+_ADVICE: Final = {
+    "offset": "retry, or read with consistency=eventual",
+    "revision": "the store may not have reached the requested revision yet; check the revision or the token, or retry",
+}
 
 
 class Waiters:
@@ -84,7 +88,7 @@ class Waiters:
     def _expire(self, future: "asyncio.Future[None]", timeout_seconds: float) -> None:
         error = WaitTimeout(
             f"the map, at {self._unit} {self._reached()}, did not get as far as this read needs within "
-            f"{timeout_seconds:g} s; retry, or read with consistency=eventual"
+            f"{timeout_seconds:g} s; {_ADVICE[self._unit]}"
         )
         fail(future, error)
 

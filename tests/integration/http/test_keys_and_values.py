@@ -151,7 +151,7 @@ async def test_a_value_that_the_client_already_has_gets_304(field: str, status: 
 @pytest.mark.parametrize(
     "query",
     ["consistency=strong", "consistency=", "consistency=eventual&consistency=bounded", "timeout_ms=-1", "timeout_ms=x",
-     "timeout_ms=", "timeout_ms=1e3", "timeout_ms=%2B1", "limit=1", "x", "=1", "&"],
+     "timeout_ms=", "timeout_ms=2h", "timeout_ms=soon", "limit=1", "x", "=1", "&"],
 )  # fmt: skip
 async def test_an_odd_parameter_of_a_read_is_refused(query: str) -> None:
     async with serving() as service:

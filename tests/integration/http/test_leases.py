@@ -124,7 +124,7 @@ async def test_an_unknown_or_revoked_lease_is_not_found(client: Client) -> None:
 
 async def test_invalid_parameters_are_refused(client: Client) -> None:
     lease = await client.grant(31_536_000)
-    ttls = [f"ttl={ttl}" for ttl in ("", "0", "1", "-2", "2.5", "60s", "31536001", "9" * 5000, "5&ttl=5")]
+    ttls = [f"ttl={ttl}" for ttl in ("", "0", "1", "-2", "2.5", "2500ms", "31536001", "9" * 5000, "5&ttl=5")]
     requests = [("POST", f"/v1/leases?{query}") for query in (*ttls, "", f"ttl=5&lease={lease}")]
     requests += [("PUT", f"/v1/kv/a?{query}") for query in (*ttls, "lease=", "lease=zz", f"ttl=5&lease={lease}")]
     requests += [("DELETE", "/v1/kv/a?ttl=5"), ("GET", "/v1/leases?limit=0"), ("GET", "/v1/leases?cursor=%ff")]

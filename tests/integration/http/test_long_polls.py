@@ -81,7 +81,7 @@ async def test_a_client_that_leaves_frees_its_connection(leader: Service, client
 
 
 async def test_invalid_waits_are_refused(client: Client) -> None:
-    for wait in ("", "30", "s", "-1s", "1h", "301s", "6m", "nans", "1e2s", "9" * 5000 + "s", "1s&revision=1"):
+    for wait in ("", "301", "s", "-1s", "1h", "301s", "6m", "nans", "1e2s", "9" * 5000 + "s", "1s&revision=1"):
         assert (await client.ask("GET", f"{KEY}?wait={wait}", if_none_match='"0"')).problem == "bad-request", wait
     for target in (f"{KEY}?wait=1s", "/v1/kv?wait=1s"):
         assert (await client.ask("GET", target)).problem == "bad-request"

@@ -141,7 +141,7 @@ async def test_staleness_grows_while_the_log_is_unreachable() -> None:
 async def test_invalid_parameters_are_refused(client: Client) -> None:
     queries = ["key=a&prefix=a", "key=a&start=a", "key=a&end=b", "key=", "key=%00S", "key=a&key=b", "prefix=%z"]
     queries += [f"from={text}" for text in ("", "-1", "1.5", "newest", "9" * 30, "log:", ":1", "%ff")]
-    queries += [f"progress={text}" for text in ("", "5", "0s", "999ms", "61s", "2m", "-1s", "1h", "9" * 5000 + "s")]
+    queries += [f"progress={text}" for text in ("", "61", "0s", "999ms", "61s", "2m", "-1s", "1h", "9" * 5000 + "s")]
     queries += ["previous=yes", "limit=1", "revision=1", "wait=1s", "consistency=strong"]
     for query in queries:
         assert (await client.ask("GET", f"/v1/watch?{query}")).status == 400, query

@@ -89,4 +89,4 @@ def test_a_replica_with_a_broken_file_does_not_start(tmp_path: Path) -> None:
     command = [*replica_program(), "--log", "memory:", "--access-file", str(tmp_path / "access.json")]
     ended = subprocess.run(command, env=ENVIRONMENT, capture_output=True, text=True, timeout=30, check=False)
     assert ended.returncode == 2
-    assert "$.users[1].rules[0].actions[0]" in ended.stderr
+    assert "gives the user 'shop' the action 'everything'" in ended.stderr

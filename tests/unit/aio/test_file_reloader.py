@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from sharedlogkv.inputs.files import Content
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.errors import ConfigError
 
@@ -19,8 +20,8 @@ class Pair:
         self.reloader = FileReloader()
         self.reloader.watch("pair", [self.first, self.second], self.load)
 
-    def load(self, first: bytes, second: bytes) -> None:
-        self.loaded.append((int(first), int(second)))
+    def load(self, first: Content, second: Content) -> None:
+        self.loaded.append((first.parse(int), second.parse(int)))
 
     def poll(self, times: int) -> None:
         for _ in range(times):
@@ -59,5 +60,5 @@ def test_a_broken_or_missing_file_at_the_start_is_a_configuration_error(tmp_path
     pair = Pair(tmp_path)
     pair.first.write_text("broken")
     for path in (pair.first, tmp_path / "missing"):
-        with pytest.raises(ConfigError, match=f"can't load {path}"):
+        with pytest.raises(ConfigError, match=f"^{path} "):
             FileReloader().watch("pair", [path, pair.second], pair.load)

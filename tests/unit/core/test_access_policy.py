@@ -1,19 +1,23 @@
 """Parsing the access file."""
 
+import json
 import re
 from pathlib import Path
 
 import pytest
 
 from sharedlogkv_replica.core.access_policy import CallerLimits, parse_access_policy
+from sharedlogkv_replica.core.authorization import Action, is_allowed
 from sharedlogkv_replica.errors import DenialReason
 from tests.support.replica.access import Issuer, build_policy, build_user
+from tests.support.saved_forms import SAVED_FORMS
 
 
 @pytest.mark.parametrize(
     ("content", "message"),
     [
-        (b"", "truncated"),
+        (b"", "is empty"),
+        (b"{", "truncated"),
         (b'{"open": "false"}', "$.open"),
         (b'{"users": [{"name": ""}]}', "$.users[0].name"),
         (b'{"users": [{"name": "a"}, {"name": "a"}]}', "two users"),
@@ -32,6 +36,27 @@ def test_an_error_names_the_place_but_no_secret(content: bytes, message: str) ->
 
 def test_a_file_with_only_unknown_fields_is_valid_and_not_open() -> None:
     assert parse_access_policy(b'{"Open": true}').anonymous is None
+
+
+def test_unknown_members_are_named_at_every_depth() -> None:
+    user = build_user("a", token_hashes=[], limits={"requestPerSecond": 1})
+    user["rules"] = [{"prefix": "", "actions": ["read"], "action": "write"}]
+    ignored = build_policy(user, limit={}).ignored
+    paths = ["$.limit", "$.users[0].limits.requestPerSecond", "$.users[0].rules[0].action", "$.users[0].token_hashes"]
+    assert sorted(ignored) == [f"the member {path} is unknown" for path in paths]
+    assert build_policy(build_user("a"), serviceAccountIssuer=Issuer().document).ignored == ()
+
+
+def test_an_origin_matches_as_browsers_send_it_or_is_named() -> None:
+    policy = build_policy(corsOrigins=["HTTPS://App.example:443/", "https://app.example/shop"])
+    assert b"https://app.example" in policy.cors_origins
+    assert ["https://app.example/shop" in message for message in policy.ignored] == [True]
+
+
+@pytest.mark.parametrize("save", SAVED_FORMS.values(), ids=SAVED_FORMS)
+def test_the_file_may_be_saved_in_any_form(save) -> None:
+    text = json.dumps({"users": [build_user("a", rules=[{"prefix": "", "actions": ["Read"]}])]}, indent=2)
+    assert is_allowed(parse_access_policy(save(text)).by_common_name["a"], Action.READ, b"", None)
 
 
 def test_a_user_overrides_single_limits() -> None:

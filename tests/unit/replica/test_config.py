@@ -25,6 +25,23 @@ def test_a_flag_wins_over_its_variable() -> None:
     assert (config.http_port, config.admin_port) == (3, 2)
 
 
+def test_sizes_durations_words_and_addresses_have_the_forms_of_all_programs() -> None:
+    flags = "--max-bytes 1Gi --history-bytes 64MB --lease-seconds 1m --drain-seconds 500ms --write-mode leader"
+    flags += " --default-consistency Linearizable --log-level INFO --kafka-tls True --kafka-sasl-mechanism oauthbearer"
+    flags += " --kafka-sasl-username a --kafka-sasl-password-file b --kafka-oauth-token-url login/token"
+    config = parse_config(flags.split(), {"SLKV_REPLICA_LOG": "a:9092, b:9092/store"})
+    assert (config.max_bytes, config.history_bytes) == (1 << 30, 64_000_000)
+    assert (config.lease_seconds, config.drain_seconds) == (60, 0.5)
+    assert (config.write_mode, config.default_consistency) == (WriteMode.LEADER, ConsistencyLevel.LINEARIZABLE)
+    assert (config.log_level, config.kafka_tls, config.kafka_sasl_mechanism) == ("info", True, "OAUTHBEARER")
+    assert (config.log, config.kafka_oauth_token_url) == ("kafka://a:9092, b:9092/store", "https://login/token")
+
+
+def test_a_limit_is_told_in_digits() -> None:
+    with pytest.raises(ConfigError, match=r"must be from 1 to 67108864$"):
+        parse_config(["--log", "memory:", "--value-limit-bytes", "99999999"], {})
+
+
 def test_all_problems_are_told_together() -> None:
     environment = {"SLKV_REPLICA_HTTP_PORT": "70000", "SLKV_REPLICA_WRITE_MODE": "Both"}
     with pytest.raises(ConfigError) as caught:

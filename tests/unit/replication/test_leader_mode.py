@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.leader_view import Role
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.transactions import RequestId
 from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.errors import NoLeader, WaitTimeout
+from sharedlogkv_replica.errors import LogUnavailable, NoLeader, WaitTimeout
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.leader_mode import LeaderSettings
@@ -108,6 +108,25 @@ def test_a_hanging_claim_does_not_delay_linearizable_reads() -> None:
         async with running(LogWithWriter(MemoryBroker(), HangingWriter())) as replica:
             await eventually(lambda: replica.leader_view.role is Role.CANDIDATE)
             assert await replica.read_index(timeout_seconds=1) == 0
+
+    virtual_time.run(main())
+
+
+def test_the_status_has_the_cause_of_a_failed_claim_until_a_claim_succeeds() -> None:
+    async def main() -> None:
+        log = MemoryLog(MemoryBroker())
+        writer = log.fenced_writer()
+        log.fenced_writer = lambda: writer
+
+        async def fail(*_, **__) -> None:
+            raise LogUnavailable("tls.key is empty")
+
+        writer.claim = fail
+        async with running(log) as replica:
+            await eventually(lambda: replica.status()["leader"]["claimFailure"] == "tls.key is empty")
+            del writer.claim
+            assert is_written(await replica.write(put(b"k", b"1")))
+            assert replica.status()["leader"]["claimFailure"] is None
 
     virtual_time.run(main())
 

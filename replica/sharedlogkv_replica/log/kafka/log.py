@@ -27,6 +27,7 @@ from typing import Final
 
 from confluent_kafka import IsolationLevel, Uuid
 
+from sharedlogkv.inputs.addresses import parse_brokers
 from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
@@ -51,8 +52,7 @@ BROKER_TIMEOUT_MS: Final = 2_500
 PRODUCE_VERSION_OF_KAFKA_3_7: Final = 10
 """Newest version of the request Produce that Kafka 3.7 supports (KIP-951)."""
 
-_LOCATION: Final = re.compile(r"kafka://(?P<brokers>[^/]+)/(?P<topic>[A-Za-z0-9._-]{1,249})", re.ASCII)
-_BROKER: Final = re.compile(r"(?P<host>\[[0-9A-Fa-f:.]+\]|[^\[\]:,\s]+):(?P<port>[0-9]{1,5})", re.ASCII)
+_LOCATION: Final = re.compile(r"kafka://(?P<brokers>(?:[^/]|://)+)/(?P<topic>[A-Za-z0-9._-]{1,249})", re.ASCII)
 _URL_ALPHABET: Final = str.maketrans("+/", "-_")
 
 
@@ -63,10 +63,12 @@ class KafkaLocation:
     Attributes:
         bootstrap: addresses of one or more brokers. IPv6 addresses have no brackets.
         topic: name of the topic.
+        protocols: the prefixes of addresses such as `SASL_SSL://kafka:9093`.
     """
 
     bootstrap: Sequence[Address]
     topic: str
+    protocols: frozenset[str] = frozenset()
 
     @property
     def bootstrap_servers(self) -> str:
@@ -90,14 +92,12 @@ def parse_location(url: str) -> KafkaLocation:
             f"the log {url!r} is not of the form kafka://host:port[,host:port...]/topic "
             "(a topic: up to 249 letters, digits, dots, underscores and hyphens)"
         )
-    return KafkaLocation(tuple(_parse_address(url, broker) for broker in match["brokers"].split(",")), match["topic"])
-
-
-def _parse_address(url: str, text: str) -> Address:
-    match = _BROKER.fullmatch(text)
-    if match is None or not 0 < int(match["port"]) < 65_536:
-        raise ConfigError(f"in the log {url!r}, {text!r} is not of the form host:port (an IPv6 host is in brackets)")
-    return Address(match["host"].strip("[]"), int(match["port"]))
+    try:
+        brokers = parse_brokers(match["brokers"])
+    except ValueError as error:
+        raise ConfigError(f"the log {url!r} {error}") from error
+    protocols = frozenset(broker.protocol for broker in brokers if broker.protocol)
+    return KafkaLocation(tuple(Address(broker.host, broker.port) for broker in brokers), match["topic"], protocols)
 
 
 def format_topic_id(topic_id: Uuid | str) -> str:

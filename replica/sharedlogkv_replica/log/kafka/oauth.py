@@ -22,6 +22,8 @@ from urllib.parse import quote_plus, urlencode, urlsplit
 
 import msgspec
 
+from sharedlogkv.inputs.files import create_client_context, read_file
+
 logger = logging.getLogger(__name__)
 
 SOCKET_TIMEOUT_SECONDS: Final = 5.0
@@ -57,7 +59,8 @@ class TokenEndpoint:
         """Return a new token and its lifetime in seconds. This blocks.
 
         Raises:
-            OSError: the CAs can't be read, or the endpoint gives no token.
+            UnusableFile: the file of the CAs can't be used.
+            ConnectionError: the endpoint gives no token.
         """
         status, body = self._post(client_id, secret)
         if status != http.HTTPStatus.OK:
@@ -70,7 +73,8 @@ class TokenEndpoint:
         return response.access_token, response.expires_in
 
     def _post(self, client_id: str, secret: str) -> tuple[int, bytes]:
-        host, context = urlsplit(self.url).netloc, ssl.create_default_context(cafile=self.ca_file)
+        host = urlsplit(self.url).netloc
+        context = create_client_context(None if self.ca_file is None else read_file(self.ca_file))
         basic = base64.b64encode(f"{quote_plus(client_id)}:{quote_plus(secret)}".encode()).decode()
         headers = {
             "Authorization": f"Basic {basic}",

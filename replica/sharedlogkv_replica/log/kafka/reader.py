@@ -37,8 +37,9 @@ from typing import Final
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
 
+from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv_replica.core.records import START, Batch, Position
-from sharedlogkv_replica.errors import LogTruncated, LogUnavailable
+from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.decode import Decoded, decode
 from sharedlogkv_replica.log.kafka.errors import GROUP_ERRORS
@@ -227,13 +228,18 @@ class KafkaReader:
             self._consume()
         except BaseException as error:  # `batches` raises it to its caller
             failure = error
-            logger.warning("reading failed", extra={"topic": self._topic}, exc_info=error)
+            bug = None if isinstance(error, ReplicaError) else error
+            logger.warning("reading failed", extra={"topic": self._topic, "detail": str(error)}, exc_info=bug)
         self._end(failure)
 
     def _consume(self) -> None:
         position = self._position
         while not self._stopping.is_set():
-            position = self._consume_from(position, self._security.read())
+            try:
+                credentials = self._security.read()
+            except UnusableFile as error:
+                raise LogUnavailable(f"the Kafka credentials can't be used: {error}") from error
+            position = self._consume_from(position, credentials)
 
     def _consume_from(self, position: Position, credentials: Credentials) -> Position:
         """Read until the reader is stopped, or needs a new connection. Return the position at which to continue.

@@ -7,12 +7,15 @@ client that works stays: Kafka may not know the new password yet, and reads shou
 
 import re
 import ssl
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
-from functools import cached_property
+from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import Final
 
+from sharedlogkv.inputs.files import Content, UnusableFile, create_client_context, load_key_pair, read_file
+from sharedlogkv.inputs.saved import parse_certificates, parse_password, parse_private_key
+from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint, TokenRenewer
 from sharedlogkv_replica.log.kafka.protocol import FixedToken
 
@@ -34,6 +37,7 @@ Its error codes do not tell: a broker that stops during a handshake causes the s
 class Credentials:
     """Contents of the files at one moment. All texts but the password are PEM.
 
+    `context` has the same certificates for the writers; it is None without TLS.
     Two instances are equal if no file has changed in between.
     """
 
@@ -41,6 +45,7 @@ class Credentials:
     certificate: str | None = field(default=None, repr=False)
     key: str | None = field(default=None, repr=False)
     password: str | None = field(default=None, repr=False)
+    context: ssl.SSLContext | None = field(default=None, repr=False, compare=False)
 
 
 @dataclass(frozen=True)
@@ -54,7 +59,7 @@ class KafkaSecurity:
         key_file: PEM file of the certificate's private key, without a passphrase.
         sasl_mechanism: one of `MECHANISMS`. None connects without SASL.
         sasl_username: SASL user name, or the OAuth client id.
-        sasl_password_file: file of the password, or of the OAuth client secret. One line break at the end is ignored.
+        sasl_password_file: file of the password, or of the OAuth client secret.
         token_endpoint: the source of access tokens for OAUTHBEARER.
     """
 
@@ -82,6 +87,14 @@ class KafkaSecurity:
         if self.token_endpoint and not self.token_endpoint.url.startswith("https://"):
             yield "the URL of the token endpoint must begin with https://"
 
+    def require_protocols(self, protocols: Iterable[str]) -> None:
+        """Raise `ConfigError` if the prefix of a broker, such as `SASL_SSL`, asks for security that is not set up."""
+        for protocol in protocols:
+            if protocol.endswith("SSL") and not self.tls:
+                raise ConfigError(f"the broker's prefix {protocol}:// needs --kafka-tls true")
+            if protocol.startswith("SASL") and self.sasl_mechanism is None:
+                raise ConfigError(f"the broker's prefix {protocol}:// needs --kafka-sasl-mechanism")
+
     @cached_property
     def tokens(self) -> TokenRenewer | None:
         """The access token that all clients share; None without OAUTHBEARER. Each renewal reads the client secret."""
@@ -98,23 +111,27 @@ class KafkaSecurity:
     def read(self) -> Credentials:
         """Return the current contents of the files.
 
+        The reader and the writers use different libraries. Both get their credentials here, so a replica that can
+        read can also write.
+
         Raises:
-            OSError: a file can't be read.
-            ValueError: a file is not text.
+            UnusableFile: a file can't be read, or its content is not valid.
         """
+        ca, certificate, key = _read(self.ca_file), _read(self.certificate_file), _read(self.key_file)
         password = _read(self.sasl_password_file)
         return Credentials(
-            ca=_read(self.ca_file),
-            certificate=_read(self.certificate_file),
-            key=_read(self.key_file),
-            password=None if password is None else password.removesuffix("\n").removesuffix("\r"),
+            ca=None if ca is None else ca.parse(parse_certificates),
+            certificate=None if certificate is None else certificate.parse(parse_certificates),
+            key=None if key is None else key.parse(parse_private_key),
+            password=None if password is None else password.parse(parse_password),
+            context=_build_context(ca, certificate, key) if self.tls else None,
         )
 
     def has_changed_since(self, former: Credentials) -> bool:
-        """Return whether the files differ from `former`. A file that can't be read counts as unchanged."""
+        """Return whether the files differ from `former`. A file that can't be used counts as unchanged."""
         try:
             return self.read() != former
-        except (OSError, ValueError):
+        except UnusableFile:
             return False
 
     def client_properties(self, credentials: Credentials) -> Mapping[str, object]:
@@ -138,32 +155,33 @@ class KafkaSecurity:
         """Return the options for a connection of aiokafka, from the current contents of the files.
 
         Raises:
-            OSError: a file can't be read, or has no valid certificate or key (`ssl.SSLError`), or there is no token.
-            ValueError: a file is not text.
+            UnusableFile: see `read`.
+            ConnectionError: there is no access token.
         """
         if self == PLAINTEXT:
             return {}
         credentials = self.read()
         return {
             "security_protocol": self.protocol,
-            "ssl_context": self._build_context(credentials) if self.tls else None,
+            "ssl_context": credentials.context,
             "sasl_mechanism": self.sasl_mechanism,
             "sasl_plain_username": self.sasl_username,
             "sasl_plain_password": credentials.password,
             "sasl_oauth_token_provider": FixedToken(await self.tokens.get()) if self.tokens else None,
         }
 
-    def _build_context(self, credentials: Credentials) -> ssl.SSLContext:
-        context = ssl.create_default_context(ssl.Purpose.SERVER_AUTH, cadata=credentials.ca)
-        if self.certificate_file is not None:
-            # `load_cert_chain` only accepts files. With an empty password it never asks for a passphrase on the
-            # terminal.
-            context.load_cert_chain(self.certificate_file, self.key_file, password="")
-        return context
-
 
 PLAINTEXT: Final = KafkaSecurity()
 
 
-def _read(path: Path | None) -> str | None:
-    return None if path is None else path.read_text(encoding="utf-8")
+def _read(path: Path | None) -> Content | None:
+    return None if path is None else read_file(path)
+
+
+@lru_cache(maxsize=4)
+def _build_context(ca: Content | None, certificate: Content | None, key: Content | None) -> ssl.SSLContext:
+    """Return the TLS context for these contents. Loading a bundle of CAs is too slow to repeat for each connection."""
+    context = create_client_context(ca)
+    if certificate is not None and key is not None:
+        load_key_pair(context, certificate, key)
+    return context

@@ -68,9 +68,8 @@ async def test_the_log_is_unavailable_if_the_client_cannot_be_created(tmp_path: 
     ca.write_text("no certificate")
     log = KafkaLog(LOCATION, security=KafkaSecurity(tls=True, ca_file=ca))
     for _ in range(2):
-        with pytest.raises(LogUnavailable, match=r"ssl\.ca\.pem") as caught:
+        with pytest.raises(LogUnavailable, match=f"{ca} has no certificate"):
             await read(log)
-        assert isinstance(caught.value.__cause__, KafkaException)
 
 
 @pytest.mark.parametrize("close_fails", [False, True])

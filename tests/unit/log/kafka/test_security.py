@@ -7,6 +7,8 @@ import pytest
 
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, Credentials, KafkaSecurity
+from tests.support.certificates import create_authority, issue
+from tests.support.saved_forms import PEM_FORMS, SAVED_FORMS
 
 FILE = Path("file")
 OAUTH = KafkaSecurity(True, None, None, None, "OAUTHBEARER", "shop", FILE, TokenEndpoint("https://login"))
@@ -50,13 +52,17 @@ def test_a_contradiction_in_the_configuration_is_reported(security: KafkaSecurit
     assert words in told
 
 
-def test_one_line_break_at_the_end_of_a_password_is_ignored(tmp_path: Path) -> None:
-    file = tmp_path / "password"
-    for written in ("secret", "secret\n", "secret\r\n"):
-        file.write_bytes(written.encode())
-        assert sasl(file).read() == Credentials(password="secret")
-    file.write_text(" secret \n\n")
-    assert sasl(file).read().password == " secret \n"
+@pytest.mark.parametrize("form", PEM_FORMS)
+def test_the_credentials_are_the_same_for_every_saved_form(tmp_path: Path, form: str) -> None:
+    ca = create_authority()
+    client = issue(ca)
+    files = [tmp_path / name for name in ("ca", "certificate", "key", "password")]
+    for file, text in zip(files, (ca.pem, client.pem, client.key_pem), strict=False):
+        file.write_bytes(PEM_FORMS[form](text))
+    files[3].write_bytes(SAVED_FORMS.get(form, str.encode)(" secret "))
+    credentials = KafkaSecurity(True, *files[:3], "PLAIN", "alice", files[3]).read()
+    assert credentials == Credentials(ca.pem, client.pem, client.key_pem, " secret ")
+    assert len(credentials.context.get_ca_certs()) == 1
 
 
 def test_a_changed_file_is_noticed_and_an_unreadable_file_counts_as_unchanged(tmp_path: Path) -> None:
@@ -86,6 +92,7 @@ async def test_a_plain_connection_needs_no_properties_and_no_options() -> None:
 @pytest.mark.asyncio
 async def test_a_key_with_a_passphrase_is_an_error_and_does_not_ask_on_the_terminal(tmp_path: Path) -> None:
     encrypted = tmp_path / "both.pem"
-    encrypted.write_text("-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n")
-    with pytest.raises(OSError, match="SSL"):
+    key = "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n"
+    encrypted.write_text(issue(None).pem + key)
+    with pytest.raises(OSError, match=f"{encrypted} has a private key with a passphrase"):
         await KafkaSecurity(tls=True, certificate_file=encrypted, key_file=encrypted).connection_options()

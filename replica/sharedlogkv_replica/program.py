@@ -1,0 +1,57 @@
+"""Program `sharedlogkv-replica`: reads the configuration, and runs the replica until it is told to stop."""
+
+import gc
+import logging
+import resource
+import sys
+from collections.abc import Coroutine, Mapping, Sequence
+from typing import Final
+
+import uvloop
+
+from sharedlogkv_replica import legacy
+from sharedlogkv_replica.app import App
+from sharedlogkv_replica.config import find_unknown_variables, parse_config
+from sharedlogkv_replica.errors import ConfigError
+from sharedlogkv_replica.json_logs import configure_logging
+
+logger = logging.getLogger(__name__)
+
+GARBAGE_OBJECTS: Final = 50_000
+"""Number of new objects that start a garbage collection, which takes two or three milliseconds. A thousand writes in
+progress are ten thousand objects. With Python's default of 700, the collector would scan them repeatedly and find no
+garbage."""
+
+
+def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
+    """Run the program. Return the exit status: 0 after a graceful stop, 1 after a failure, 2 for invalid settings."""
+    try:
+        settings = legacy.translate_settings(arguments, environment)
+        config = parse_config(settings.arguments, settings.environment)
+        configure_logging(config.log_level)
+        legacy.migrate_log(config.log)
+        app = App(config)
+    except ConfigError as error:
+        print(f"sharedlogkv-replica: the configuration can't be used:\n{error}", file=sys.stderr)
+        return 2
+    if config.access_file is None:
+        logger.warning("everyone who reaches this replica may read and write all keys; set --access-file")
+    for deprecated, successor in settings.replaced.items():
+        legacy.warn_once(deprecated, successor)
+    if unknown := find_unknown_variables(settings.environment):
+        logger.warning("unknown environment variables are ignored", extra={"variables": unknown})
+    try:
+        run_event_loop(app.run())
+    except OSError as error:
+        logger.error("can't listen", extra={"detail": str(error)})  # noqa: TRY400 # the text names the address
+        return 1
+    return 0
+
+
+def run_event_loop(main: Coroutine[None, None, None]) -> None:
+    """Run `main` in a process that is tuned for a replica."""
+    # Each connection is an open file, and many systems start programs with a soft limit of 1,024.
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    gc.set_threshold(GARBAGE_OBJECTS, 20, 20)
+    uvloop.run(main)
