@@ -6,10 +6,12 @@ import subprocess
 from collections.abc import Callable
 from pathlib import Path
 
+import pytest
+
 from tests.support.cluster.store import Store
 from tests.support.replica.cli import build_environ, list_examples, run_in_one_shell
 from tests.support.waiting import wait_until
-from tools.commands import run
+from tools.commands import CommandFailed, run
 
 
 def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
@@ -37,9 +39,12 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     context = cluster.kubectl("config", "current-context").strip()
     options = (f"--kubeconfig={cluster.environment.kubeconfig}", f"--context={context}", "-n", namespace)
     plugin, environ = ("kubectl", "slkv", *options), build_environ(KUBECONFIG="/dev/null")
-    report = json.loads(run(*plugin, "status", "settings", "--as=viewer", "-o", "json", environ=environ))
+    report = json.loads(run(*plugin, "status", "slkv/settings", "--as=viewer", "-o", "json", environ=environ))
     assert [(replica["ready"], replica["memoryBytes"]) for replica in report["replicas"]] == [(True, None)] * 2
     assert ['secrets "settings-admin" is forbidden' in gap for gap in report["gaps"]] == [True]
+    assert run(*plugin, environ=environ).split()[4:7] == ["settings", "2/2", "Serving"]
+    with pytest.raises(CommandFailed, match=f"the stores in the namespace {namespace} are: settings"):
+        run(*plugin, "get", environ=environ)
 
     events, notes = tmp_path / "events", tmp_path / "notes"
     with (

@@ -9,7 +9,10 @@ from typing import NoReturn
 
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.completion import show_completion_script
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.serve import serve
+from sharedlogkv.dependencies import explain_missing_package
 
 
 class _Signalled(KeyboardInterrupt):
@@ -47,12 +50,15 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     """Run a command line, and return its exit status. `--help` and wrong arguments raise SystemExit."""
     arguments = parse_arguments(words, environ, is_plugin=is_plugin)
     try:
-        from sharedlogkv.cli.dispatch import run_command  # noqa: PLC0415 -- `--help` need not wait for aiohttp
-    except ModuleNotFoundError as error:
-        streams.note(f"the module {error.name} is missing; install the package as 'sharedlogkv[client]'")
-        return ExitStatus.FAILED
-    try:
-        run_command(arguments, environ, is_plugin=is_plugin)
+        with explain_missing_package("slkv"):
+            if arguments.command == "serve":
+                serve(port=arguments.port, log=arguments.log)
+            elif arguments.command == "completion":
+                show_completion_script(arguments.shell)
+            else:
+                from sharedlogkv.cli.dispatch import run_command  # noqa: PLC0415 -- only these commands need aiohttp
+
+                run_command(arguments, environ, is_plugin=is_plugin)
     except CommandFailed as error:
         streams.note(str(error))
         return error.status

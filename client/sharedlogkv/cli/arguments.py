@@ -1,11 +1,16 @@
 """The command line. In `kubectl slkv`, each command takes the store's name as its first argument."""
 
 import argparse
-import math
 import os
-import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final
+from typing import Any, Final, NoReturn, TypeVar
+
+from sharedlogkv import __version__
+from sharedlogkv.cli import completion, serve
+from sharedlogkv.cli.text import escape_text
+from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_word
+
+_T = TypeVar("_T")
 
 DEFAULT_TIMEOUT_SECONDS: Final = 20.0
 """One attempt gets a third of this. A replica's write timeout is shorter, so the replica's error arrives in time."""
@@ -25,7 +30,11 @@ _CREDENTIAL_FILES: Final = {
     "cert-file": ("SLKV_CERT_FILE", "PEM file with a client certificate"),
     "key-file": ("SLKV_KEY_FILE", "PEM file with the key of the client certificate"),
 }
-_UNIT_SECONDS: Final = {"": 1, "s": 1, "m": 60, "h": 3600, "d": 86400}
+_DATA_COMMANDS: Final = (
+    *("get", "put", "del", "ls", "txn", "watch", "history"),
+    *(f"lease {verb}" for verb in ("grant", "keepalive", "show", "revoke", "ls")),
+)
+_KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
 _EXIT_STATUSES: Final = (
     "Exit statuses: 0 success, 1 other error, 2 wrong usage, 3 key or lease not found, 4 condition failed, "
     "5 access denied, 6 unavailable, 7 outcome of a write unknown, 8 history gone."
@@ -35,37 +44,51 @@ _EXIT_STATUSES: Final = (
 def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool) -> argparse.Namespace:
     """Return the arguments. `command` is the name of the command, such as `get` or `lease grant`.
 
+    If `kubectl slkv` gets no name of a store, `store` is None, and `command` is the command or an empty text.
+
     `kubectl slkv` ignores the environment variables, because they may hold the credentials of another store.
     """
     defaults: dict[str, object] = {"output": "text", "timeout_seconds": None}
     for option, (variable, _) in _CREDENTIAL_FILES.items():
         defaults[option.replace("-", "_")] = None if is_plugin else environ.get(variable) or None
     defaults |= dict.fromkeys(["namespace", *KUBECTL_OPTIONS]) if is_plugin else {"url": environ.get("SLKV_URL")}
-    arguments = _build_parser(is_plugin=is_plugin).parse_args(words, argparse.Namespace(**defaults))
+    parser = _build_parser(is_plugin=is_plugin)
+    completion.complete_if_asked(parser, environ)
+    arguments = _parse_without_store(words, defaults) if is_plugin else None
+    if arguments is None:
+        arguments = parser.parse_args(words, argparse.Namespace(**defaults))
     if arguments.timeout_seconds is None:
         is_probe = arguments.command == "status" and not is_plugin
         arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS
     return arguments
 
 
+def _parse_without_store(words: Sequence[str], defaults: Mapping[str, object]) -> argparse.Namespace | None:
+    """Return the arguments of `kubectl slkv` if they are only common options and a command. Otherwise return None."""
+    arguments, rest = _build_common_options(is_plugin=True).parse_known_args(words, argparse.Namespace(**defaults))
+    arguments.command, arguments.store = " ".join(rest), None
+    return arguments if arguments.command in ("", "status", *_DATA_COMMANDS) else None
+
+
 def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
     """Return the parser of `slkv` or of `kubectl slkv`."""
     common = _build_common_options(is_plugin=is_plugin)
     source = "the store's resource and its admin Secret" if is_plugin else "SLKV_URL, SLKV_TOKEN and SLKV_CA_FILE"
+    hint = "Without a store's name, it lists the stores." if is_plugin else "`slkv serve` starts a store to try."
     parser = _Parser(
         prog="kubectl slkv" if is_plugin else "slkv",
-        description=f"Read, write and inspect a SharedLogKV store. Address and credentials come from {source}.",
+        description=f"Read, write and inspect a SharedLogKV store. Address and credentials come from {source}. {hint}",
         epilog=_EXIT_STATUSES,
         parents=[common],
     )
-    parser.add_argument("--version", action=_ShowVersion, nargs=0, help="show the version and exit")
+    parser.add_argument("--version", action="version", version=f"slkv {__version__}")
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True, prog=parser.prog)
 
     def add(group: Any, name: str, summary: str, *add_arguments: Callable[[argparse.ArgumentParser], None]) -> None:
         command = group.add_parser(name.rsplit(maxsplit=1)[-1], help=summary, description=summary, parents=[common])
         command.set_defaults(command=name)
         if is_plugin:
-            command.add_argument("store", metavar="STORE", help="name of the SharedLogKV resource")
+            command.add_argument("store", metavar="STORE", type=_parse_store, help="the resource: NAME or slkv/NAME")
         for add_argument in add_arguments:
             add_argument(command)
 
@@ -84,7 +107,25 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
     add(leases, "lease revoke", "end a lease, and delete its keys", _add_lease_id)
     add(leases, "lease ls", "list your leases")
     add(commands, "status", "show the store's state, and what to do" if is_plugin else "show whether each URL serves")
+    if not is_plugin:
+        _add_local_commands(commands)
     return parser
+
+
+def _add_local_commands(commands: Any) -> None:
+    """Add the commands that connect to no store."""
+    summary = "run a store on this machine until Ctrl-C"
+    command = commands.add_parser("serve", help=summary, description=summary)
+    command.set_defaults(command="serve")
+    summary = f"port on {serve.HOST}; 0 picks a free port (default: %(default)s)"
+    command.add_argument("--port", type=_parse_port, default=serve.DEFAULT_PORT, help=summary)
+    summary = "file with the data, or `memory:` for no file (default: %(default)s)"
+    command.add_argument("--log", metavar="FILE", default=serve.DEFAULT_LOG, help=summary)
+
+    summary = "print the script for a shell's completion"
+    command = commands.add_parser("completion", help=summary, description=f"{summary}: source <(slkv completion bash)")
+    command.set_defaults(command="completion")
+    command.add_argument("shell", **_one_of(*completion.SHELLS))
 
 
 class _Parser(argparse.ArgumentParser):
@@ -92,6 +133,10 @@ class _Parser(argparse.ArgumentParser):
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(allow_abbrev=False, **settings)
+
+    def error(self, message: str) -> NoReturn:
+        """End with a message that is safe for a terminal. argparse quotes surplus arguments as they are."""
+        super().error(escape_text(message))
 
     def _match_arguments_partial(self, actions: Sequence[argparse.Action], arg_strings_pattern: str) -> list[int]:
         """Let an optional positional argument follow an option, as in `put KEY --ttl 5 VALUE`.
@@ -105,14 +150,6 @@ class _Parser(argparse.ArgumentParser):
         return counts
 
 
-class _ShowVersion(argparse.Action):
-    def __call__(self, parser: argparse.ArgumentParser, *_arguments: object, **_settings: object) -> None:
-        from importlib.metadata import version  # noqa: PLC0415 -- a slow import that only this option needs
-
-        print(f"slkv {version('sharedlogkv')}")
-        parser.exit()
-
-
 def _build_common_options(*, is_plugin: bool) -> _Parser:
     """Return the options that may stand before or after a command.
 
@@ -120,15 +157,16 @@ def _build_common_options(*, is_plugin: bool) -> _Parser:
     """
     parser = _Parser(add_help=False, argument_default=argparse.SUPPRESS)
     add = parser.add_argument_group("options of all commands").add_argument
-    add("-o", "--output", choices=("text", "json"), help="format of the output (default: text)")
-    summary = f"time for one request with its retries (default: {DEFAULT_TIMEOUT_SECONDS:g})"
-    add("--timeout", dest="timeout_seconds", metavar="SECONDS", type=_parse_timeout, help=summary)
+    add("-o", "--output", **_one_of("text", "json"), help="format of the output (default: text)")
+    summary = f"time for one request with its retries (default: {DEFAULT_TIMEOUT_SECONDS:g}s)"
+    add("--timeout", dest="timeout_seconds", metavar="DURATION", type=_parse_timeout, help=summary)
     if is_plugin:
         add("-n", "--namespace", help="the store's namespace")
         for option, summary in KUBECTL_OPTIONS.items():
             add(f"--{option}", help=summary)
     else:
-        add("--url", help="the store's URL, or several separated by commas (default: $SLKV_URL)")
+        summary = f"the store's URL, or several with commas (default: $SLKV_URL, or {serve.HOST}:{serve.DEFAULT_PORT})"
+        add("--url", help=summary)
     for option, (variable, summary) in _CREDENTIAL_FILES.items():
         add(f"--{option}", metavar="FILE", help=summary if is_plugin else f"{summary} (default: ${variable})")
     return parser
@@ -144,7 +182,7 @@ def _add_revision(command: argparse.ArgumentParser) -> None:
 
 def _add_consistency(command: argparse.ArgumentParser) -> None:
     summary = "default: linearizable, or the store's default if it is read-only"
-    command.add_argument("--consistency", choices=("eventual", "bounded", "linearizable"), help=summary)
+    command.add_argument("--consistency", **_one_of("eventual", "bounded", "linearizable"), help=summary)
 
 
 def _add_put(command: argparse.ArgumentParser) -> None:
@@ -153,7 +191,7 @@ def _add_put(command: argparse.ArgumentParser) -> None:
     add("--if-version", metavar="VERSION", type=_parse_positive, help="write only if the key has this version")
     add("--if-absent", dest="if_version", action="store_const", const=0, help="write only if the key does not exist")
     add = command.add_mutually_exclusive_group().add_argument
-    add("--ttl", dest="ttl_seconds", metavar="TTL", type=_parse_ttl, help="delete the key after this time: 90, 5m, 2h")
+    add("--ttl", dest="ttl_seconds", metavar="TTL", type=_parse_ttl, help="delete the key after this time: 90, 1h30m")
     add("--lease", metavar="ID", help="delete the key when this lease ends")
 
 
@@ -190,7 +228,7 @@ def _add_watch(command: argparse.ArgumentParser) -> None:
 
 
 def _add_ttl(command: argparse.ArgumentParser) -> None:
-    command.add_argument("ttl_seconds", metavar="TTL", type=_parse_ttl, help="time to live: 90, 5m, 2h")
+    command.add_argument("ttl_seconds", metavar="TTL", type=_parse_ttl, help="time to live: 90, 1h30m")
 
 
 def _add_lease_id(command: argparse.ArgumentParser) -> None:
@@ -218,18 +256,38 @@ def _parse_positive(text: str) -> int:
     return _parse_number(text, minimum=1)
 
 
+def _parse_port(text: str) -> int:
+    if _parse_number(text) > 65535:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a port from 0 to 65535")
+    return int(text)
+
+
+def _parse_store(text: str) -> str:
+    """Return the name in `NAME`, or in `KIND/NAME` as kubectl prints and accepts it."""
+    kind, _, name = text.rpartition("/")
+    if not name or (kind and kind.lower().partition(".")[0] not in _KIND_NAMES):
+        raise argparse.ArgumentTypeError(f"{text!r} is neither NAME nor slkv/NAME; pass a namespace with -n")
+    return name
+
+
 def _parse_ttl(text: str) -> int:
-    match = re.fullmatch(r"(\d+)([smhd]?)", text)
-    if match is None:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a time such as 90, 90s, 5m, 2h or 7d")
-    return int(match[1]) * _UNIT_SECONDS[match[2]]
+    return _convert(text, parse_whole_seconds)
 
 
 def _parse_timeout(text: str) -> float:
-    try:
-        seconds = float(text.removesuffix("s"))
-    except ValueError:
-        seconds = 0
-    if not 0 < seconds < math.inf:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a number of seconds above 0")
+    seconds = _convert(text, parse_seconds)
+    if not seconds:
+        raise argparse.ArgumentTypeError(f"{text!r} must be above 0")
     return seconds
+
+
+def _one_of(*words: str) -> dict[str, Any]:
+    """Return the settings of an argument that is one of `words`, in any letter case."""
+    return {"choices": words, "type": lambda text: _convert(text, lambda text: parse_word(text, words))}
+
+
+def _convert(text: str, parse: Callable[[str], _T]) -> _T:
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{text!r} {error}") from error

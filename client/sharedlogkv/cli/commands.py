@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from typing import Final, TypeVar
 
 from sharedlogkv.cli import results, streams
+from sharedlogkv.cli.endpoint_status import UNUSED_PREFIX
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.text import escape_text, format_table
 from sharedlogkv.client import Consistency, Delete, Refused, ResultsLost, Store, Unavailable, Watch
@@ -39,8 +40,19 @@ async def _read_with_consistency(arguments: Namespace, read: Callable[[Consisten
     return await read(None)
 
 
+async def _require_revision(store: Store, arguments: Namespace, revision: int | str | None) -> None:
+    """Fail at once if the store has not reached a revision. The read itself would wait for it until the timeout."""
+    if not isinstance(revision, int) or arguments.consistency not in (None, "linearizable"):
+        return
+    now = await _read_with_consistency(arguments, lambda level: store.list(UNUSED_PREFIX, limit=1, consistency=level))
+    if now.revision < revision:
+        message = f"the store has not reached revision {revision}; it is at revision {now.revision}"
+        raise CommandFailed(message, ExitStatus.UNAVAILABLE)
+
+
 async def _get(store: Store, arguments: Namespace) -> None:
     key = arguments.key
+    await _require_revision(store, arguments, arguments.revision)
     item = await _read_with_consistency(
         arguments, lambda level: store.get(key, consistency=level, revision=arguments.revision)
     )
@@ -82,6 +94,7 @@ async def _delete(store: Store, arguments: Namespace) -> None:
 
 async def _list(store: Store, arguments: Namespace) -> None:
     bounds = {"start": arguments.start, "end": arguments.end, "limit": arguments.limit, "revision": arguments.revision}
+    await _require_revision(store, arguments, arguments.revision)
     snapshot = await _read_with_consistency(
         arguments, lambda level: store.list(arguments.prefix, consistency=level, **bounds)
     )
@@ -117,6 +130,7 @@ async def _start_watch(
     store: Store, arguments: Namespace, *, after: int | str | None, previous: bool = False, progress: bool = False
 ) -> AsyncIterator[Watch]:
     prefix, key = (arguments.key or "", None) if arguments.prefix else ("", arguments.key)
+    await _require_revision(store, arguments, after)
     async with contextlib.AsyncExitStack() as stack:
 
         async def start(level: Consistency | None) -> Watch:

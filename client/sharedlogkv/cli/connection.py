@@ -2,15 +2,18 @@
 
 import argparse
 import functools
-import re
+import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Final
 
 from sharedlogkv import client
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.serve import require_local_store
+from sharedlogkv.inputs.addresses import split_list
+from sharedlogkv.inputs.saved import parse_token
+from sharedlogkv.inputs.typed import parse_path
 
 _STATUSES: Final[Mapping[type[client.StoreError], ExitStatus]] = {
     client.LeaseNotFound: ExitStatus.NOT_FOUND,
@@ -34,6 +37,7 @@ class Connection:
     key_file: str | None
     timeout_seconds: float
     server_name: str | None = None
+    ca: str | None = None
 
     def build_store(self) -> client.Store:
         """Return a client that is not open yet.
@@ -46,27 +50,26 @@ class Connection:
                 self.urls,
                 bearer_token=self.bearer_token,
                 ca_file=self.ca_file,
+                ca=self.ca,
                 cert_file=self.cert_file,
                 key_file=self.key_file,
                 server_name=self.server_name,
                 timeout_seconds=self.timeout_seconds,
             )
-        except OSError as error:
-            files = " or ".join(filter(None, (self.ca_file, self.cert_file, self.key_file)))
-            raise CommandFailed(f"can't load {files} as PEM: {error.strerror}", ExitStatus.USAGE) from error
-        except ValueError as error:
+        except (OSError, ValueError) as error:
             raise CommandFailed(str(error), ExitStatus.USAGE) from error
 
 
 def parse_connection(arguments: argparse.Namespace, environ: Mapping[str, str]) -> Connection:
-    """Return the connection of `slkv`. A token file takes precedence over SLKV_TOKEN."""
-    urls = (arguments.url or "").replace(",", " ").split()
-    if not urls:
-        raise CommandFailed("the store's URL is missing; set SLKV_URL, or use --url", ExitStatus.USAGE)
-    token = build_token_reader(arguments.token_file) or _check_token(environ.get("SLKV_TOKEN", ""), "SLKV_TOKEN")
-    return Connection(
-        urls, token, arguments.ca_file, arguments.cert_file, arguments.key_file, arguments.timeout_seconds
+    """Return the connection of `slkv`. A file takes precedence over SLKV_TOKEN and SLKV_CA."""
+    if arguments.url is not None and not split_list(arguments.url):  # as in `--url "$UNSET"`
+        raise CommandFailed("the store's URL is empty; check --url and SLKV_URL", ExitStatus.USAGE)
+    urls = split_list(arguments.url or require_local_store())
+    token = build_token_reader(arguments.token_file) or _parse_token(
+        os.fsencode(environ.get("SLKV_TOKEN", "")), "SLKV_TOKEN"
     )
+    files = arguments.ca_file, arguments.cert_file, arguments.key_file
+    return Connection(urls, token, *files, arguments.timeout_seconds, ca=environ.get("SLKV_CA"))
 
 
 def build_token_reader(path: str | None) -> Callable[[], str] | None:
@@ -76,17 +79,22 @@ def build_token_reader(path: str | None) -> Callable[[], str] | None:
     """
     if path is None:
         return None
+    note_once = functools.cache(streams.note)
 
     def read() -> str:
-        return _check_token(streams.read_input(path, what="the token").decode(errors="replace"), path)
+        token = _parse_token(streams.read_input(path, what="the token"), path)
+        if not token:
+            note_once(f"the token file {path} is empty, so no token is sent")
+        return token
 
-    return read if Path(path).is_file() else functools.cache(read)
+    return read if parse_path(path).is_file() else functools.cache(read)
 
 
-def _check_token(text: str, source: str) -> str:
-    if not re.fullmatch(r"[!-~]*", text.strip()):
-        raise CommandFailed(f"{source} must contain only the token: one word of ASCII characters", ExitStatus.USAGE)
-    return text.strip()
+def _parse_token(content: bytes, source: str) -> str:
+    try:
+        return parse_token(content)
+    except ValueError as error:
+        raise CommandFailed(f"{source} {error}", ExitStatus.USAGE) from error
 
 
 def translate_error(error: client.StoreError) -> CommandFailed:

@@ -11,6 +11,7 @@ from sharedlogkv.cli.connection import parse_connection, translate_error
 from sharedlogkv.cli.endpoint_status import show_endpoints
 from sharedlogkv.cli.plugin.discovery import connect
 from sharedlogkv.cli.plugin.status import show_store
+from sharedlogkv.cli.plugin.store_list import show_stores
 from sharedlogkv.cli.transaction_input import parse_transaction
 from sharedlogkv.client import StoreError
 
@@ -21,14 +22,23 @@ def run_command(arguments: argparse.Namespace, environ: Mapping[str, str], *, is
     Raises:
         CommandFailed: the exit status is not 0.
     """
-    if arguments.command == "put" and arguments.value is None:
-        arguments.value = streams.read_input(None, what="the value")
-    elif arguments.command == "txn":
-        arguments.transaction = parse_transaction(streams.read_input(arguments.file, what="the transaction"))
+    if is_plugin and arguments.store is None:
+        asyncio.run(show_stores(arguments))
+        return
+    _read_input(arguments)
     try:
         asyncio.run(_run(arguments, environ, is_plugin=is_plugin))
     except StoreError as error:
         raise translate_error(error) from error
+
+
+def _read_input(arguments: argparse.Namespace) -> None:
+    if arguments.command == "put" and arguments.value is None:
+        arguments.value = streams.read_input(None, what="the value")
+    elif arguments.command == "put" and arguments.value == b"-" and streams.has_redirected_input():
+        streams.note("the value is the character '-'; to store standard input, leave out VALUE")
+    elif arguments.command == "txn":
+        arguments.transaction = parse_transaction(streams.read_input(arguments.file, what="the transaction"))
 
 
 async def _run(arguments: argparse.Namespace, environ: Mapping[str, str], *, is_plugin: bool) -> None:

@@ -12,7 +12,7 @@ from sharedlogkv.cli.text import format_lag, format_table
 from sharedlogkv.client import StoreError
 from sharedlogkv.client.model import parse_token
 
-_UNUSED_PREFIX: Final = b"\xff\xff\xff\xff"
+UNUSED_PREFIX: Final = b"\xff\xff\xff\xff"
 """A prefix that is unlikely to have keys. Listing it transfers no values, and needs `read` on any one prefix."""
 
 
@@ -41,9 +41,9 @@ async def _probe(connection: Connection, url: str) -> tuple[dict[str, Any], Comm
     state, failure = "Failed", None
     async with dataclasses.replace(connection, urls=[url]).build_store() as store:
         try:
-            await store.list(_UNUSED_PREFIX, limit=1, consistency="eventual")
+            await store.list(UNUSED_PREFIX, limit=1, consistency="eventual")
             state = "Stale"
-            await store.list(_UNUSED_PREFIX, limit=1, consistency="linearizable")
+            await store.list(UNUSED_PREFIX, limit=1, consistency="linearizable")
             state = "Serving"
         except StoreError as error:
             if error.code == "consistency-unavailable":

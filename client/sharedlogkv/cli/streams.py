@@ -3,13 +3,17 @@
 import json
 import logging
 import os
+import stat
 import sys
 from collections.abc import Iterable
-from pathlib import Path
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.text import escape_text
+from sharedlogkv.inputs.typed import parse_path
+
+INPUT_LIMIT_BYTES: Final = 65 << 20
+"""More than the largest value or transaction that a replica can be set to accept."""
 
 _STDIN_FD: Final = 0
 _STDOUT_FD: Final = 1
@@ -17,16 +21,27 @@ _STDOUT_FD: Final = 1
 
 def read_input(path: str | None, *, what: str) -> bytes:
     """Return the content of a file, or of standard input if `path` is None or `-`."""
+    is_file = path is not None and path != "-"
+    source = path if is_file else "standard input"
+    if not is_file and os.isatty(_STDIN_FD):
+        note(f"type {what}, and end it with Ctrl-D")
     try:
-        if path is not None and path != "-":
-            return Path(path).read_bytes()
-        if os.isatty(_STDIN_FD):
-            note(f"type {what}, and end it with Ctrl-D")
-        with open(_STDIN_FD, "rb", closefd=False) as stream:
-            return stream.read()
+        with open(parse_path(str(path)) if is_file else _STDIN_FD, "rb", closefd=is_file) as stream:
+            content = stream.read(INPUT_LIMIT_BYTES + 1)
     except OSError as error:
-        source = path or "standard input"
         raise CommandFailed(f"can't read {what} from {source}: {error.strerror}", ExitStatus.USAGE) from error
+    if len(content) > INPUT_LIMIT_BYTES:
+        message = f"{what} from {source} is larger than {INPUT_LIMIT_BYTES >> 20} MiB, which no store accepts"
+        raise CommandFailed(message, ExitStatus.USAGE)
+    return content
+
+
+def has_redirected_input() -> bool:
+    """Return True if standard input is a pipe or a file, and not a terminal or /dev/null."""
+    try:
+        return not stat.S_ISCHR(os.fstat(_STDIN_FD).st_mode)
+    except OSError:  # it is closed
+        return False
 
 
 def is_terminal() -> bool:

@@ -93,8 +93,8 @@ _CLASSES: Final[Mapping[str, type[StoreError]]] = {
 }
 
 
-def build_error(status: int, problem: Mapping[str, Any]) -> StoreError:
-    """Return the error for an HTTP status and its problem document, which is empty if a proxy has answered."""
+def build_error(status: int, problem: Mapping[str, Any], *, text: str = "") -> StoreError:
+    """Return the error for an HTTP status and its problem document. A proxy or a TLS port may send `text` instead."""
     code = str(problem.get("type", "")).rpartition("/")[2]
     if code in _CLASSES:
         error_class = _CLASSES[code]
@@ -105,5 +105,6 @@ def build_error(status: int, problem: Mapping[str, Any]) -> StoreError:
     else:
         error_class = Refused
     if not code:
-        return error_class(f"HTTP status {status} without a problem document; check the URL and any proxy")
+        answer = f"with the text {text!r}" if text else "without a problem document"
+        return error_class(f"HTTP status {status} {answer}; check the URL and any proxy")
     return error_class(f"{code}: {problem.get('detail') or problem.get('title')}", problem)

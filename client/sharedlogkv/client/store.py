@@ -5,7 +5,7 @@ import os
 import ssl
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
-from typing import Final, Self
+from typing import Final, Self, TypeAlias
 
 from sharedlogkv.client.errors import HistoryGone, Refused, Unavailable, Unsupported
 from sharedlogkv.client.leases import Leases
@@ -21,6 +21,11 @@ from sharedlogkv.client.transactions import (
 )
 from sharedlogkv.client.transport import Request, Transport, percent_encode
 from sharedlogkv.client.watch import Watch
+from sharedlogkv.inputs.addresses import complete_store_url, split_list
+from sharedlogkv.inputs.files import Content, create_client_context, load_key_pair, read_file
+from sharedlogkv.inputs.typed import parse_path
+
+_Path: TypeAlias = str | os.PathLike[str]
 
 PAGE_ITEMS: Final = 1000
 """The largest page that a replica serves."""
@@ -35,10 +40,12 @@ class Store:
     Every read reflects all earlier reads and writes of this object, at any replica (session consistency).
 
     Args:
-        urls: the URL of the store's Service, or the URLs of several replicas.
+        urls: the URL of the store's Service, or the URLs of several replicas. Without a scheme, `http` is used; `https`
+            if a CA or a certificate is given, or a token for a store on another machine.
         bearer_token: the secret of a user or a service account. A function is called for each request, so
             `Path(...).read_text` follows a file that is renewed.
         ca_file: PEM file with the CAs to trust, instead of the system's CAs.
+        ca: the same as text, instead of `ca_file`.
         cert_file: PEM file with a client certificate.
         key_file: PEM file with the key of the client certificate, unless `cert_file` contains it.
         server_name: the name that the store's certificate must have, if the URL leads through a tunnel.
@@ -46,6 +53,10 @@ class Store:
 
     Attributes:
         leases: the operations on leases.
+
+    Raises:
+        OSError: a file can't be used. The message has its name and the cause.
+        ValueError: another argument is not valid.
     """
 
     def __init__(
@@ -53,9 +64,10 @@ class Store:
         urls: str | Sequence[str],
         *,
         bearer_token: str | Callable[[], str] | None = None,
-        ca_file: str | os.PathLike[str] | None = None,
-        cert_file: str | os.PathLike[str] | None = None,
-        key_file: str | os.PathLike[str] | None = None,
+        ca_file: _Path | None = None,
+        ca: str | None = None,
+        cert_file: _Path | None = None,
+        key_file: _Path | None = None,
         server_name: str | None = None,
         timeout_seconds: float = 20.0,
     ) -> None:
@@ -63,13 +75,12 @@ class Store:
             raise ValueError("key_file is given without cert_file; a client certificate needs both")
         if timeout_seconds <= 0:
             raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be greater than 0")
-        tls = None
-        if ca_file is not None or cert_file is not None:
-            tls = ssl.create_default_context(cafile=ca_file)
-            if cert_file is not None:
-                tls.load_cert_chain(cert_file, key_file)
+        tls = _build_tls_context(ca, ca_file, cert_file, key_file)
         self._transport = Transport(
-            [urls] if isinstance(urls, str) else urls,
+            [
+                complete_store_url(url, has_tls_files=tls is not None, has_token=bool(bearer_token))
+                for url in ([urls] if isinstance(urls, str) else urls)
+            ],
             bearer_token=bearer_token,
             tls=tls,
             server_name=server_name,
@@ -77,6 +88,14 @@ class Store:
         )
         self._accepts_idempotency_keys = True
         self.leases = Leases(self._transport)
+
+    @classmethod
+    def from_environment(cls, *, timeout_seconds: float = 20.0) -> Self:
+        """Return a client for `SLKV_URL`, `SLKV_TOKEN` and `SLKV_CA`, which a pod gets from a user's Secret."""
+        urls, token, ca = (os.environ.get(name) for name in ("SLKV_URL", "SLKV_TOKEN", "SLKV_CA"))
+        if not urls:
+            raise ValueError("SLKV_URL is not set; in a pod, name the user's Secret in envFrom")
+        return cls(split_list(urls), bearer_token=token, ca=ca, timeout_seconds=timeout_seconds)
 
     async def __aenter__(self) -> Self:
         self._transport.open()
@@ -293,6 +312,20 @@ class Store:
             lambda: self.watch(prefix, progress=True, progress_seconds=progress_seconds),
             lambda: self.list(prefix),
         )
+
+
+def _build_tls_context(
+    ca: str | None, ca_file: _Path | None, cert_file: _Path | None, key_file: _Path | None
+) -> ssl.SSLContext | None:
+    if not ca and ca_file is None and cert_file is None:
+        return None
+    authorities = Content("the CA (SLKV_CA)", ca.encode(errors="replace")) if ca else None
+    context = create_client_context(read_file(parse_path(ca_file)) if ca_file else authorities)
+    if cert_file is not None:
+        chain = read_file(parse_path(cert_file))
+        key = chain if key_file is None else read_file(parse_path(key_file))
+        load_key_pair(context, chain, key, may_ask_passphrase=True)
+    return context
 
 
 def _key_path(key: str | bytes) -> str:

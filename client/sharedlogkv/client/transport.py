@@ -6,6 +6,7 @@ import io
 import json
 import logging
 import random
+import re
 import ssl
 import time
 import uuid
@@ -22,10 +23,12 @@ from sharedlogkv.client.errors import (
     ConditionFailed,
     OutcomeUnknown,
     Refused,
+    StoreError,
     Unavailable,
     build_error,
 )
 from sharedlogkv.client.model import Json, parse_token, to_bytes
+from sharedlogkv.inputs.saved import to_utf8
 
 logger: Final = logging.getLogger("sharedlogkv.client")
 
@@ -40,6 +43,10 @@ RESERVED_FRACTION: Final = 0.05
 
 LARGE_BODY_BYTES: Final = 1 << 20
 """A larger body is streamed after `100 Continue`. Otherwise a refusal could break the upload, and be lost with it."""
+
+_KEY_PATH: Final = re.compile(r"/v1/kv(/|$)")
+_NOT_TLS: Final = ("WRONG_VERSION_NUMBER", "RECORD_LAYER_FAILURE")
+"""OpenSSL's reasons if the other side answers in plain text. The second one is from OpenSSL 3.2 on."""
 
 _T = TypeVar("_T")
 
@@ -126,9 +133,13 @@ class Transport:
     ) -> None:
         parsed = [URL(url) for url in urls]
         if not parsed or any(url.scheme not in ("http", "https") or not url.host for url in parsed):
-            raise ValueError("a store needs at least one URL, and each must begin with http:// or https://")
+            raise ValueError(
+                "a store needs at least one URL, and each must be host:port, or begin with http:// or https://"
+            )
         if any(url.user or url.password or url.query_string for url in parsed):
             raise ValueError("the URL of a store has no credentials and no query; use bearer_token")
+        if any(_KEY_PATH.search(url.path) or url.fragment for url in parsed):
+            raise ValueError("the URL of a store ends before /v1/kv and has no fragment; pass the key by itself")
         for host in (url.raw_host or "" for url in parsed):
             try:
                 host.encode("idna")  # as the resolver does later
@@ -290,7 +301,7 @@ class Transport:
                         self.lag_seconds = int(lag_ms) / 1000
                     if response.status < 300:
                         return await read(response, attempt.endpoint, attempt.started_at)
-                    error = build_error(response.status, await _read_problem(response))
+                    error = await _read_error(response)
                 except BaseException:
                     response.close()
                     raise
@@ -298,6 +309,8 @@ class Transport:
             message = f"the certificate of {url} is not trusted: {cause.certificate_error}; check the CA and the URL"
             raise Refused(message) from cause
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as cause:
+            if getattr(cause.__cause__, "reason", None) in _NOT_TLS:
+                raise Refused(f"{url} does not use TLS; use http:// instead of https://") from cause
             raise Unavailable(f"no connection to {url}: {getattr(cause, 'os_error', 'timeout')}") from cause
         except (aiohttp.ClientError, OSError) as cause:
             raise OutcomeUnknown(f"no answer from {url}: {str(cause) or 'timeout'}") from cause
@@ -314,7 +327,7 @@ class Transport:
         except OSError as cause:  # a token file may be missing for a moment while it is replaced
             raise Unavailable(f"the bearer token can't be read: {cause}") from cause
         if secret:
-            headers["Authorization"] = f"Bearer {secret.strip()}"
+            headers["Authorization"] = f"Bearer {to_utf8(secret.encode()).decode().strip()}"
         return headers
 
 
@@ -353,10 +366,11 @@ async def _prevent_aiohttp_retry(
         raise aiohttp.ClientConnectionError(str(cause)) from cause
 
 
-async def _read_problem(response: aiohttp.ClientResponse) -> Json:
+async def _read_error(response: aiohttp.ClientResponse) -> StoreError:
     body = await response.read()
     if response.content_type == "application/problem+json":
         with contextlib.suppress(ValueError):
             if isinstance(problem := json.loads(body), dict):
-                return problem
-    return {}
+                return build_error(response.status, problem)
+    is_text = response.content_type == "text/plain"
+    return build_error(response.status, {}, text=body[:200].decode(errors="replace").strip() if is_text else "")

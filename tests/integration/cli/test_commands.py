@@ -25,6 +25,7 @@ from tests.support.replica.cli import DOCUMENT, build_environ
 from tests.support.replica.led_store import HTTP_PORT
 from tests.support.replica.process import running
 from tests.support.replica.tls_store import TlsStore
+from tests.support.saved_forms import SAVED_FORMS
 from tests.support.waiting import wait_until
 
 CLOSED_URL = "http://127.0.0.1:1"
@@ -216,3 +217,58 @@ async def test_the_certificate_must_have_the_server_name_of_a_tunnel(secure: dic
         assert await store.get("missing") is None
         with pytest.raises(Refused, match="not trusted"):
             await other.get("missing")
+
+
+def test_a_dash_as_the_value_is_stored_and_a_pipe_beside_it_gets_a_warning(
+    settings: dict[str, str], slkv: Slkv
+) -> None:
+    with start(settings, "put", "dash", "-") as put:
+        assert b"to store standard input, leave out VALUE" in put.communicate(b"from a pipe", timeout=60)[1]
+    assert slkv("get", "dash").output == "-"
+
+
+def test_the_wrong_scheme_is_named_without_a_retry(
+    settings: dict[str, str], secure: dict[str, str], slkv: Slkv
+) -> None:
+    at_tls_port = slkv("get", "a", SLKV_URL=secure["SLKV_URL"].replace("https", "http"))
+    at_plain_port = slkv("get", "a", SLKV_URL=settings["SLKV_URL"].replace("http", "https"))
+    assert (at_tls_port.status, at_plain_port.status) == (ExitStatus.FAILED, ExitStatus.FAILED)
+    assert "Use https:// instead of http://" in at_tls_port.notes
+    assert "use http:// instead of https://" in at_plain_port.notes
+
+
+@pytest.mark.parametrize("line", ["get a --revision", "ls --revision", "watch --from", "history --from"])
+def test_a_future_revision_is_named_without_a_retry(slkv: Slkv, line: str) -> None:
+    result = slkv(*line.split(), "999999", "--timeout=1h")
+    assert result.status is ExitStatus.UNAVAILABLE
+    assert result.notes.startswith("slkv: the store has not reached revision 999999; it is at revision ")
+
+
+def test_a_ttl_without_a_leader_names_the_ttl_and_the_write_mode(slkv: Slkv) -> None:
+    with running() as replica:
+        notes = slkv("put", "a", "1", "--ttl", "60", SLKV_URL=f"127.0.0.1:{replica.http_port}").notes
+    assert "(--write-mode Leader) has leases and times to live (TTL)" in notes
+
+
+@pytest.mark.parametrize("form", ["byte order mark", "UTF-16"])
+def test_saved_credentials_work_with_an_address_without_a_scheme(secure, slkv: Slkv, tmp_path: Path, form: str) -> None:
+    token, ca = tmp_path / "token", tmp_path / "ca.crt"
+    token.write_bytes(SAVED_FORMS[form](secure["SLKV_TOKEN"]))
+    ca.write_bytes(SAVED_FORMS[form](Path(secure["SLKV_CA_FILE"]).read_text()))
+    address = secure["SLKV_URL"].removeprefix("https://")
+    assert slkv("put", "a", "1", f"--url={address}", f"--token-file={token}", f"--ca-file={ca}").status is ExitStatus.OK
+    token.write_text("\n")
+    assert f"{token} is empty" in slkv("get", "a", f"--url={address}", f"--token-file={token}", f"--ca-file={ca}").notes
+
+
+def test_the_variables_of_a_user_s_secret_are_enough_for_slkv_and_the_client(secure, slkv: Slkv, monkeypatch) -> None:
+    variables = {**secure, "SLKV_CA": Path(secure["SLKV_CA_FILE"]).read_text(), "SLKV_CA_FILE": ""}
+    assert slkv("put", "by-variables", "1", **variables).status is ExitStatus.OK
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+
+    async def read() -> bytes:
+        async with Store.from_environment() as store:
+            return (await store.get("by-variables")).value
+
+    assert asyncio.run(read()) == b"1"

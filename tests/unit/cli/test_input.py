@@ -8,6 +8,7 @@ import pytest
 
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.transaction_input import Transaction, parse_transaction
 from sharedlogkv.client import Compare, Delete, Get, Put
@@ -58,12 +59,14 @@ def test_wrong_arguments_end_with_status_2(words: list[str]) -> None:
 @pytest.mark.parametrize(
     ("environ", "message"),
     [
-        ({}, "set SLKV_URL"),
-        ({"SLKV_URL": "localhost:8080"}, "must begin with http"),
+        ({"SLKV_URL": " , "}, "URL is empty"),
+        ({"SLKV_URL": "ftp://localhost:8080"}, "begin with http"),
+        ({"SLKV_URL": "http://127.0.0.1:1/v1/kv/"}, "ends before /v1/kv"),
+        ({**URL, "SLKV_CA": "no PEM"}, "(SLKV_CA) has no certificate"),
         ({"SLKV_URL": "http://a..b"}, "'a..b' is not a host name"),
         ({**URL, "SLKV_TOKEN": "s3cret\nword"}, "SLKV_TOKEN must contain only the token"),
         ({**URL, "SLKV_TOKEN_FILE": "/no/file"}, "can't read the token from /no/file"),
-        ({**URL, "SLKV_CA_FILE": __file__}, "can't load"),
+        ({**URL, "SLKV_CA_FILE": __file__}, f"{__file__} has no certificate"),
     ],
 )
 def test_a_wrong_setting_is_named_in_one_line(
@@ -73,6 +76,41 @@ def test_a_wrong_setting_is_named_in_one_line(
     [line] = capsys.readouterr().err.splitlines()
     assert message in line
     assert "s3cret" not in line
+
+
+def test_durations_and_words_have_the_forms_of_all_programs() -> None:
+    put = parse_arguments(["put", "a", "1", "--ttl", "1h30m", "--timeout", "500ms", "-o", "JSON"], {}, is_plugin=False)
+    assert (put.ttl_seconds, put.timeout_seconds, put.output) == (5400, 0.5, "json")
+    get = parse_arguments(["get", "a", "--consistency", "Linearizable"], {}, is_plugin=False)
+    assert get.consistency == "linearizable"
+
+
+@pytest.mark.parametrize("name", ["settings", "slkv/settings", "sharedlogkv.sharedlog.dev/settings"])
+def test_the_plugin_takes_a_name_as_kubectl_prints_it(name: str) -> None:
+    assert parse_arguments(["status", name], {}, is_plugin=True).store == "settings"
+
+
+def test_the_plugin_refuses_another_kind_or_a_namespace_before_the_name(capsys) -> None:
+    with pytest.raises(SystemExit, match=r"^2$"):
+        parse_arguments(["status", "shop/settings"], {}, is_plugin=True)
+    assert "pass a namespace with -n" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("command", ["", "status", *COMMANDS])
+def test_each_command_of_the_plugin_can_lack_the_name(command: str) -> None:
+    arguments = parse_arguments([*command.split(), "-n", "shop"], {}, is_plugin=True)
+    assert (arguments.command, arguments.store, arguments.namespace) == (command, None, "shop")
+
+
+def test_a_surplus_argument_cannot_control_the_terminal(capsys) -> None:
+    with pytest.raises(SystemExit, match=r"^2$"):
+        parse_arguments(["ls", "x", "\x1b[2J"], {}, is_plugin=False)
+    assert "unrecognized arguments: \\x1b[2J" in capsys.readouterr().err
+
+
+def test_endless_input_is_refused(capsys) -> None:
+    assert run(["txn", "/dev/zero"], URL) is ExitStatus.USAGE
+    assert "/dev/zero is larger than 65 MiB" in capsys.readouterr().err
 
 
 def test_help_does_not_load_the_client() -> None:

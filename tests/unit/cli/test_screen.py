@@ -192,7 +192,8 @@ def test_the_last_five_events_are_shown_in_order_and_escaped() -> None:
 
 
 def test_every_problem_that_the_operator_reports_has_a_step_and_a_section_in_the_runbook() -> None:
-    problems = set(Reason) - {Reason.ACCESS_OPEN, Reason.DEPRECATED_FIELDS}  # their messages are the advice
+    notices = {Reason.ACCESS_OPEN, Reason.DEPRECATED_FIELDS, Reason.MAX_BYTES_ABOVE_MEMORY}
+    problems = set(Reason) - notices  # the message of a notice is the advice
     assert set(STEPS) == {reason.value for reason in problems} - {reason for _, reason, _ in HEALTHY.values()}
     runbook = (Path(__file__).parents[3] / "docs/operations.md").read_text()
     anchors = {re.sub(r",? ", "-", title.lower()) for title in re.findall(r"^#+ (.*)$", runbook, re.MULTILINE)}

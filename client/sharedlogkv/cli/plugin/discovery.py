@@ -15,7 +15,9 @@ from sharedlogkv.cli.connection import Connection, build_token_reader
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
 from sharedlogkv.cli.plugin.report import is_ready
+from sharedlogkv.inputs.saved import to_utf8
 
+RESOURCE: Final = "sharedlogkvs.sharedlog.dev"
 DATA_PORT: Final = 8080
 RETRY_SECONDS: Final = 1.0
 
@@ -66,7 +68,7 @@ class StoreResource:
             yield given
             return
         entries = await self._read_admin_secret()
-        read_token = entries["SLKV_TOKEN"].decode if lacks_token else given.read_token
+        read_token = to_utf8(entries["SLKV_TOKEN"]).strip().decode if lacks_token else given.read_token
         with tempfile.NamedTemporaryFile(prefix="slkv-", suffix=".crt", buffering=0) as file:
             file.write(entries["ca.crt"])
             yield Credentials(read_token, given.ca_file or file.name)
@@ -90,16 +92,26 @@ def list_cluster_options(arguments: Namespace) -> list[str]:
     return [f"--{option}={value}" for option in KUBECTL_OPTIONS if (value := getattr(arguments, option))]
 
 
+def build_kubectl(arguments: Namespace) -> Kubectl:
+    """Return a kubectl for the cluster and the namespace that the arguments name."""
+    namespace = [f"--namespace={arguments.namespace}"] if arguments.namespace else []
+    return Kubectl([*list_cluster_options(arguments), *namespace], arguments.timeout_seconds)
+
+
+def describe_namespace(arguments: Namespace) -> str:
+    """Return the words for the namespace in a message."""
+    return f"the namespace {arguments.namespace}" if arguments.namespace else "the current namespace"
+
+
 async def find_store(arguments: Namespace) -> StoreResource:
     """Return the store that the arguments name."""
-    namespace = [f"--namespace={arguments.namespace}"] if arguments.namespace else []
-    kubectl = Kubectl([*list_cluster_options(arguments), *namespace], arguments.timeout_seconds)
+    kubectl = build_kubectl(arguments)
     try:
-        manifest = await kubectl.get(f"sharedlogkvs.sharedlog.dev/{arguments.store}")
+        manifest = await kubectl.get(f"{RESOURCE}/{arguments.store}")
     except CommandFailed as error:
         if not str(error).endswith(f'"{arguments.store}" not found'):
             raise
-        where = f"the namespace {arguments.namespace}" if arguments.namespace else "the current namespace"
+        where = describe_namespace(arguments)
         advice = "`kubectl get slkv --all-namespaces` lists the stores"
         raise CommandFailed(f"there is no store '{arguments.store}' in {where}; {advice}") from error
     # A long watch must stay in this namespace if the user changes the namespace of the context meanwhile.
@@ -112,8 +124,8 @@ async def connect(arguments: Namespace) -> AsyncIterator[Connection]:
     """Yield a connection to the data port of a ready replica."""
     store = await find_store(arguments)
     spec = store.manifest["spec"]
-    has_tls = spec.get("tls", {}).get("mode") != "Disabled"
-    needs_token = spec.get("access", {}).get("mode") != "Open" and arguments.cert_file is None
+    has_tls = spec.get("tls", {}).get("mode", "").lower() != "disabled"
+    needs_token = spec.get("access", {}).get("mode", "").lower() != "open" and arguments.cert_file is None
     pod = await _choose_pod(store)
     async with (
         store.load_credentials(arguments, needs_token=needs_token, needs_ca=has_tls) as credentials,

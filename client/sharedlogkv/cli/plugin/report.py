@@ -14,6 +14,8 @@ EVENTS_SHOWN: Final = 5
 CONTAINER: Final = "replica"
 SERVING: Final = "Serving"
 
+_WRITE_MODES: Final = {mode.lower(): mode for mode in ("Leader", "Leaderless", "ReadOnly")}
+
 
 @dataclass(frozen=True, slots=True)
 class Condition:
@@ -140,7 +142,7 @@ def build_report(
         name=metadata["name"],
         namespace=metadata["namespace"],
         created=datetime.fromisoformat(metadata["creationTimestamp"]),
-        write_mode=spec.get("writeMode", "Leader"),
+        write_mode=_WRITE_MODES.get(spec.get("writeMode", "leader").lower(), spec.get("writeMode")),
         suspended=spec.get("suspend", False),
         deleting="deletionTimestamp" in metadata,
         reconciled=_is_reconciled(resource),

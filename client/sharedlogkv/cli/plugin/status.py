@@ -2,7 +2,6 @@
 
 import asyncio
 import shutil
-import ssl
 import sys
 from argparse import Namespace
 from collections.abc import Awaitable, Sequence
@@ -18,6 +17,8 @@ from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Manifest
 from sharedlogkv.cli.plugin.next_steps import choose_next_steps
 from sharedlogkv.cli.plugin.report import build_report, is_running
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
+from sharedlogkv.inputs.files import UnusableFile, create_client_context, read_file
+from sharedlogkv.inputs.typed import parse_path
 
 ADMIN_PORT: Final = 9090
 CONCURRENT_FORWARDS: Final = 8
@@ -80,7 +81,7 @@ async def _fetch_status(store: StoreResource, pod: str, credentials: Credentials
     headers = {"Authorization": f"Bearer {credentials.read_token()}"} if credentials.read_token else {}
     timeout = aiohttp.ClientTimeout(total=store.kubectl.timeout_seconds)
     try:
-        tls = ssl.create_default_context(cafile=credentials.ca_file)
+        tls = create_client_context(read_file(parse_path(credentials.ca_file)) if credentials.ca_file else None)
         async with (
             store.kubectl.forward(pod, ADMIN_PORT) as forward,
             aiohttp.ClientSession(headers=headers, timeout=timeout) as session,
@@ -89,6 +90,8 @@ async def _fetch_status(store: StoreResource, pod: str, credentials: Credentials
             ) as response,
         ):
             document: Manifest = await response.json()
+    except UnusableFile as error:
+        raise CommandFailed(str(error)) from error
     except (aiohttp.ClientError, OSError, ValueError) as error:
         raise CommandFailed(f"no answer from port {ADMIN_PORT}: {str(error) or 'timeout'}") from error
     if response.status != 200:

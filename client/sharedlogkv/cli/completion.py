@@ -1,0 +1,24 @@
+"""Shell completion by argcomplete. The script in the shell runs `slkv`, which answers from its own parser."""
+
+import argparse
+from collections.abc import Mapping
+from typing import Final
+
+from sharedlogkv.cli import streams
+
+SHELLS: Final = ("bash", "zsh", "fish")
+
+
+def show_completion_script(shell: str) -> None:
+    """Print the script that sets up the completion of `slkv` in a shell."""
+    import argcomplete  # noqa: PLC0415 -- other commands need not wait for it
+
+    streams.write(argcomplete.shellcode(["slkv"], shell=shell).encode())
+
+
+def complete_if_asked(parser: argparse.ArgumentParser, environ: Mapping[str, str]) -> None:
+    """If the script has started this process, print the completions and exit."""
+    if "_ARGCOMPLETE" in environ:
+        import argcomplete  # noqa: PLC0415 -- as above
+
+        argcomplete.autocomplete(parser, always_complete_options=False)

@@ -1,0 +1,37 @@
+"""`kubectl slkv` without the name of a store: lists the stores of the namespace."""
+
+from argparse import Namespace
+
+from sharedlogkv.cli import streams
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.plugin.discovery import RESOURCE, build_kubectl, describe_namespace
+from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.text import format_table
+
+
+async def show_stores(arguments: Namespace) -> None:
+    """Print a row for each store. A command that does more than list or show then fails, and names the stores."""
+    stores = [_describe(manifest) for manifest in (await build_kubectl(arguments).get(RESOURCE))["items"]]
+    where = describe_namespace(arguments)
+    if arguments.command not in ("", "ls", "status"):
+        names = ", ".join(str(store["name"]) for store in stores) or "none"
+        message = f"`kubectl slkv {arguments.command}` needs the name of a store; the stores in {where} are: {names}"
+        raise CommandFailed(message, ExitStatus.USAGE)
+    if arguments.output == "json":
+        streams.write_json({"stores": stores})
+    elif stores:
+        rows = [list(store.values()) for store in stores]
+        streams.write_lines(format_table([("NAME", "READY", "STATUS", "LEADER"), *rows]))
+    else:
+        streams.note(f"there is no store in {where}; `kubectl get slkv --all-namespaces` lists all stores")
+
+
+def _describe(manifest: Manifest) -> dict[str, str | None]:
+    status = manifest.get("status", {})
+    reasons = {condition["type"]: condition["reason"] for condition in status.get("conditions", ())}
+    return {
+        "name": manifest["metadata"]["name"],
+        "ready": status.get("replicaSummary"),
+        "status": reasons.get("Ready"),
+        "leader": status.get("leader", {}).get("name"),
+    }

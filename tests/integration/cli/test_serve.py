@@ -1,0 +1,116 @@
+"""`slkv serve`, the default address of `slkv`, and the completion."""
+
+import re
+import signal
+import socket
+import subprocess
+from contextlib import contextmanager
+
+import pytest
+
+from sharedlogkv.cli import serve
+from sharedlogkv.cli.__main__ import run
+from sharedlogkv.cli.errors import ExitStatus
+from tests.support.replica.cli import build_environ, run_in_one_shell
+
+
+@contextmanager
+def serving(folder, *options):
+    """Yield the process and the address of `slkv serve`, as soon as it has printed its URL."""
+    command = ["slkv", "serve", "--port=0", *options]
+    pipe, environ = subprocess.PIPE, build_environ(SLKV_REPLICA_WRITE_MODE="ReadOnly")
+    with subprocess.Popen(command, cwd=folder, env=environ, stdout=pipe, stderr=pipe, text=True) as process:
+        try:
+            line = process.stdout.readline()
+            assert line, process.stderr.read()
+            yield process, re.search(r"http://(127.0.0.1:\d+),", line)[1]
+        finally:
+            process.kill()
+
+
+def fail_to_serve(folder, *options):
+    command = ["slkv", "serve", "--port=0", *options]
+    done = subprocess.run(
+        command, cwd=folder, env=build_environ(), capture_output=True, text=True, timeout=60, check=False
+    )
+    assert (done.returncode, done.stdout) == (1, "")
+    [line] = done.stderr.splitlines()
+    return line
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGKILL])
+def test_it_serves_every_kind_of_write_and_keeps_the_data(tmp_path, capfd, number):
+    with serving(tmp_path) as (process, address):
+        advice = process.stdout.readline().removeprefix("Try: ")
+        assert run_in_one_shell([advice], build_environ())[0].endswith("hello")
+        for line in ("put b 1 --ttl 60", "put c 1 --if-absent", "del --prefix c", "lease grant 60"):
+            assert run(line.split(), {"SLKV_URL": address}) is ExitStatus.OK
+        with socket.create_connection(("127.0.0.1", int(address.partition(":")[2]))) as watch:
+            watch.sendall(b"GET /v1/watch HTTP/1.1\r\nHost: store\r\n\r\n")
+            assert watch.recv(12) == b"HTTP/1.1 200"
+            process.send_signal(number)
+            assert process.wait(30) == (-number if number == signal.SIGKILL else 0)
+        assert process.stderr.read() == ""
+    if number != signal.SIGKILL:
+        assert [path.name for path in tmp_path.iterdir()] == ["default.slkv"]
+    capfd.readouterr()
+    with serving(tmp_path) as (_, address):
+        assert run(["ls", "--keys-only"], {"SLKV_URL": address}) is ExitStatus.OK
+    assert capfd.readouterr() == ("b\ngreeting\n", "")
+
+
+def test_a_second_store_on_the_same_port_or_file_says_so_and_disturbs_nothing(tmp_path):
+    (tmp_path / "link").symlink_to("my data")
+    with serving(tmp_path, "--log", "./my data") as (_, address):
+        port = address.partition(":")[2]
+        assert f"can't listen on {address}: it is in use" in fail_to_serve(tmp_path, f"--port={port}")
+        for _ in range(2):
+            assert f"already serves {tmp_path}/my data at http://{address}" in fail_to_serve(tmp_path, "--log=link")
+        assert run(["put", "a", "1"], {"SLKV_URL": address}) is ExitStatus.OK
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(("127.0.0.2", int(port)))
+
+
+@pytest.mark.parametrize(
+    ("log", "message"),
+    [
+        ("notes.txt", "notes.txt is not a log of SharedLogKV"),
+        ("missing/data", "can't write to the folder of"),
+        ("127.0.0.1:1/topic", "--log must be a file"),
+    ],
+)
+def test_an_unusable_log_ends_it_with_one_line(tmp_path, log, message):
+    (tmp_path / "notes.txt").write_text("my notes")
+    assert message in fail_to_serve(tmp_path, f"--log={log}")
+    assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"notes.txt": "my notes"}
+
+
+def test_without_a_url_slkv_uses_the_local_store_or_fails_without_a_retry(tmp_path, monkeypatch, capfd):
+    with serving(tmp_path, "--log=memory:") as (_, address):
+        monkeypatch.setattr(serve, "DEFAULT_PORT", int(address.partition(":")[2]))
+        assert run(["put", "a", "1"], {}) is ExitStatus.OK
+    capfd.readouterr()
+    assert run(["get", "a", "--timeout=1h"], {}) is ExitStatus.UNAVAILABLE
+    [line] = capfd.readouterr().err.splitlines()
+    assert f"nothing listens at {address}; start a store with `slkv serve`" in line
+
+
+@pytest.mark.parametrize(
+    ("line", "words"),
+    [
+        ("slkv se", "serve"),
+        ("slkv lease k", "keepalive"),
+        ("slkv put a --if-a", "--if-absent"),
+        ("slkv ls -o j", "json"),
+    ],
+)
+def test_bash_completes_commands_options_and_values(line, words):
+    script = f"""
+        source <(slkv completion bash)
+        read -r -a definition < <(complete -p slkv)
+        COMP_LINE='{line}' COMP_POINT={len(line)} COMP_TYPE=9
+        "${{definition[-2]}}" slkv 2>/dev/null
+        echo "${{COMPREPLY[@]}}"
+    """
+    done = subprocess.run(["bash", "-c", script], env=build_environ(), capture_output=True, text=True, check=True)
+    assert done.stdout.split() == words.split()
