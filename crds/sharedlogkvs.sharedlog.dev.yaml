@@ -1,5 +1,10 @@
 # The API of SharedLogKV. Written by hand; `make generate` derives the chart's copy and the reference from it.
 # Schemas that occur more than once are YAML anchors (&name ... *name), defined where they first occur.
+#
+# The operator converts text to canonical values (core/spec_forms.py), so the rules here must accept all spellings:
+# - An enum lists its canonical words first, and then their other letter cases. Rules compare in lower case.
+# - `minimum` and `maximum` apply only to numbers, so a rule repeats them for text. It appends ".0s" to a duration,
+#   which makes "60" valid for CEL and leaves the value of "1m" unchanged.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -89,11 +94,11 @@ spec:
               description: Desired state of the store.
               required: [kafka]
               x-kubernetes-validations:
-                - rule: oldSelf.writeMode != 'ReadOnly' || self.writeMode == 'ReadOnly'
+                - rule: oldSelf.writeMode.lowerAscii() != 'readonly' || self.writeMode.lowerAscii() == 'readonly'
                   message: >-
                     writeMode cannot be changed from ReadOnly, because the topic belongs to another application; delete
                     this SharedLogKV and create it with the new mode
-                - rule: self.writeMode != 'ReadOnly' || self.topic.reclaimPolicy != 'Delete'
+                - rule: self.writeMode.lowerAscii() != 'readonly' || self.topic.reclaimPolicy.lowerAscii() != 'delete'
                   message: >-
                     topic.reclaimPolicy must be Retain with writeMode ReadOnly, because the topic belongs to another
                     application
@@ -107,28 +112,34 @@ spec:
                   description: The Kafka cluster that holds the topic.
                   required: [bootstrapServers]
                   x-kubernetes-validations:
-                    - rule: "!has(self.sasl) || self.sasl.mechanism != 'PLAIN' || has(self.tls)"
+                    - rule: "!has(self.sasl) || self.sasl.mechanism.lowerAscii() != 'plain' || has(self.tls)"
                       message: >-
                         sasl.mechanism PLAIN needs tls, because it does not encrypt the password; set tls to {} to use
                         the system's CAs
-                    - rule: "!has(self.sasl) || self.sasl.mechanism != 'OAUTHBEARER' || has(self.tls)"
+                    - rule: "!has(self.sasl) || self.sasl.mechanism.lowerAscii() != 'oauthbearer' || has(self.tls)"
                       message: >-
                         sasl.mechanism OAUTHBEARER needs tls, because it does not encrypt the token; set tls to {} to
                         use the system's CAs
+                    - rule: "!self.bootstrapServers.matches('(?i)SSL://') || has(self.tls)"
+                      message: a broker with the prefix SSL:// or SASL_SSL:// needs tls; set it to {} for the system's CAs
+                    - rule: "!self.bootstrapServers.matches('(?i)SASL_[A-Z]+://') || has(self.sasl)"
+                      message: a broker with the prefix SASL_PLAINTEXT:// or SASL_SSL:// needs sasl
                   properties:
                     bootstrapServers:
                       type: string
                       description: >-
-                        Comma-separated list of brokers for the first connection, as host:port. Enclose IPv6 addresses
-                        in brackets.
+                        Brokers for the first connection, as host:port, separated by commas or spaces. The default port
+                        is 9092. Enclose IPv6 addresses in brackets.
                       maxLength: 1024
-                      # One broker, then any number after a comma. A host is a name, an IPv4 address, or an IPv6 address in brackets; a
-                      # port is 1 to 65535.
-                      pattern: "^\
-                        ([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?|\\[[0-9A-Fa-f]{0,4}(:[0-9A-Fa-f.]{0,15}){2,8}\\]):\
-                        ([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])\
-                        (,([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?|\\[[0-9A-Fa-f]{0,4}(:[0-9A-Fa-f.]{0,15}){2,8}\\]):\
-                        ([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))*$"
+                      # Each broker has an optional prefix, a host, an optional port from 1 to 65535, and a separator.
+                      # A host is a name, an IPv4 address, or an IPv6 address in brackets.
+                      pattern: "(?i)^ *(((SASL_)?(PLAINTEXT|SSL)://)?\
+                        ([a-z0-9]([a-z0-9._-]*[a-z0-9])?|\\[[0-9a-f]{0,4}(:[0-9a-f.]{0,15}){2,8}\\])\
+                        (:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?\
+                        ([, \\t\\n]+|$))+$"
+                      x-kubernetes-validations:
+                        - rule: "!self.matches('(^|[, \\\\t\\\\n])[0-9]+([, \\\\t\\\\n]|$)')"
+                          message: a port follows its host after a colon, as in kafka:9092
                     tls:
                       type: object
                       description: >-
@@ -178,7 +189,7 @@ spec:
                         time.
                       required: [mechanism, username, passwordSecretRef]
                       x-kubernetes-validations:
-                        - rule: (self.mechanism == 'OAUTHBEARER') == has(self.oauth)
+                        - rule: (self.mechanism.lowerAscii() == 'oauthbearer') == has(self.oauth)
                           message: sasl.oauth must be set with the mechanism OAUTHBEARER, and with no other
                       properties:
                         mechanism:
@@ -186,7 +197,9 @@ spec:
                           description: >-
                             The SASL mechanism. The brokers' listener must have it enabled. PLAIN and OAUTHBEARER need
                             tls.
-                          enum: [PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER]
+                          maxLength: 16
+                          enum: [PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER, plain, scram-sha-256, scram-sha-512,
+                            oauthbearer, Plain, Scram-sha-256, Scram-sha-512, Oauthbearer]
                         username:
                           type: string
                           description: Name of the Kafka user. With OAUTHBEARER, the client id.
@@ -200,7 +213,7 @@ spec:
                             name: *secretName
                             key:
                               type: string
-                              description: Key in the Secret that contains the password. A trailing newline is ignored.
+                              description: Key in the Secret that contains the password. A line break at the end is ignored.
                               default: password
                               maxLength: 253
                               pattern: *secretEntry
@@ -214,7 +227,9 @@ spec:
                               description: The https URL of the token endpoint. Redirects are not followed.
                               maxLength: 1024
                               x-kubernetes-validations:
-                                - rule: self.matches('^https://[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~%/?=&:@+,]*)?$')
+                                - rule: >-
+                                    (self.contains(':/') ? self : 'https://' + self)
+                                    .matches('^https://[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~%/?=&:@+,]*)?$')
                                   message: tokenUrl must be an https URL without a user, a password or a fragment
                             scope:
                               type: string
@@ -251,7 +266,7 @@ spec:
                     - rule: self.minInSyncReplicas <= self.replicationFactor
                       message: >-
                         topic.minInSyncReplicas may not exceed topic.replicationFactor, because all writes would fail
-                    - rule: self.reclaimPolicy != 'Delete' || self.allowDataLoss
+                    - rule: self.reclaimPolicy.lowerAscii() != 'delete' || self.allowDataLoss
                       message: >-
                         topic.reclaimPolicy Delete needs topic.allowDataLoss true, because deleting the resource then
                         deletes the data
@@ -318,7 +333,9 @@ spec:
                         settings, if driftPolicy allows it. A change of cleanup.policy also requires allowDataLoss.
                         Ignored with writeMode ReadOnly.
                       default: IfCompatible
-                      enum: [Never, IfCompatible, Always]
+                      maxLength: 16
+                      enum: [Never, IfCompatible, Always, never, ifCompatible, always, ifcompatible, NEVER,
+                        IFCOMPATIBLE, ALWAYS]
                     driftPolicy:
                       type: string
                       description: >-
@@ -327,7 +344,8 @@ spec:
                         allowDataLoss. Only the settings in this spec and the settings that every store requires are
                         corrected.
                       default: Enforce
-                      enum: [Enforce, Warn]
+                      maxLength: 16
+                      enum: [Enforce, Warn, enforce, warn, ENFORCE, WARN]
                     allowDataLoss:
                       type: boolean
                       description: >-
@@ -343,7 +361,8 @@ spec:
                         "Delete" requires allowDataLoss. It deletes the topic if the operator created it for this store,
                         no other store uses it, and a running replica confirms that this store owns it.
                       default: Retain
-                      enum: [Retain, Delete]
+                      maxLength: 16
+                      enum: [Retain, Delete, retain, delete, RETAIN, DELETE]
                 writeMode:
                   type: string
                   description: >-
@@ -353,21 +372,26 @@ spec:
                     another application writes. Cannot be changed from ReadOnly. ReadOnly excludes topic.reclaimPolicy
                     Delete.
                   default: Leader
-                  enum: [Leader, Leaderless, ReadOnly]
+                  maxLength: 16
+                  enum: [Leader, Leaderless, ReadOnly, leader, leaderless, readOnly, readonly, LEADER, LEADERLESS,
+                    READONLY]
                 leader:
                   type: object
                   description: Settings of the leader election. Used only with writeMode Leader.
                   default: {leaseSeconds: 3}
                   properties:
                     leaseSeconds:
-                      type: integer
-                      format: int32
+                      x-kubernetes-int-or-string: true
                       description: >-
                         Duration of the leader's lease, from 2 to 60 seconds. After the leader crashes, writes wait at
                         least this long for a new leader.
                       default: 3
+                      maxLength: 32
+                      pattern: &duration "(?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$"
                       x-kubernetes-validations:
-                        - rule: self >= 2 && self <= 60
+                        - rule: >-
+                            type(self) == int ? self >= 2 && self <= 60 : duration(self.lowerAscii() + '.0s') >=
+                            duration('2s') && duration(self.lowerAscii() + '.0s') <= duration('60s')
                           message: >-
                             leader.leaseSeconds must be from 2 to 60; a shorter lease can expire before a busy leader
                             renews it
@@ -384,26 +408,35 @@ spec:
                         maxLagSeconds ago. "Linearizable" includes all writes acknowledged before the read began.
                         "Session" is a deprecated name of "Eventual".
                       default: Eventual
-                      enum: [Eventual, Bounded, Linearizable, Session]
+                      maxLength: 16
+                      enum: [Eventual, Bounded, Linearizable, Session, eventual, bounded, linearizable, session,
+                        EVENTUAL, BOUNDED, LINEARIZABLE, SESSION]
                     maxLagSeconds:
-                      type: number
+                      # int-or-string would refuse 0.5, so this field has no type. Such a field can't have rules.
+                      x-kubernetes-preserve-unknown-fields: true
                       description: Maximum lag of a Bounded read that does not specify `max_lag_ms`.
                       default: 1
                       minimum: 0.001
                       maximum: 3600
-                      # The API server accepts the integer 0 in spite of the minimum.
-                      x-kubernetes-validations:
-                        - rule: self > 0.0
-                          message: reads.maxLagSeconds must be at least 0.001
+                      # Text is 1h, or minutes, seconds and milliseconds that add up to less.
+                      pattern: "(?i)^(1h|60m|3600s?|([12]?[0-9]{1,3}|3[0-5][0-9]{2})([.][0-9]{1,6})?s?|\
+                        [0-9]{1,6}ms|[1-5]?[0-9]m([1-5]?[0-9]s)?)$"
+                      # No text has this length. So this refuses booleans, lists, objects, and the integer 0, which the
+                      # API server accepts in spite of the minimum.
+                      not: {maximum: 0, minLength: 1, maxLength: 0}
                     shedAtLagSeconds:
-                      type: integer
-                      format: int32
+                      x-kubernetes-int-or-string: true
                       description: >-
                         Maximum lag that read load may cause. A replica starts to refuse some reads (503) at a quarter
                         of this lag. 0 disables load shedding.
                       default: 30
                       minimum: 0
                       maximum: 3600
+                      maxLength: 32
+                      pattern: *duration
+                      x-kubernetes-validations:
+                        - rule: type(self) == int || duration(self.lowerAscii() + '.0s') <= duration('3600s')
+                          message: shedAtLagSeconds must be from 0s to 3600s
                     maxLagMs:
                       type: integer
                       format: int32
@@ -459,7 +492,8 @@ spec:
                         BuiltIn: the operator scales by the lag and its cause, starting at spec.replicas.
                         External is a deprecated name of None.
                       default: None
-                      enum: [None, BuiltIn, External]
+                      maxLength: 16
+                      enum: [None, BuiltIn, External, none, builtIn, external, builtin, NONE, BUILTIN, EXTERNAL]
                     minReplicas:
                       type: integer
                       format: int32
@@ -477,19 +511,31 @@ spec:
                       minimum: 1
                       maximum: 100
                     targetLagSeconds:
-                      type: integer
-                      format: int32
+                      x-kubernetes-int-or-string: true
                       description: Highest acceptable lag of the replicas behind the topic.
                       default: 5
                       minimum: 1
                       maximum: 3600
+                      maxLength: 32
+                      pattern: *duration
+                      x-kubernetes-validations:
+                        - rule: >-
+                            type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('1s') &&
+                            duration(self.lowerAscii() + '.0s') <= duration('3600s')
+                          message: targetLagSeconds must be from 1s to 3600s
                     catchUpSeconds:
-                      type: integer
-                      format: int32
+                      x-kubernetes-int-or-string: true
                       description: Time allowed for returning to targetLagSeconds.
                       default: 120
                       minimum: 1
                       maximum: 86400
+                      maxLength: 32
+                      pattern: *duration
+                      x-kubernetes-validations:
+                        - rule: >-
+                            type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('1s') &&
+                            duration(self.lowerAscii() + '.0s') <= duration('86400s')
+                          message: catchUpSeconds must be from 1s to 86400s
                     readUtilization:
                       type: integer
                       format: int32
@@ -498,10 +544,14 @@ spec:
                       minimum: 10
                       maximum: 95
                     maxBrokerEgressBytesPerSecond:
-                      type: integer
-                      format: int64
+                      x-kubernetes-int-or-string: true
                       description: Limits scale-ups by the rate at which all replicas together fetch new records.
                       minimum: 1
+                      maxLength: 32
+                      pattern: &size "^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$"
+                      x-kubernetes-validations:
+                        - rule: type(self) == int || self.matches('[1-9]')
+                          message: maxBrokerEgressBytesPerSecond must be above 0
                     behavior:
                       type: object
                       description: Speed of scaling, as in a HorizontalPodAutoscaler.
@@ -513,40 +563,60 @@ spec:
                           default: {stabilizationWindowSeconds: 0}
                           properties:
                             stabilizationWindowSeconds:
-                              type: integer
-                              format: int32
+                              x-kubernetes-int-or-string: true
                               description: A scale-up uses the lowest count that was needed within this time.
                               default: 0
                               minimum: 0
                               maximum: 3600
+                              maxLength: 32
+                              pattern: *duration
+                              x-kubernetes-validations:
+                                - rule: type(self) == int || duration(self.lowerAscii() + '.0s') <= duration('3600s')
+                                  message: stabilizationWindowSeconds must be from 0s to 3600s
                         scaleDown:
                           type: object
                           description: Behavior when removing replicas. They are removed one at a time.
                           default: {stabilizationWindowSeconds: 300, periodSeconds: 30}
                           properties:
                             stabilizationWindowSeconds:
-                              type: integer
-                              format: int32
+                              x-kubernetes-int-or-string: true
                               description: A scale-down keeps the highest count that was needed within this time.
                               default: 300
                               minimum: 0
                               maximum: 3600
+                              maxLength: 32
+                              pattern: *duration
+                              x-kubernetes-validations:
+                                - rule: type(self) == int || duration(self.lowerAscii() + '.0s') <= duration('3600s')
+                                  message: stabilizationWindowSeconds must be from 0s to 3600s
                             periodSeconds:
-                              type: integer
-                              format: int32
+                              x-kubernetes-int-or-string: true
                               description: Minimum time between two scale-downs.
                               default: 30
                               minimum: 1
                               maximum: 1800
+                              maxLength: 32
+                              pattern: *duration
+                              x-kubernetes-validations:
+                                - rule: >-
+                                    type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('1s') &&
+                                    duration(self.lowerAscii() + '.0s') <= duration('1800s')
+                                  message: periodSeconds must be from 1s to 1800s
                 maxBytes:
-                  type: integer
-                  format: int64
+                  x-kubernetes-int-or-string: true
                   description: >-
-                    Size limit of the store, which counts all keys and values, and 300 bytes for each key. A write that
-                    would make the store larger than the limit is refused (507). The default is half of the replicas'
-                    memory limit, or half of the node's memory if they have none. Each replica needs about twice
-                    maxBytes as memory. Deletions always succeed. A change restarts the replicas one by one.
+                    Size limit of the store, such as 1Gi. It counts all keys and values, and a fixed amount for each
+                    key. A write that would make the store larger than the limit is refused (507). The default is half
+                    of the replicas' memory limit, or half of the node's memory if they have none. Each replica needs
+                    about twice maxBytes as memory. Deletions always succeed. A change restarts the replicas one by one.
                   minimum: 1048576
+                  maxLength: 32
+                  pattern: *size
+                  x-kubernetes-validations:
+                    - rule: >-
+                        type(self) == int || quantity(self.upperAscii().replace(' ', '').replace('B', '').replace('I',
+                        'i').replace('K', 'k').replace('ki', 'Ki')).compareTo(quantity('1Mi')) >= 0
+                      message: maxBytes must be at least 1Mi
                 image:
                   type: string
                   description: >-
@@ -878,8 +948,8 @@ spec:
                       type: array
                       description: >-
                         Additional environment variables of the replica's container. POD_IP and SLKV_REPLICA_* are
-                        reserved, except for the settings LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
-                        WRITE_TIMEOUT_SECONDS and ZONE.
+                        reserved, except for the settings HISTORY_BYTES, LOG_LEVEL, MAX_CONNECTIONS,
+                        READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE.
                       maxItems: 64
                       items: &namedItem
                         type: object
@@ -893,10 +963,10 @@ spec:
                       x-kubernetes-validations:
                         - rule: >-
                             self.all(item, item.name != 'POD_IP' && (!item.name.startsWith('SLKV_REPLICA_') ||
-                            item.name.matches('^SLKV_REPLICA_(LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
+                            item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
                           message: >-
-                            POD_IP and SLKV_REPLICA_* are reserved for the operator, except LOG_LEVEL, MAX_CONNECTIONS,
-                            READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
+                            POD_IP and SLKV_REPLICA_* are reserved for the operator, except HISTORY_BYTES, LOG_LEVEL,
+                            MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
                     volumes:
                       type: array
                       description: >-
@@ -943,14 +1013,16 @@ spec:
                   description: The Service through which clients reach the store.
                   default: {type: ClusterIP, trafficDistribution: PreferClose}
                   x-kubernetes-validations:
-                    - rule: "!has(self.loadBalancerClass) || self.type == 'LoadBalancer'"
+                    - rule: "!has(self.loadBalancerClass) || self.type.lowerAscii() == 'loadbalancer'"
                       message: service.loadBalancerClass needs the type LoadBalancer
                   properties:
                     type:
                       type: string
                       description: >-
                         Type of the Service.
-                      enum: [ClusterIP, NodePort, LoadBalancer]
+                      maxLength: 16
+                      enum: [ClusterIP, NodePort, LoadBalancer, clusterIP, nodePort, loadBalancer, clusterip, nodeport,
+                        loadbalancer, CLUSTERIP, NODEPORT, LOADBALANCER]
                       default: ClusterIP
                     annotations:
                       type: object
@@ -971,7 +1043,8 @@ spec:
                         PreferClose sends clients to replicas in their own zone, if there are any. None uses all
                         replicas. Ignored before Kubernetes 1.31. Use None if most clients are in one zone, because
                         replicas in other zones would take no load.
-                      enum: [PreferClose, None]
+                      maxLength: 16
+                      enum: [PreferClose, None, preferClose, none, preferclose, PREFERCLOSE, NONE]
                       default: PreferClose
                 networkPolicy:
                   type: object
@@ -1003,7 +1076,8 @@ spec:
                       description: >-
                         "Authenticated" refuses requests without credentials. "Open" lets every client read and write
                         all keys. The admin port needs credentials in both modes.
-                      enum: [Authenticated, Open]
+                      maxLength: 16
+                      enum: [Authenticated, Open, authenticated, open, AUTHENTICATED, OPEN]
                       default: Authenticated
                     limits: &limits
                       type: object
@@ -1028,8 +1102,8 @@ spec:
                         type: string
                         maxLength: 270
                         x-kubernetes-validations:
-                          - rule: self.matches('^https?://[a-z0-9]([-a-z0-9.]*[a-z0-9])?(:[0-9]{1,5})?$')
-                            message: an origin is in lower case, without a path or a wildcard, like https://app.example
+                          - rule: self.matches('(?i)^https?://[a-z0-9]([-a-z0-9.]*[a-z0-9])?(:[0-9]{1,5})?/?$')
+                            message: an origin has a scheme, and no path or wildcard, like https://app.example
                     users:
                       type: array
                       description: >-
@@ -1042,9 +1116,9 @@ spec:
                         required: [name, rules]
                         x-kubernetes-validations:
                           - rule: >-
-                              has(self.tokenSecretRefs) || has(self.tokenHashes) || has(self.commonNames) ||
-                              has(self.serviceAccounts)
-                            message: a user needs tokenSecretRefs, tokenHashes, commonNames or serviceAccounts
+                              has(self.secretName) || has(self.tokenSecretRefs) || has(self.tokenHashes) ||
+                              has(self.commonNames) || has(self.serviceAccounts)
+                            message: a user needs secretName, tokenSecretRefs, tokenHashes, commonNames or serviceAccounts
                           - rule: "!(self.name in ['admin', 'operator', 'monitor'])"
                             message: the user names admin, operator and monitor are reserved
                         properties:
@@ -1053,6 +1127,13 @@ spec:
                             description: Name of the user in the audit log.
                             maxLength: 63
                             pattern: ^[a-z0-9]([-a-z0-9._]*[a-z0-9])?$
+                          secretName:
+                            type: string
+                            description: >-
+                              Name of a Secret that the operator creates for this user, with SLKV_URL, SLKV_TOKEN,
+                              SLKV_CA and ca.crt. Delete the Secret to get a new token.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                           tokenSecretRefs:
                             type: array
                             description: Secrets with the user's tokens. A token has at least 32 characters.
@@ -1111,7 +1192,9 @@ spec:
                               type: object
                               required: [prefix, actions]
                               x-kubernetes-validations:
-                                - rule: self.prefix == '' || !('monitor' in self.actions)
+                                - rule: >-
+                                    self.prefix == '' ||
+                                    !self.actions.exists(action, action in ['monitor', 'Monitor', 'MONITOR'])
                                   message: the action monitor needs the empty prefix, because metrics cover all keys
                               properties:
                                 prefix:
@@ -1127,7 +1210,9 @@ spec:
                                   maxItems: 4
                                   items:
                                     type: string
-                                    enum: [read, write, admin, monitor]
+                                    maxLength: 16
+                                    enum: [read, write, admin, monitor, Read, Write, Admin, Monitor, READ, WRITE, ADMIN,
+                                      MONITOR]
                           limits: *limits
                 tls:
                   type: object
@@ -1135,7 +1220,7 @@ spec:
                   default: {mode: Enabled, caOverlapSeconds: 86400}
                   x-kubernetes-validations:
                     - rule: >-
-                        self.mode == 'Enabled' ||
+                        self.mode.lowerAscii() == 'enabled' ||
                         !(has(self.secretRef) || has(self.dnsNames) || has(self.clientCASecretRef))
                       message: secretRef, dnsNames and clientCASecretRef need the mode Enabled
                     - rule: "!has(self.secretRef) || !has(self.dnsNames)"
@@ -1146,7 +1231,8 @@ spec:
                       description: >-
                         "Enabled" serves HTTPS on port 443 of the Service. "Disabled" serves HTTP on port 80, and does
                         not protect tokens.
-                      enum: [Enabled, Disabled]
+                      maxLength: 16
+                      enum: [Enabled, Disabled, enabled, disabled, ENABLED, DISABLED]
                       default: Enabled
                     secretRef:
                       type: object
@@ -1177,13 +1263,20 @@ spec:
                           maxLength: 253
                           pattern: *secretEntry
                     caOverlapSeconds:
-                      type: integer
+                      x-kubernetes-int-or-string: true
                       description: >-
                         Time for clients to load a new CA of the store, before the replicas use it. The old CA then
                         stays in ca.crt for the same time.
                       default: 86400
                       minimum: 10
                       maximum: 2419200
+                      maxLength: 32
+                      pattern: *duration
+                      x-kubernetes-validations:
+                        - rule: >-
+                            type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('10s') &&
+                            duration(self.lowerAscii() + '.0s') <= duration('2419200s')
+                          message: caOverlapSeconds must be from 10s to 2419200s
             status:
               type: object
               # kstatus treats an object without a status as ready. With this default, it waits for the operator.

@@ -127,9 +127,9 @@ spec:
                       maxLength: 270
                       type: string
                       x-kubernetes-validations:
-                      - message: an origin is in lower case, without a path or a wildcard,
+                      - message: an origin has a scheme, and no path or wildcard,
                           like https://app.example
-                        rule: self.matches('^https?://[a-z0-9]([-a-z0-9.]*[a-z0-9])?(:[0-9]{1,5})?$')
+                        rule: self.matches('(?i)^https?://[a-z0-9]([-a-z0-9.]*[a-z0-9])?(:[0-9]{1,5})?/?$')
                     maxItems: 64
                     type: array
                   limits:
@@ -156,6 +156,11 @@ spec:
                     enum:
                     - Authenticated
                     - Open
+                    - authenticated
+                    - open
+                    - AUTHENTICATED
+                    - OPEN
+                    maxLength: 16
                     type: string
                   users:
                     description: Up to 64 users in addition to admin. Two users must
@@ -207,6 +212,15 @@ spec:
                                   - write
                                   - admin
                                   - monitor
+                                  - Read
+                                  - Write
+                                  - Admin
+                                  - Monitor
+                                  - READ
+                                  - WRITE
+                                  - ADMIN
+                                  - MONITOR
+                                  maxLength: 16
                                   type: string
                                 maxItems: 4
                                 minItems: 1
@@ -223,9 +237,17 @@ spec:
                             x-kubernetes-validations:
                             - message: the action monitor needs the empty prefix,
                                 because metrics cover all keys
-                              rule: self.prefix == '' || !('monitor' in self.actions)
+                              rule: self.prefix == '' || !self.actions.exists(action,
+                                action in ['monitor', 'Monitor', 'MONITOR'])
                           maxItems: 32
                           type: array
+                        secretName:
+                          description: Name of a Secret that the operator creates
+                            for this user, with SLKV_URL, SLKV_TOKEN, SLKV_CA and
+                            ca.crt. Delete the Secret to get a new token.
+                          maxLength: 253
+                          pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
+                          type: string
                         serviceAccounts:
                           description: Service accounts of the user. Their tokens
                             need the audience sharedlogkv.
@@ -283,10 +305,10 @@ spec:
                       - rules
                       type: object
                       x-kubernetes-validations:
-                      - message: a user needs tokenSecretRefs, tokenHashes, commonNames
-                          or serviceAccounts
-                        rule: has(self.tokenSecretRefs) || has(self.tokenHashes) ||
-                          has(self.commonNames) || has(self.serviceAccounts)
+                      - message: a user needs secretName, tokenSecretRefs, tokenHashes,
+                          commonNames or serviceAccounts
+                        rule: has(self.secretName) || has(self.tokenSecretRefs) ||
+                          has(self.tokenHashes) || has(self.commonNames) || has(self.serviceAccounts)
                       - message: the user names admin, operator and monitor are reserved
                         rule: '!(self.name in [''admin'', ''operator'', ''monitor''])'
                     maxItems: 64
@@ -331,18 +353,30 @@ spec:
                           periodSeconds:
                             default: 30
                             description: Minimum time between two scale-downs.
-                            format: int32
+                            maxLength: 32
                             maximum: 1800
                             minimum: 1
-                            type: integer
+                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                            x-kubernetes-int-or-string: true
+                            x-kubernetes-validations:
+                            - message: periodSeconds must be from 1s to 1800s
+                              rule: type(self) == int || duration(self.lowerAscii()
+                                + '.0s') >= duration('1s') && duration(self.lowerAscii()
+                                + '.0s') <= duration('1800s')
                           stabilizationWindowSeconds:
                             default: 300
                             description: A scale-down keeps the highest count that
                               was needed within this time.
-                            format: int32
+                            maxLength: 32
                             maximum: 3600
                             minimum: 0
-                            type: integer
+                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                            x-kubernetes-int-or-string: true
+                            x-kubernetes-validations:
+                            - message: stabilizationWindowSeconds must be from 0s
+                                to 3600s
+                              rule: type(self) == int || duration(self.lowerAscii()
+                                + '.0s') <= duration('3600s')
                         type: object
                       scaleUp:
                         default:
@@ -353,25 +387,41 @@ spec:
                             default: 0
                             description: A scale-up uses the lowest count that was
                               needed within this time.
-                            format: int32
+                            maxLength: 32
                             maximum: 3600
                             minimum: 0
-                            type: integer
+                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                            x-kubernetes-int-or-string: true
+                            x-kubernetes-validations:
+                            - message: stabilizationWindowSeconds must be from 0s
+                                to 3600s
+                              rule: type(self) == int || duration(self.lowerAscii()
+                                + '.0s') <= duration('3600s')
                         type: object
                     type: object
                   catchUpSeconds:
                     default: 120
                     description: Time allowed for returning to targetLagSeconds.
-                    format: int32
+                    maxLength: 32
                     maximum: 86400
                     minimum: 1
-                    type: integer
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: catchUpSeconds must be from 1s to 86400s
+                      rule: type(self) == int || duration(self.lowerAscii() + '.0s')
+                        >= duration('1s') && duration(self.lowerAscii() + '.0s') <=
+                        duration('86400s')
                   maxBrokerEgressBytesPerSecond:
                     description: Limits scale-ups by the rate at which all replicas
                       together fetch new records.
-                    format: int64
+                    maxLength: 32
                     minimum: 1
-                    type: integer
+                    pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: maxBrokerEgressBytesPerSecond must be above 0
+                      rule: type(self) == int || self.matches('[1-9]')
                   maxReplicas:
                     default: 10
                     description: Maximum number of replicas, not below minReplicas.
@@ -397,6 +447,14 @@ spec:
                     - None
                     - BuiltIn
                     - External
+                    - none
+                    - builtIn
+                    - external
+                    - builtin
+                    - NONE
+                    - BUILTIN
+                    - EXTERNAL
+                    maxLength: 16
                     type: string
                   readUtilization:
                     default: 75
@@ -410,10 +468,16 @@ spec:
                     default: 5
                     description: Highest acceptable lag of the replicas behind the
                       topic.
-                    format: int32
+                    maxLength: 32
                     maximum: 3600
                     minimum: 1
-                    type: integer
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: targetLagSeconds must be from 1s to 3600s
+                      rule: type(self) == int || duration(self.lowerAscii() + '.0s')
+                        >= duration('1s') && duration(self.lowerAscii() + '.0s') <=
+                        duration('3600s')
                 type: object
                 x-kubernetes-validations:
                 - message: autoscaling.minReplicas may not exceed autoscaling.maxReplicas
@@ -429,11 +493,16 @@ spec:
                 description: The Kafka cluster that holds the topic.
                 properties:
                   bootstrapServers:
-                    description: Comma-separated list of brokers for the first connection,
-                      as host:port. Enclose IPv6 addresses in brackets.
+                    description: Brokers for the first connection, as host:port, separated
+                      by commas or spaces. The default port is 9092. Enclose IPv6
+                      addresses in brackets.
                     maxLength: 1024
-                    pattern: ^([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?|\[[0-9A-Fa-f]{0,4}(:[0-9A-Fa-f.]{0,15}){2,8}\]):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5])(,([A-Za-z0-9]([A-Za-z0-9._-]*[A-Za-z0-9])?|\[[0-9A-Fa-f]{0,4}(:[0-9A-Fa-f.]{0,15}){2,8}\]):([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))*$
+                    pattern: (?i)^ *(((SASL_)?(PLAINTEXT|SSL)://)?([a-z0-9]([a-z0-9._-]*[a-z0-9])?|\[[0-9a-f]{0,4}(:[0-9a-f.]{0,15}){2,8}\])(:([1-9][0-9]{0,3}|[1-5][0-9]{4}|6[0-4][0-9]{3}|65[0-4][0-9]{2}|655[0-2][0-9]|6553[0-5]))?([,
+                      \t\n]+|$))+$
                     type: string
+                    x-kubernetes-validations:
+                    - message: a port follows its host after a colon, as in kafka:9092
+                      rule: '!self.matches(''(^|[, \\t\\n])[0-9]+([, \\t\\n]|$)'')'
                   sasl:
                     description: SASL authentication. If unset, SASL is not used.
                       A client certificate can be used at the same time.
@@ -446,6 +515,15 @@ spec:
                         - SCRAM-SHA-256
                         - SCRAM-SHA-512
                         - OAUTHBEARER
+                        - plain
+                        - scram-sha-256
+                        - scram-sha-512
+                        - oauthbearer
+                        - Plain
+                        - Scram-sha-256
+                        - Scram-sha-512
+                        - Oauthbearer
+                        maxLength: 16
                         type: string
                       oauth:
                         description: Source of the access tokens for OAUTHBEARER (client
@@ -484,7 +562,8 @@ spec:
                             x-kubernetes-validations:
                             - message: tokenUrl must be an https URL without a user,
                                 a password or a fragment
-                              rule: self.matches('^https://[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~%/?=&:@+,]*)?$')
+                              rule: '(self.contains('':/'') ? self : ''https://''
+                                + self) .matches(''^https://[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~%/?=&:@+,]*)?$'')'
                         required:
                         - tokenUrl
                         type: object
@@ -495,7 +574,7 @@ spec:
                           key:
                             default: password
                             description: Key in the Secret that contains the password.
-                              A trailing newline is ignored.
+                              A line break at the end is ignored.
                             maxLength: 253
                             pattern: ^[-._a-zA-Z0-9]+$
                             type: string
@@ -522,7 +601,7 @@ spec:
                     x-kubernetes-validations:
                     - message: sasl.oauth must be set with the mechanism OAUTHBEARER,
                         and with no other
-                      rule: (self.mechanism == 'OAUTHBEARER') == has(self.oauth)
+                      rule: (self.mechanism.lowerAscii() == 'oauthbearer') == has(self.oauth)
                   tls:
                     description: Enables TLS, and verifies the certificates and host
                       names of the brokers. Set it to {} to trust the system's certificate
@@ -582,11 +661,19 @@ spec:
                 x-kubernetes-validations:
                 - message: sasl.mechanism PLAIN needs tls, because it does not encrypt
                     the password; set tls to {} to use the system's CAs
-                  rule: '!has(self.sasl) || self.sasl.mechanism != ''PLAIN'' || has(self.tls)'
+                  rule: '!has(self.sasl) || self.sasl.mechanism.lowerAscii() != ''plain''
+                    || has(self.tls)'
                 - message: sasl.mechanism OAUTHBEARER needs tls, because it does not
                     encrypt the token; set tls to {} to use the system's CAs
-                  rule: '!has(self.sasl) || self.sasl.mechanism != ''OAUTHBEARER''
+                  rule: '!has(self.sasl) || self.sasl.mechanism.lowerAscii() != ''oauthbearer''
                     || has(self.tls)'
+                - message: a broker with the prefix SSL:// or SASL_SSL:// needs tls;
+                    set it to {} for the system's CAs
+                  rule: '!self.bootstrapServers.matches(''(?i)SSL://'') || has(self.tls)'
+                - message: a broker with the prefix SASL_PLAINTEXT:// or SASL_SSL://
+                    needs sasl
+                  rule: '!self.bootstrapServers.matches(''(?i)SASL_[A-Z]+://'') ||
+                    has(self.sasl)'
               leader:
                 default:
                   leaseSeconds: 3
@@ -598,23 +685,33 @@ spec:
                     description: Duration of the leader's lease, from 2 to 60 seconds.
                       After the leader crashes, writes wait at least this long for
                       a new leader.
-                    format: int32
-                    type: integer
+                    maxLength: 32
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: leader.leaseSeconds must be from 2 to 60; a shorter
                         lease can expire before a busy leader renews it
-                      rule: self >= 2 && self <= 60
+                      rule: 'type(self) == int ? self >= 2 && self <= 60 : duration(self.lowerAscii()
+                        + ''.0s'') >= duration(''2s'') && duration(self.lowerAscii()
+                        + ''.0s'') <= duration(''60s'')'
                 type: object
               maxBytes:
-                description: Size limit of the store, which counts all keys and values,
-                  and 300 bytes for each key. A write that would make the store larger
-                  than the limit is refused (507). The default is half of the replicas'
-                  memory limit, or half of the node's memory if they have none. Each
-                  replica needs about twice maxBytes as memory. Deletions always succeed.
-                  A change restarts the replicas one by one.
-                format: int64
+                description: Size limit of the store, such as 1Gi. It counts all keys
+                  and values, and a fixed amount for each key. A write that would
+                  make the store larger than the limit is refused (507). The default
+                  is half of the replicas' memory limit, or half of the node's memory
+                  if they have none. Each replica needs about twice maxBytes as memory.
+                  Deletions always succeed. A change restarts the replicas one by
+                  one.
+                maxLength: 32
                 minimum: 1048576
-                type: integer
+                pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
+                x-kubernetes-int-or-string: true
+                x-kubernetes-validations:
+                - message: maxBytes must be at least 1Mi
+                  rule: type(self) == int || quantity(self.upperAscii().replace('
+                    ', '').replace('B', '').replace('I', 'i').replace('K', 'k').replace('ki',
+                    'Ki')).compareTo(quantity('1Mi')) >= 0
               maxLagSeconds:
                 description: 'Deprecated: use reads.shedAtLagSeconds, not reads.maxLagSeconds.
                   This field applies while reads.shedAtLagSeconds has its default.'
@@ -1469,7 +1566,7 @@ spec:
                   env:
                     description: Additional environment variables of the replica's
                       container. POD_IP and SLKV_REPLICA_* are reserved, except for
-                      the settings LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
+                      the settings HISTORY_BYTES, LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
                       WRITE_TIMEOUT_SECONDS and ZONE.
                     items:
                       properties:
@@ -1486,10 +1583,10 @@ spec:
                     type: array
                     x-kubernetes-validations:
                     - message: POD_IP and SLKV_REPLICA_* are reserved for the operator,
-                        except LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS
-                        and ZONE
+                        except HISTORY_BYTES, LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
+                        WRITE_TIMEOUT_SECONDS and ZONE
                       rule: self.all(item, item.name != 'POD_IP' && (!item.name.startsWith('SLKV_REPLICA_')
-                        || item.name.matches('^SLKV_REPLICA_(LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
+                        || item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
                   imagePullSecrets:
                     description: Secrets in the same namespace for pulling the images.
                     items:
@@ -1789,6 +1886,15 @@ spec:
                     - Bounded
                     - Linearizable
                     - Session
+                    - eventual
+                    - bounded
+                    - linearizable
+                    - session
+                    - EVENTUAL
+                    - BOUNDED
+                    - LINEARIZABLE
+                    - SESSION
+                    maxLength: 16
                     type: string
                   maxLagMs:
                     description: 'Deprecated: use reads.maxLagSeconds. This field
@@ -1804,19 +1910,26 @@ spec:
                       `max_lag_ms`.
                     maximum: 3600
                     minimum: 0.001
-                    type: number
-                    x-kubernetes-validations:
-                    - message: reads.maxLagSeconds must be at least 0.001
-                      rule: self > 0.0
+                    not:
+                      maxLength: 0
+                      maximum: 0
+                      minLength: 1
+                    pattern: (?i)^(1h|60m|3600s?|([12]?[0-9]{1,3}|3[0-5][0-9]{2})([.][0-9]{1,6})?s?|[0-9]{1,6}ms|[1-5]?[0-9]m([1-5]?[0-9]s)?)$
+                    x-kubernetes-preserve-unknown-fields: true
                   shedAtLagSeconds:
                     default: 30
                     description: Maximum lag that read load may cause. A replica starts
                       to refuse some reads (503) at a quarter of this lag. 0 disables
                       load shedding.
-                    format: int32
+                    maxLength: 32
                     maximum: 3600
                     minimum: 0
-                    type: integer
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: shedAtLagSeconds must be from 0s to 3600s
+                      rule: type(self) == int || duration(self.lowerAscii() + '.0s')
+                        <= duration('3600s')
                 type: object
               replicas:
                 default: 3
@@ -1891,6 +2004,12 @@ spec:
                     enum:
                     - PreferClose
                     - None
+                    - preferClose
+                    - none
+                    - preferclose
+                    - PREFERCLOSE
+                    - NONE
+                    maxLength: 16
                     type: string
                   type:
                     default: ClusterIP
@@ -1899,11 +2018,22 @@ spec:
                     - ClusterIP
                     - NodePort
                     - LoadBalancer
+                    - clusterIP
+                    - nodePort
+                    - loadBalancer
+                    - clusterip
+                    - nodeport
+                    - loadbalancer
+                    - CLUSTERIP
+                    - NODEPORT
+                    - LOADBALANCER
+                    maxLength: 16
                     type: string
                 type: object
                 x-kubernetes-validations:
                 - message: service.loadBalancerClass needs the type LoadBalancer
-                  rule: '!has(self.loadBalancerClass) || self.type == ''LoadBalancer'''
+                  rule: '!has(self.loadBalancerClass) || self.type.lowerAscii() ==
+                    ''loadbalancer'''
               suspend:
                 default: false
                 description: If true, stops all replicas and keeps the topic. Set
@@ -1921,9 +2051,16 @@ spec:
                     description: Time for clients to load a new CA of the store, before
                       the replicas use it. The old CA then stays in ca.crt for the
                       same time.
+                    maxLength: 32
                     maximum: 2419200
                     minimum: 10
-                    type: integer
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: caOverlapSeconds must be from 10s to 2419200s
+                      rule: type(self) == int || duration(self.lowerAscii() + '.0s')
+                        >= duration('10s') && duration(self.lowerAscii() + '.0s')
+                        <= duration('2419200s')
                   clientCASecretRef:
                     description: Secret with the CAs that sign client certificates.
                       If unset, none is accepted.
@@ -1959,6 +2096,11 @@ spec:
                     enum:
                     - Enabled
                     - Disabled
+                    - enabled
+                    - disabled
+                    - ENABLED
+                    - DISABLED
+                    maxLength: 16
                     type: string
                   secretRef:
                     description: Secret of the type kubernetes.io/tls with the data
@@ -1977,8 +2119,8 @@ spec:
                 x-kubernetes-validations:
                 - message: secretRef, dnsNames and clientCASecretRef need the mode
                     Enabled
-                  rule: self.mode == 'Enabled' || !(has(self.secretRef) || has(self.dnsNames)
-                    || has(self.clientCASecretRef))
+                  rule: self.mode.lowerAscii() == 'enabled' || !(has(self.secretRef)
+                    || has(self.dnsNames) || has(self.clientCASecretRef))
                 - message: dnsNames has no effect with secretRef; put the names into
                     that certificate
                   rule: '!has(self.secretRef) || !has(self.dnsNames)'
@@ -2005,6 +2147,14 @@ spec:
                     - Never
                     - IfCompatible
                     - Always
+                    - never
+                    - ifCompatible
+                    - always
+                    - ifcompatible
+                    - NEVER
+                    - IFCOMPATIBLE
+                    - ALWAYS
+                    maxLength: 16
                     type: string
                   allowDataLoss:
                     default: false
@@ -2051,6 +2201,11 @@ spec:
                     enum:
                     - Enforce
                     - Warn
+                    - enforce
+                    - warn
+                    - ENFORCE
+                    - WARN
+                    maxLength: 16
                     type: string
                   minInSyncReplicas:
                     default: 2
@@ -2083,6 +2238,11 @@ spec:
                     enum:
                     - Retain
                     - Delete
+                    - retain
+                    - delete
+                    - RETAIN
+                    - DELETE
+                    maxLength: 16
                     type: string
                   replicationFactor:
                     default: 3
@@ -2104,7 +2264,7 @@ spec:
                   rule: self.minInSyncReplicas <= self.replicationFactor
                 - message: topic.reclaimPolicy Delete needs topic.allowDataLoss true,
                     because deleting the resource then deletes the data
-                  rule: self.reclaimPolicy != 'Delete' || self.allowDataLoss
+                  rule: self.reclaimPolicy.lowerAscii() != 'delete' || self.allowDataLoss
               writeMode:
                 default: Leader
                 description: Selects which replicas write to the topic. With "Leader",
@@ -2118,6 +2278,14 @@ spec:
                 - Leader
                 - Leaderless
                 - ReadOnly
+                - leader
+                - leaderless
+                - readOnly
+                - readonly
+                - LEADER
+                - LEADERLESS
+                - READONLY
+                maxLength: 16
                 type: string
             required:
             - kafka
@@ -2126,10 +2294,12 @@ spec:
             - message: writeMode cannot be changed from ReadOnly, because the topic
                 belongs to another application; delete this SharedLogKV and create
                 it with the new mode
-              rule: oldSelf.writeMode != 'ReadOnly' || self.writeMode == 'ReadOnly'
+              rule: oldSelf.writeMode.lowerAscii() != 'readonly' || self.writeMode.lowerAscii()
+                == 'readonly'
             - message: topic.reclaimPolicy must be Retain with writeMode ReadOnly,
                 because the topic belongs to another application
-              rule: self.writeMode != 'ReadOnly' || self.topic.reclaimPolicy != 'Delete'
+              rule: self.writeMode.lowerAscii() != 'readonly' || self.topic.reclaimPolicy.lowerAscii()
+                != 'delete'
             - message: commonNames needs tls.clientCASecretRef, the CA that signs
                 the client certificates
               rule: has(self.tls.clientCASecretRef) || !has(self.access.users) ||
@@ -2422,7 +2592,7 @@ rules:
   # For the Secrets that stores own or refer to. Their names depend on the stores, so resourceNames can't limit this rule.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [get, list, watch, create, patch]
+    verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [get, list, watch, create, patch, delete]

@@ -1,5 +1,5 @@
-# An application that writes a key to the store of ../minimal.yaml. It takes the URL, the token and the CA from the Secret
-# that the operator creates. This token may do everything: users.yaml shows tokens with fewer rights.
+# An application that writes a key to the store of users.yaml, as the user shop. It takes the URL, the token and the CA
+# from the Secret that the operator creates for this user.
 apiVersion: v1
 kind: Pod
 metadata:
@@ -9,21 +9,20 @@ spec:
   containers:
     - name: application
       image: docker.io/library/python:3.13-slim
+      envFrom:
+        - secretRef:
+            name: shop-store
       command:
         - python3
         - -c
         - |
           import ssl
-          from pathlib import Path
+          from os import environ
           from urllib.request import Request, urlopen
 
-          url = Path("/store/SLKV_URL").read_text()
-          headers = {"Authorization": "Bearer " + Path("/store/SLKV_TOKEN").read_text()}
-          request = Request(f"{url}/v1/kv/greeting", b"hello", headers, method="PUT")
-          print(urlopen(request, context=ssl.create_default_context(cafile="/store/ca.crt")).status)
-      volumeMounts:
-        - name: store
-          mountPath: /store
+          headers = {"Authorization": "Bearer " + environ["SLKV_TOKEN"]}
+          request = Request(environ["SLKV_URL"] + "/v1/kv/shop/greeting", b"hello", headers, method="PUT")
+          print(urlopen(request, context=ssl.create_default_context(cadata=environ["SLKV_CA"])).status)
       securityContext:
         allowPrivilegeEscalation: false
         capabilities:
@@ -32,7 +31,3 @@ spec:
         runAsUser: 10000
         seccompProfile:
           type: RuntimeDefault
-  volumes:
-    - name: store
-      secret:
-        secretName: settings-admin

@@ -1,6 +1,4 @@
-# A store with two users besides the admin. Create the token of the user shop first:
-#
-#   openssl rand -hex 32 | kubectl create secret generic shop-token --from-file=token=/dev/stdin
+# A store with two users besides the admin.
 apiVersion: sharedlog.dev/v1alpha1
 kind: SharedLogKV
 metadata:
@@ -10,9 +8,9 @@ spec:
     bootstrapServers: kafka.kafka.svc:9092
   access:
     users:
+      # The operator creates the Secret shop-store, which the pod of application.yaml uses.
       - name: shop
-        tokenSecretRefs:
-          - name: shop-token
+        secretName: shop-store
         rules:
           - prefix: shop/
             actions: [read, write]

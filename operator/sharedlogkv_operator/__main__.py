@@ -1,31 +1,16 @@
-"""Starts the operator. The exit status is 0 after SIGTERM, 2 for invalid settings, and 1 for other errors."""
+"""The entry point of `sharedlogkv-operator`."""
 
-import asyncio
 import os
 import sys
 
-from sharedlogkv_operator.app import run
-from sharedlogkv_operator.config import find_unknown_variables, parse_config
-from sharedlogkv_operator.core.errors import ConfigError
-from sharedlogkv_operator.logs import configure_logs, log
-from sharedlogkv_operator.manager.election import LeaseLost
-from sharedlogkv_operator.manager.watch import WatchEnded
+from sharedlogkv.dependencies import explain_missing_package
 
 
 def main() -> None:
     """Run the program."""
-    try:
-        config = parse_config(sys.argv[1:], os.environ)
-        configure_logs(config.log_level)
-        if unknown := find_unknown_variables(os.environ):
-            log.warning("unknown environment variables are ignored", variables=unknown)
-        asyncio.run(run(config))
-    except ConfigError as error:
-        print(f"sharedlogkv-operator: {error}", file=sys.stderr)
-        sys.exit(2)
-    except (WatchEnded, LeaseLost) as error:
-        log.exception("ended", error)
-        sys.exit(1)
+    with explain_missing_package("sharedlogkv-operator"):
+        from sharedlogkv_operator.program import run  # noqa: PLC0415 # its imports may fail
+    sys.exit(run(sys.argv[1:], os.environ))
 
 
 if __name__ == "__main__":

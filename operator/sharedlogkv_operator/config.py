@@ -1,6 +1,7 @@
 """The operator's configuration: from flags, else from environment variables `SLKV_OPERATOR_<NAME>`, else defaults."""
 
 import argparse
+import contextlib
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -8,6 +9,9 @@ from typing import Final, NamedTuple, NoReturn, TypeVar
 
 import msgspec
 
+from sharedlogkv import __version__
+from sharedlogkv.inputs.addresses import split_list
+from sharedlogkv.inputs.typed import parse_integer, parse_seconds, parse_word
 from sharedlogkv_operator.core.errors import ConfigError
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.manifests import PodMonitorSettings
@@ -147,23 +151,28 @@ class _Reader:
 
     def read_required(self, name: str) -> str:
         if not self.values[name]:
-            self.problems.append(f"{PREFIX}{name} is not set: {VARIABLES[name]}")
+            self.problems.append(f"{PREFIX}{name} is not set: {VARIABLES[name].help}")
         return self.values[name]
 
     def read_choice(self, name: str, choices: Sequence[str], *, default: str) -> str:
-        value = self.values[name] or default
-        if value not in choices:
-            self.problems.append(f"{PREFIX}{name} is {value!r}, must be one of {', '.join(choices)}")
-        return value
+        try:
+            return parse_word(self.values[name] or default, choices)
+        except ValueError as error:
+            self.problems.append(f"{PREFIX}{name} is {self.values[name]!r}, {error}")
+            return default
 
     def read_number(self, name: str, *, default: float, least: int, most: int) -> float:
-        text = self.values[name]
+        """Return a duration if the name ends in `_SECONDS`, and otherwise a whole number."""
+        text, is_duration = self.values[name], name.endswith("_SECONDS")
         if not text:
             return default
-        if not re.fullmatch(r"[0-9]{1,9}", text) or not least <= int(text) <= most:
-            self.problems.append(f"{PREFIX}{name} is {text!r}, must be a whole number from {least} to {most}")
-            return default
-        return int(text)
+        with contextlib.suppress(ValueError):
+            number: float = parse_seconds(text) if is_duration else parse_integer(text)
+            if least <= number <= most:
+                return number
+        expected = f"a duration from {least}s to {most}s" if is_duration else f"a whole number from {least} to {most}"
+        self.problems.append(f"{PREFIX}{name} is {text!r}, must be {expected}")
+        return default
 
     def read_cluster_name(self, name: str) -> str:
         text = self.values[name]
@@ -196,7 +205,7 @@ class _Reader:
         return (namespace, lease) if text else None
 
     def read_namespaces(self, name: str) -> tuple[str, ...]:
-        namespaces = tuple(dict.fromkeys(part.strip() for part in self.values[name].split(",") if part.strip()))
+        namespaces = tuple(dict.fromkeys(split_list(self.values[name])))
         for namespace in namespaces:
             self._check_namespace(name, namespace)
         return namespaces
@@ -229,6 +238,7 @@ def _parse_arguments(arguments: Sequence[str]) -> dict[str, str]:
         epilog=f"Each flag may be given as an environment variable: {PREFIX}REPLICA_IMAGE for --replica-image.",
         allow_abbrev=False,
     )
+    parser.add_argument("--version", action="version", version=f"%(prog)s {__version__}")
     for name, variable in VARIABLES.items():
         meaning = f"{variable.help} Default: {variable.default}"
         if name == "NAMESPACES":

@@ -114,7 +114,7 @@ def undisturbed_load(store: Store, connect: Callable[[], AbstractContextManager[
 
 
 def run_example(store: Store, file: str) -> str:
-    """Run the pod of an example in the product's image, which has Python. Return its output."""
+    """Run the pod of an example in the product's image, which has Python and `slkv`. Return its output."""
     cluster, namespace = store.cluster, store.namespace
     *others, pod = yaml.safe_load_all((EXAMPLES / file).read_text())
     pod["spec"]["containers"][0]["image"] = cluster.environment.image
@@ -149,12 +149,10 @@ def test_a_default_store_refuses_strangers_and_serves_the_example_applications(
     assert served_certificates(store, stranger, port=PEER_PORT) == read_certificates(store, "replica", "tls.crt")
     with pytest.raises(BadStatusLine):  # a refusal in the protocol of the peers
         statuses(store, stranger, "GET /", port=PEER_PORT)
-    assert run_example(store, "application.yaml") == "204\n"
 
     def service_account(name: str, *options: str) -> Credentials:
         return replace(admin, token=cluster.kubectl("create", "token", name, *options, namespace=namespace).strip())
 
-    cluster.apply_secret("shop-token", {"token": token_hex(32) + "\n"}, namespace=namespace)
     cluster.kubectl("create", "serviceaccount", "reports", namespace=namespace)
     reports = service_account("reports", "--audience=sharedlogkv")
     store.apply(**spec, access=yaml.safe_load((EXAMPLES / "users.yaml").read_text())["spec"]["access"])
@@ -162,8 +160,18 @@ def test_a_default_store_refuses_strangers_and_serves_the_example_applications(
     assert statuses(store, reports, "DELETE /v1/kv/greeting") == {403}
     assert statuses(store, service_account("reports"), "GET /v1/kv") == {401}, "the audience of the API server"
     assert statuses(store, service_account("default", "--audience=sharedlogkv"), "GET /v1/kv") == {401}
+    assert run_example(store, "application.yaml") == "204\n"
+    assert run_example(store, "mounted-secret.yaml") == "hello"
     assert '"hello"' in run_example(store, "service-account.yaml")
     store.await_ready()
+
+    token = base64.b64decode(cluster.get("secret", "shop-store", namespace=namespace)["data"]["SLKV_TOKEN"]).decode()
+    assert statuses(store, replace(admin, token=token), "DELETE /v1/kv/flags/dark") == {403}
+    store.apply(**spec)
+    await_change(
+        "a removed user is refused", lambda: statuses(store, replace(admin, token=token), "GET /v1/kv") == {401}
+    )
+    assert "shop-store" not in cluster.kubectl("get", "secrets", "--output=name", namespace=namespace)
 
 
 def test_changed_rules_revoked_tokens_and_a_new_ca_do_not_disturb_other_clients(

@@ -27,11 +27,13 @@ def warnings(store: Store) -> set[str]:
 
 def test_a_full_store_warns_and_refuses_new_keys_until_others_are_deleted(make_store: Callable[[str], Store]) -> None:
     store = make_store("full")
-    store.apply(replicas=3, maxBytes=1 << 20)
+    history = {"name": "SLKV_REPLICA_HISTORY_BYTES", "value": "256Ki"}  # the advice of docs/sizing.md
+    store.apply(replicas=3, maxBytes="1Mi", writeMode="leader", podTemplate={"env": [history]})
     store.await_ready()
     with store.clients(store.await_pods(3)) as clients:
         for number in range(10):
             assert clients[0].put(b"key-%d" % number, VALUE).status == 204
+        assert clients[0].request("GET", "/v1/kv/key-0?revision=2").status == 410, "the history is short"
         for client in clients:
             refused = client.put(b"key-10", VALUE)
             assert (refused.status, refused.json()["type"].rpartition("/")[2]) == (507, "store-full")

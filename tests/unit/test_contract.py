@@ -35,6 +35,7 @@ from tests.support.certificates import create_authority
 from tests.support.log.memory import MemoryBroker
 from tests.support.operator.objects import build_resource, build_resource_body
 from tests.support.replica.access import open_guard
+from tools.generate.tables import list_words
 
 ROOT = Path(__file__).parents[2]
 TOPIC_ID = "31p46z8rQ1CUmOLGhmY2OQ"
@@ -114,13 +115,13 @@ def test_the_replica_takes_the_token_endpoint_that_the_operator_gives() -> None:
 def test_both_know_the_same_mechanisms_and_so_does_the_resource() -> None:
     crd = yaml.safe_load((ROOT / "crds" / "sharedlogkvs.sharedlog.dev.yaml").read_text())
     spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
-    assert tuple(spec["kafka"]["properties"]["sasl"]["properties"]["mechanism"]["enum"]) == MECHANISMS
+    assert tuple(list_words(spec["kafka"]["properties"]["sasl"]["properties"]["mechanism"])) == MECHANISMS
 
 
 def test_both_know_the_same_write_modes_and_so_does_the_resource() -> None:
     crd = yaml.safe_load((ROOT / "crds" / "sharedlogkvs.sharedlog.dev.yaml").read_text())
     schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["writeMode"]
-    assert schema["enum"] == [mode.value for mode in SpecWriteMode] == [mode.value for mode in WriteMode]
+    assert list_words(schema) == [mode.value for mode in SpecWriteMode] == [mode.value for mode in WriteMode]
 
 
 def test_every_variable_of_the_operator_is_a_setting_of_the_replica() -> None:

@@ -48,9 +48,17 @@ def _list_fields(schema: Schema, prefix: str = "") -> Iterator[tuple[str, str, s
             yield from _list_fields(field, f"{path}.")
 
 
+def list_words(field: Schema) -> list[str]:
+    """Return the words of an enum, each in its first spelling."""
+    words: dict[str, str] = {}
+    for word in field.get("enum", ()):
+        words.setdefault(word.lower(), word)
+    return list(words.values())
+
+
 def _describe_limits(field: Schema) -> str:
-    if any(str(value) not in field["description"] for value in field.get("enum", ())):
-        return f" One of {', '.join(map(_format_value, field['enum']))}."
+    if any(word not in field["description"] for word in list_words(field)):
+        return f" One of {', '.join(map(_format_value, list_words(field)))}."
     if "maximum" in field:
         return f" From {field['minimum']:,} to {field['maximum']:,}."
     return f" At least {field['minimum']:,}." if "minimum" in field else ""

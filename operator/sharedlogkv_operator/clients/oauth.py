@@ -84,7 +84,7 @@ class TokenCache:
             raise self._build_refusal("does not use https")
         try:
             context = await asyncio.to_thread(ssl.create_default_context, cadata=client.ca)
-        except (ssl.SSLError, TypeError) as error:  # TypeError: the text is not ASCII
+        except ssl.SSLError as error:
             text = "the entry of kafka.sasl.oauth.caSecretRef is not a PEM certificate"
             raise TokenRefused(text, reason=Reason.SECRET_INVALID) from error
         basic = base64.b64encode(f"{quote_plus(client.client_id)}:{quote_plus(client.secret)}".encode()).decode()

@@ -7,12 +7,14 @@ credential.
 import hashlib
 import re
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 import msgspec
 
-from sharedlogkv_operator.core.certificates import parse_bundle
+from sharedlogkv.inputs.saved import to_utf8
+from sharedlogkv_operator.core.certificates import check_certificates
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject
 from sharedlogkv_operator.core.resource import AccessMode, Resource, User
 
@@ -44,8 +46,8 @@ class AccessFile(NamedTuple):
 
 
 def parse_token(entry: bytes | None) -> bytes | None:
-    """Return the token without surrounding white space, or None if it is missing or unusable."""
-    token = (entry or b"").strip()
+    """Return the token without a byte order mark and surrounding white space, or None if it is missing or unusable."""
+    token = to_utf8(entry or b"").strip()
     return token if TOKEN.fullmatch(token) else None
 
 
@@ -63,6 +65,7 @@ def build_access_file(
     built_in_tokens: Mapping[str, bytes | None],
     secrets: Mapping[str, Entries],
     issuer: Issuer | None,
+    generated_tokens: Mapping[str, bytes] = MappingProxyType({}),
 ) -> AccessFile:
     """Return the store's access.json.
 
@@ -71,6 +74,7 @@ def build_access_file(
         built_in_tokens: the token of each built-in user; None if the user has no token.
         secrets: the Secrets that the spec refers to, by name.
         issuer: None if the issuer is unknown.
+        generated_tokens: the token in the Secret of each user with `secretName`, by the user's name.
     """
     access, problems = resource.spec.access, list[str]()
     credentials = {name: {"tokenHashes": {_hash(token)}} for name, token in built_in_tokens.items() if token}
@@ -78,16 +82,17 @@ def build_access_file(
         name: {"rules": [{"prefix": "", "actions": [BUILT_IN_ACTIONS[name]]}]} for name in credentials
     }
     client_ca = resource.spec.tls.client_ca_secret_ref
-    has_client_ca = client_ca is not None and bool(parse_bundle(secrets[client_ca.name].get(client_ca.key, b"")))
-    if client_ca is not None and not has_client_ca:
-        problems.append(f"the Secret {client_ca.name} is missing or has no CA certificate in {client_ca.key}")
+    ca_problem = client_ca and find_entry_problem(secrets, client_ca.name, client_ca.key, check_certificates)
+    has_client_ca = client_ca is not None and not ca_problem
+    if ca_problem:
+        problems.append(ca_problem)
     if access.has_service_accounts and issuer is None:
         problems.append("the keys of the cluster's service accounts can't be read; see the operator's log")
     for user in access.users:
         accounts = {f"{one.namespace or resource.identity.namespace}/{one.name}" for one in user.service_accounts}
         users[user.name] = {"rules": user.rules, **({} if user.limits is None else {"limits": user.limits})}
         credentials[user.name] = {
-            "tokenHashes": _collect_token_hashes(user, secrets, problems),
+            "tokenHashes": _collect_token_hashes(user, secrets, generated_tokens.get(user.name), problems),
             # The kubelet keeps the files of a deleted Secret, so the replicas would still trust its CA.
             "commonNames": set(user.common_names if has_client_ca else ()),
             "serviceAccounts": accounts if issuer else set(),
@@ -103,8 +108,23 @@ def build_access_file(
     return AccessFile(msgspec.json.encode(document, order="sorted"), problems)
 
 
-def _collect_token_hashes(user: User, secrets: Mapping[str, Entries], problems: list[str]) -> set[str]:
-    hashes = set(user.token_hashes)
+def find_entry_problem(
+    secrets: Mapping[str, Entries], name: str, entry: str, check: Callable[[bytes], object]
+) -> str | None:
+    """Return why an entry of a Secret can't be used, or None if `check` accepts it."""
+    if entry not in secrets[name]:
+        return f"the Secret {name} is missing or has no entry {entry}"
+    try:
+        check(secrets[name][entry])
+    except ValueError as error:
+        return f"the entry {entry} of the Secret {name} {error}"
+    return None
+
+
+def _collect_token_hashes(
+    user: User, secrets: Mapping[str, Entries], generated: bytes | None, problems: list[str]
+) -> set[str]:
+    hashes = {*user.token_hashes, *([_hash(generated)] if generated else [])}
     for source in user.token_secret_refs:
         entry = secrets[source.name].get(source.key)
         if token := parse_token(entry):

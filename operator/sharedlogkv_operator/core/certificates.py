@@ -22,6 +22,8 @@ from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, load_pem_private_key
 
+from sharedlogkv.inputs.saved import parse_certificates, parse_private_key
+
 AUTHORITY_LIFETIME: Final = timedelta(days=3650)
 CERTIFICATE_LIFETIME: Final = timedelta(days=90)
 RENEWAL_RATIO: Final = 2 / 3
@@ -136,9 +138,40 @@ def parse_authority(certificate_pem: bytes, key_pem: bytes) -> KeyPair | None:
 def parse_bundle(pem: bytes) -> tuple[x509.Certificate, ...]:
     """Return the certificates of a PEM file, or none if the file is damaged."""
     try:
-        return tuple(x509.load_pem_x509_certificates(pem))
+        return tuple(x509.load_pem_x509_certificates(parse_certificates(pem).encode()))
     except (ValueError, x509.InvalidVersion):
         return ()
+
+
+def check_certificates(content: bytes) -> str:
+    """Return the certificates of a user's entry as plain PEM.
+
+    Raises:
+        ValueError: the entry can't be used. The message continues its name.
+    """
+    pem = parse_certificates(content)
+    # librdkafka also reads OpenSSL's own TRUSTED CERTIFICATE, which `parse_bundle` skips.
+    if "BEGIN CERTIFICATE" in pem and not parse_bundle(content):
+        raise ValueError("has a damaged certificate")
+    return pem
+
+
+def check_key_pair(chain: bytes, content: bytes) -> str:
+    """Return the private key of a user's entry as plain PEM. It must belong to the first certificate of `chain`.
+
+    Raises:
+        ValueError: the entry can't be used. The message continues its name.
+    """
+    pem = parse_private_key(content)
+    try:
+        # Only the public part is used here, and the full check of an RSA key would slow down each pass.
+        key = load_pem_private_key(pem.encode(), None, unsafe_skip_rsa_key_validation=True)
+        is_matching = all(first.public_key() == key.public_key() for first in parse_bundle(chain)[:1])
+    except (ValueError, TypeError, UnsupportedAlgorithm) as error:
+        raise ValueError("has a damaged private key") from error
+    if not is_matching:
+        raise ValueError("has a key that is not that of the first certificate")
+    return pem
 
 
 def format_bundle(bundle: Iterable[x509.Certificate]) -> bytes:

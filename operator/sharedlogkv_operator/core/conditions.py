@@ -24,6 +24,7 @@ CONDITION_TYPES: Final = (
     "Paused",
     "Open",
     "Deprecated",
+    "Oversized",
     "ScalingActive",
     "ScalingLimited",
     "ScalingEffective",

@@ -51,7 +51,7 @@ NORMAL_REASONS: Final = frozenset(
 )
 """A change to any other reason is a warning."""
 
-CONDITIONS_WITH_EVENTS: Final = ("TopicReady", "LeaderElected", "Ready", "Deprecated")
+CONDITIONS_WITH_EVENTS: Final = ("TopicReady", "LeaderElected", "Ready", "Deprecated", "Oversized")
 
 SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value})
 """A change to these reasons has no event."""

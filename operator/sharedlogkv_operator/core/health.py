@@ -8,11 +8,13 @@ A condition is False only for a fault that the operator has observed. If the ope
 condition stays as it was or becomes Unknown.
 """
 
+import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv.inputs.typed import parse_size
 from sharedlogkv_operator.core.conditions import (
     TOPIC_USABLE,
     Condition,
@@ -22,9 +24,10 @@ from sharedlogkv_operator.core.conditions import (
     Replicas,
     parse_conditions,
 )
+from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS
-from sharedlogkv_operator.core.resource import AccessMode, PartialResource, Resource, WriteMode
+from sharedlogkv_operator.core.resource import AccessMode, PartialResource, Resource, Spec, WriteMode
 
 TRUE: Final = ConditionStatus.TRUE
 FALSE: Final = ConditionStatus.FALSE
@@ -110,6 +113,20 @@ def _notices(resource: PartialResource) -> Iterator[Condition]:
         yield Finding(Reason.ACCESS_OPEN, message).to_condition("Open", TRUE)
     if resource.deprecations:
         yield Finding(Reason.DEPRECATED_FIELDS, "; ".join(resource.deprecations)).to_condition("Deprecated", TRUE)
+    if warning := _describe_oversize(resource.spec):
+        yield Finding(Reason.MAX_BYTES_ABOVE_MEMORY, warning).to_condition("Oversized", TRUE)
+
+
+def _describe_oversize(spec: Spec) -> str | None:
+    """Return a warning if the replicas would run out of memory before the store is full."""
+    limit = str(get_object(spec.resources, "limits").get("memory"))
+    with contextlib.suppress(ValueError):  # no limit, or a rare form of a quantity
+        if spec.max_bytes is not None and spec.max_bytes > parse_size(limit):
+            return (
+                f"spec.maxBytes is {spec.max_bytes}, but the memory limit is {limit}, so the replicas are killed "
+                "before the store is full; give them twice maxBytes as memory"
+            )
+    return None
 
 
 def _is_unconfirmed_loss(topic: Finding | None, previous: _Previous) -> bool:
@@ -272,7 +289,9 @@ def _find_rollout(replicas: Replicas) -> Finding | None:
         )
         return Finding(Reason.WRITE_MODE_CHANGING, message)
     if _has_old_pods(replicas):
-        return Finding(Reason.ROLLING_OUT, f"{updated} of {wanted} replicas have the latest template{troubles}")
+        old = deployment.replicas - deployment.updated if deployment.is_observed else deployment.replicas
+        message = f"{old} of {deployment.replicas} pods still have an earlier template"
+        return Finding(Reason.ROLLING_OUT, message + troubles)
     if not deployment.is_observed or min(updated, available) < wanted:
         return Finding(Reason.REPLICAS_NOT_READY, f"{available} of {wanted} replicas serve{troubles}")
     return None

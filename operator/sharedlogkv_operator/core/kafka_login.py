@@ -5,13 +5,14 @@ environment variables with the file names. The operator's own client gets their 
 """
 
 import base64
-import binascii
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
 
+from sharedlogkv.inputs.saved import parse_password, parse_private_key
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.certificates import check_certificates, check_key_pair
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject
 from sharedlogkv_operator.core.pods import read_template_variables
@@ -29,6 +30,13 @@ FILE_VARIABLES: Final[Mapping[str, str]] = {
     KEY: constants.ENV_KAFKA_KEY_FILE,
     PASSWORD: constants.ENV_KAFKA_SASL_PASSWORD_FILE,
     OAUTH_CA: constants.ENV_KAFKA_OAUTH_CA_FILE,
+}
+_PARSERS: Final[Mapping[str, Callable[[bytes], str]]] = {
+    CA: check_certificates,
+    CERTIFICATE: check_certificates,
+    KEY: parse_private_key,
+    PASSWORD: parse_password,
+    OAUTH_CA: check_certificates,
 }
 
 
@@ -187,11 +195,14 @@ def build_login(kafka: KafkaSpec, secrets: Mapping[str, JsonObject | None]) -> L
         secrets: the referenced Secrets by name, with None for a missing Secret.
 
     Raises:
-        KafkaRefused: a Secret or an entry is missing, or an entry is not text.
+        KafkaRefused: a Secret or an entry is missing, or an entry can't be used.
     """
     if kafka.tls is None and kafka.sasl is None:
         return NO_LOGIN
-    texts = {file: _read_entry(secrets[source.name], source) for file, source in kafka.files.items()}
+    texts = {file: _read_entry(secrets[source.name], source, _PARSERS[file]) for file, source in kafka.files.items()}
+    if KEY in texts:
+        key = kafka.files[KEY]
+        _read_entry(secrets[key.name], key, lambda content: check_key_pair(texts[CERTIFICATE].encode(), content))
     protocol = ("SASL_" if kafka.sasl else "") + ("SSL" if kafka.tls else "PLAINTEXT")
     properties = {
         "security.protocol": protocol,
@@ -203,13 +214,13 @@ def build_login(kafka: KafkaSpec, secrets: Mapping[str, JsonObject | None]) -> L
     given = tuple((name, value) for name, value in properties.items() if value is not None)
     if kafka.sasl is None:
         return Login(given)
-    username, password = kafka.sasl.username, texts[PASSWORD].removesuffix("\n").removesuffix("\r")
+    username, password = kafka.sasl.username, texts[PASSWORD]
     if oauth := kafka.sasl.oauth:  # the brokers take the user's name from a claim of their choice
         return Login(given, oauth=OAuthClient(oauth.token_url, username, password, oauth.scope, texts.get(OAUTH_CA)))
     return Login((*given, ("sasl.username", username), ("sasl.password", password)), f"User:{username}")
 
 
-def _read_entry(secret: JsonObject | None, source: SecretKey) -> str:
+def _read_entry(secret: JsonObject | None, source: SecretKey, parse: Callable[[bytes], str]) -> str:
     if secret is None:
         raise KafkaRefused(f"there is no Secret {source.name}", reason=Reason.SECRET_INVALID)
     data = secret.get("data")
@@ -217,10 +228,10 @@ def _read_entry(secret: JsonObject | None, source: SecretKey) -> str:
     if not text:
         raise KafkaRefused(f"the Secret {source.name} has no entry {source.key}", reason=Reason.SECRET_INVALID)
     try:
-        return base64.b64decode(str(text)).decode()
-    except (binascii.Error, UnicodeDecodeError) as error:
+        return parse(base64.b64decode(str(text)))
+    except ValueError as error:
         where = f"the entry {source.key} of the Secret {source.name}"
-        raise KafkaRefused(f"{where} is not text", reason=Reason.SECRET_INVALID) from error
+        raise KafkaRefused(f"{where} {error}", reason=Reason.SECRET_INVALID) from error
 
 
 def describe_missing_acls(user: str | None, operations: Sequence[str], *, topic: str, servers: str) -> str:

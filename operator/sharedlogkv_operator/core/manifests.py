@@ -121,11 +121,11 @@ def _allow(sources: Sequence[JsonObject] | None, *ports: JsonObject) -> list[Man
     return [{"from": list(sources or ()), "ports": [{"protocol": "TCP", **port} for port in ports]}]
 
 
-def build_secret(identity: Identity, role: SecretRole, entries: Mapping[str, bytes]) -> Manifest:
-    """Return one of the store's own Secrets."""
-    data = {name: base64.b64encode(value).decode() for name, value in entries.items()}
+def build_secret(identity: Identity, name: str, entries: Mapping[str, bytes]) -> Manifest:
+    """Return a Secret that the store owns."""
+    data = {entry: base64.b64encode(value).decode() for entry, value in entries.items()}
     content: Manifest = {"type": "Opaque", "data": data}
-    return _build_object(identity, api_version="v1", kind="Secret", name=identity.name_secret(role), content=content)
+    return _build_object(identity, api_version="v1", kind="Secret", name=name, content=content)
 
 
 def build_pod_monitor(identity: Identity, settings: PodMonitorSettings) -> Manifest:
@@ -283,7 +283,7 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         {"name": constants.ENV_NAME, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
         {"name": constants.ENV_HTTP_PORT, "value": str(constants.HTTP_PORT)},
         {"name": constants.ENV_ADMIN_PORT, "value": str(constants.ADMIN_PORT)},
-        {"name": constants.ENV_SHED_AT_LAG_SECONDS, "value": str(spec.reads.shed_at_lag_seconds)},
+        {"name": constants.ENV_SHED_AT_LAG_SECONDS, "value": f"{spec.reads.shed_at_lag_seconds:g}"},
         {"name": constants.ENV_DEFAULT_CONSISTENCY, "value": spec.reads.default_consistency.value.lower()},
         {"name": constants.ENV_DEFAULT_MAX_LAG_SECONDS, "value": str(spec.reads.max_lag_seconds)},
         *build_environment(spec.kafka),
@@ -368,10 +368,10 @@ def _build_access_environment(resource: Resource) -> list[Manifest]:
     return [{"name": name, "value": value} for name, value in values.items()]
 
 
-def _build_leader_environment(lease_seconds: int) -> list[Manifest]:
+def _build_leader_environment(lease_seconds: float) -> list[Manifest]:
     """Return the variables for the election and for connections between replicas."""
     return [
-        {"name": constants.ENV_LEASE_SECONDS, "value": str(lease_seconds)},
+        {"name": constants.ENV_LEASE_SECONDS, "value": f"{lease_seconds:g}"},
         {"name": constants.ENV_PEER_PORT, "value": str(constants.PEER_PORT)},
         # Kubernetes expands $(POD_IP) only if the variable is defined earlier in the list.
         {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},

@@ -23,6 +23,7 @@ class Reason(Enum):
     ELECTED = "Elected"
     ACCESS_OPEN = "AccessOpen"
     DEPRECATED_FIELDS = "DeprecatedFields"
+    MAX_BYTES_ABOVE_MEMORY = "MaxBytesAboveMemory"
 
     # A replica warns of a problem in the log.
     RECORD_LOST = "RecordLost"

@@ -17,6 +17,7 @@ from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.errors import ResourceGone, SpecInvalid
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object
 from sharedlogkv_operator.core.kafka_login import KafkaSpec, SecretKey
+from sharedlogkv_operator.core.spec_forms import normalize_spec
 
 T = TypeVar("T")
 
@@ -111,7 +112,7 @@ class TopicSpec(ApiStruct, frozen=True):
 class LeaderSpec(ApiStruct, frozen=True):
     """`spec.leader`."""
 
-    lease_seconds: int
+    lease_seconds: float
 
 
 class ReadsSpec(ApiStruct, frozen=True):
@@ -119,21 +120,21 @@ class ReadsSpec(ApiStruct, frozen=True):
 
     default_consistency: Consistency
     max_lag_seconds: float
-    shed_at_lag_seconds: int
+    shed_at_lag_seconds: float
     max_lag_ms: int | None = None  # deprecated: `reconcile.legacy` replaces it
 
 
 class ScaleUp(ApiStruct, frozen=True):
     """`spec.autoscaling.behavior.scaleUp`."""
 
-    stabilization_window_seconds: int
+    stabilization_window_seconds: float
 
 
 class ScaleDown(ApiStruct, frozen=True):
     """`spec.autoscaling.behavior.scaleDown`."""
 
-    stabilization_window_seconds: int
-    period_seconds: int
+    stabilization_window_seconds: float
+    period_seconds: float
 
 
 class ScalingBehavior(ApiStruct, frozen=True):
@@ -149,8 +150,8 @@ class Autoscaling(ApiStruct, frozen=True):
     mode: ScalingMode
     min_replicas: int
     max_replicas: int
-    target_lag_seconds: int
-    catch_up_seconds: int
+    target_lag_seconds: float
+    catch_up_seconds: float
     read_utilization: int
     behavior: ScalingBehavior
     max_broker_egress_bytes_per_second: int | None = None
@@ -222,6 +223,7 @@ class User(ApiStruct, frozen=True):
 
     name: str
     rules: Sequence[JsonObject]
+    secret_name: str | None = None
     token_secret_refs: Sequence[SecretKey] = ()
     token_hashes: Sequence[str] = ()
     common_names: Sequence[str] = ()
@@ -253,7 +255,7 @@ class TlsSpec(ApiStruct, frozen=True):
     """`spec.tls`."""
 
     mode: TlsMode
-    ca_overlap_seconds: int
+    ca_overlap_seconds: float
     secret_ref: SecretName | None = None
     dns_names: Sequence[str] = ()
     client_ca_secret_ref: SecretKey | None = msgspec.field(default=None, name="clientCASecretRef")
@@ -345,6 +347,11 @@ class Identity(ApiStruct, frozen=True):
         """Return the name of one of the store's own Secrets."""
         return f"{self.name}-{role.value}"
 
+    @property
+    def secret_names(self) -> list[str]:
+        """The names of the three Secrets that every store has."""
+        return [self.name_secret(role) for role in SecretRole]
+
 
 @dataclass(frozen=True, slots=True)
 class PartialResource:
@@ -387,7 +394,8 @@ class Resource(PartialResource):
     def access_secret_names(self) -> list[str]:
         """The names of the store's own Secrets, and of the Secrets in `spec.access` and `spec.tls`."""
         tokens = (source.name for user in self.spec.access.users for source in user.token_secret_refs)
-        return sorted({*map(self.identity.name_secret, SecretRole), *tokens, *self.spec.tls.secret_names})
+        generated = (user.secret_name for user in self.spec.access.users if user.secret_name)
+        return sorted({*self.identity.secret_names, *tokens, *generated, *self.spec.tls.secret_names})
 
     def after_write(self, written: JsonObject | None) -> Self:
         """Return this resource with the status, finalizers and version from the API server's response to a write.
@@ -425,7 +433,7 @@ def parse_resource(raw: JsonObject) -> Resource:
         SpecInvalid: a field is missing or has a wrong type, so the installed CRD is of another version.
     """
     partial = parse_partial_resource(raw)
-    identity, spec = partial.identity, _convert(raw.get("spec"), Spec, path="spec")
+    identity, spec = partial.identity, _convert(normalize_spec(raw.get("spec")), Spec, path="spec")
     topic = structs.replace(spec.topic, name=spec.topic.name or f"{identity.namespace}.{identity.name}")
     spec = structs.replace(spec, topic=topic, replicas=0 if spec.suspend else spec.replicas)
     return Resource(raw, identity, spec, _parse_binding(partial))

@@ -1,14 +1,18 @@
-"""The content of a store's three Secrets.
+"""The content of the Secrets that a store owns.
 
 - `<store>-operator`: the CA with its key, and the tokens of the operator and of Prometheus. No pod mounts it.
 - `<store>-admin`: the endpoint, the admin's token and the CA bundle, for applications.
 - `<store>-replica`: the certificate, the CA bundle, access.json and the peers' secret. The replicas mount it.
+- One Secret for each user with `secretName`: like `<store>-admin`, with the user's name and token. `<store>-operator`
+  lists these Secrets before they are written, so that they can be deleted after their names have left the spec.
 
 Each key and token is stored in exactly one Secret, and the other Secrets are derived from stored values only. So the
 Secrets agree again after a crash between two writes.
 """
 
 import base64
+import functools
+import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
@@ -20,6 +24,7 @@ from sharedlogkv_operator.core.access_file import (
     Entries,
     Issuer,
     build_access_file,
+    find_entry_problem,
     parse_issuer,
     parse_token,
 )
@@ -35,13 +40,20 @@ from sharedlogkv_operator.core.constants import (
 from sharedlogkv_operator.core.diff import is_owned
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import Manifest, build_endpoint, build_labels, build_secret, compute_digest
-from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole
+from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole, User
 
 CA_KEY_ENTRY: Final = "ca.key"
 OPERATOR_TOKEN_ENTRY: Final = "operator-token"
-ADMIN_TOKEN_ENTRY: Final = "SLKV_TOKEN"
+TOKEN_ENTRY: Final = "SLKV_TOKEN"
 URL_ENTRY: Final = "SLKV_URL"
+CA_VARIABLE_ENTRY: Final = "SLKV_CA"
+"""A copy of `ca.crt`, for pods that take the Secret by `envFrom`."""
+
+USER_ENTRY: Final = "SLKV_USER"
+USER_SECRETS_ENTRY: Final = "user-secrets"
 PUBLISHED_ENTRY: Final = "ca-published-at"
+
+_SECRET_NAME: Final = re.compile(r"[a-z0-9][-a-z0-9.]*")
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,7 +62,7 @@ class StoreSecrets:
 
     Attributes:
         resource: the store.
-        live: the Secrets of `resource.access_secret_names`, with None for a missing Secret.
+        live: the Secrets of `resource.access_secret_names` and of `list_user_secrets`. A missing Secret is None.
         issuer: None if it is unknown. The issuer in the stored access.json then stays.
         now: the current time.
         generate_key: returns a new private key.
@@ -64,30 +76,45 @@ class StoreSecrets:
     generate_key: certificates.GenerateKey
     generate_token: Callable[[], bytes]
 
-    def get_live(self, role: SecretRole) -> JsonObject | None:
-        """Return the Secret that has the name of this role. It may belong to another owner."""
-        return self.live[self.resource.identity.name_secret(role)]
+    @property
+    def names(self) -> list[str]:
+        """The names of the Secrets that the store should have, in the order of writing."""
+        operator, admin, replica = self.resource.identity.secret_names
+        return [operator, admin, *self._select_users(), replica]
 
-    def plan_write(self, role: SecretRole) -> Manifest | None:
-        """Return the next version of a Secret, or None if it is up to date."""
-        builders = {
-            SecretRole.OPERATOR: self._build_operator_entries,
-            SecretRole.ADMIN: self._build_admin_entries,
-            SecretRole.REPLICA: self._build_replica_entries,
+    @property
+    def obsolete_names(self) -> list[str]:
+        """The names of the users' Secrets that the store still owns, although the spec no longer names them."""
+        return sorted(self._find_owned_user_secrets().difference(self.resource.access_secret_names))
+
+    def plan_write(self, name: str) -> Manifest | None:
+        """Return the next version of a Secret in `names`, or None if it is up to date."""
+        identity = self.resource.identity
+        builders: dict[str, Callable[[], Entries]] = {
+            identity.name_secret(SecretRole.OPERATOR): self._build_operator_entries,
+            identity.name_secret(SecretRole.ADMIN): self._build_admin_entries,
+            identity.name_secret(SecretRole.REPLICA): self._build_replica_entries,
         }
-        identity, wanted = self.resource.identity, builders[role]()
-        labels = get_object(self.get_live(role) or {}, "metadata", "labels")
-        if wanted.items() <= self._read(role).items() and build_labels(identity).items() <= labels.items():
+        wanted = builders[name]() if name in builders else self._build_user_entries(self._select_users()[name])
+        stored, labels = self._read_owned(name), get_object(self.live[name] or {}, "metadata", "labels")
+        if wanted.items() <= stored.items() and build_labels(identity).items() <= labels.items():
             return None
-        return build_secret(identity, role, wanted)
+        return build_secret(identity, name, wanted)
 
     def find_problems(self) -> list[str]:
         """Return a message for each part of `spec.access` and `spec.tls` that has no effect."""
         problems = self._build_access_file().problems
+        selected = self._select_users()
+        problems += [
+            f"user {user.name}: the Secret {user.secret_name} is used for something else; choose another secretName"
+            for user in self.resource.spec.access.users
+            if user.secret_name and selected.get(user.secret_name) is not user
+        ]
         if (source := self.resource.spec.tls.secret_ref) is not None:
-            entries = parse_entries(self.live[source.name])
-            if not (certificates.parse_bundle(entries.get(CERTIFICATE_ENTRY, b"")) and entries.get(KEY_ENTRY)):
-                problems.append(f"the Secret {source.name} is missing or lacks {CERTIFICATE_ENTRY} or {KEY_ENTRY}")
+            secrets = {source.name: parse_entries(self.live[source.name])}
+            check_key = functools.partial(certificates.check_key_pair, secrets[source.name].get(CERTIFICATE_ENTRY, b""))
+            problem = find_entry_problem(secrets, source.name, CERTIFICATE_ENTRY, certificates.check_certificates)
+            problems += filter(None, [problem or find_entry_problem(secrets, source.name, KEY_ENTRY, check_key)])
         return problems
 
     @property
@@ -112,13 +139,43 @@ class StoreSecrets:
 
     def _build_operator_entries(self) -> Entries:
         authority = certificates.renew_authority(self._parse_authority(), now=self.now, generate_key=self.generate_key)
+        user_secrets = " ".join(sorted({*self._select_users(), *self._find_owned_user_secrets()})).encode()
+        has_list = bool(user_secrets) or USER_SECRETS_ENTRY in self._read(SecretRole.OPERATOR)
         return {
             CA_ENTRY: authority.certificate_pem,
             CA_KEY_ENTRY: authority.key_pem,
             **self._keep_tokens(SecretRole.OPERATOR, OPERATOR_TOKEN_ENTRY, MONITOR_TOKEN_ENTRY),
+            **({USER_SECRETS_ENTRY: user_secrets} if has_list else {}),
         }
 
     def _build_admin_entries(self) -> Entries:
+        return {**self._build_address_entries(), **self._keep_tokens(SecretRole.ADMIN, TOKEN_ENTRY)}
+
+    def _build_user_entries(self, user: User) -> Entries:
+        token = self._find_token(user) or self.generate_token()
+        return {**self._build_address_entries(), USER_ENTRY: user.name.encode(), TOKEN_ENTRY: token}
+
+    def _select_users(self) -> dict[str, User]:
+        """Return the users that get a Secret, by its name. A name must be free, and only one user may have it."""
+        identity, users = self.resource.identity, self.resource.spec.access.users
+        taken = [*identity.secret_names, *self.resource.spec.tls.secret_names, *(user.secret_name for user in users)]
+        return {
+            name: user
+            for user in users
+            if (name := user.secret_name) and taken.count(name) == 1
+            if (live := self.live[name]) is None or is_owned(live, identity)
+        }
+
+    def _find_token(self, user: User) -> bytes | None:
+        """Return the stored token in a user's Secret. A token never passes from one user to another."""
+        entries = self._read_owned(user.secret_name or "")
+        return parse_token(entries.get(TOKEN_ENTRY)) if entries.get(USER_ENTRY) == user.name.encode() else None
+
+    def _find_owned_user_secrets(self) -> set[str]:
+        return {name for name in list_user_secrets(self.resource.identity, self.live) if self._read_owned(name)}
+
+    def _build_address_entries(self) -> Entries:
+        """Return the URL and the CAs, which all clients need."""
         tls = self._parse_server_tls()
         bundle = tls.bundle
         if (authority := self._parse_authority()) is not None:
@@ -127,11 +184,8 @@ class StoreSecrets:
             if self.live[source.name] is None:  # The replicas keep its certificate, so clients must keep its CA.
                 bundle += certificates.parse_bundle(self._read(SecretRole.ADMIN).get(CA_ENTRY, b""))
             bundle += certificates.parse_bundle(parse_entries(self.live[source.name]).get(CA_ENTRY, b""))
-        return {
-            URL_ENTRY: build_endpoint(self.resource).encode(),
-            CA_ENTRY: certificates.format_bundle(dict.fromkeys(bundle)),
-            **self._keep_tokens(SecretRole.ADMIN, ADMIN_TOKEN_ENTRY),
-        }
+        pem = certificates.format_bundle(dict.fromkeys(bundle))
+        return {URL_ENTRY: build_endpoint(self.resource).encode(), CA_ENTRY: pem, CA_VARIABLE_ENTRY: pem}
 
     def _build_replica_entries(self) -> Entries:
         tls = self._parse_server_tls()
@@ -161,10 +215,13 @@ class StoreSecrets:
             built_in_tokens={
                 "operator": parse_token(operator.get(OPERATOR_TOKEN_ENTRY)),
                 "monitor": parse_token(operator.get(MONITOR_TOKEN_ENTRY)),
-                "admin": parse_token(admin.get(ADMIN_TOKEN_ENTRY)),
+                "admin": parse_token(admin.get(TOKEN_ENTRY)),
             },
             secrets={name: parse_entries(secret) for name, secret in self.live.items()},
             issuer=self.issuer or parse_issuer(self._read(SecretRole.REPLICA).get(ACCESS_ENTRY, b"")),
+            generated_tokens={
+                user.name: token for user in self._select_users().values() if (token := self._find_token(user))
+            },
         )
 
     def _keep_tokens(self, role: SecretRole, *names: str) -> Entries:
@@ -192,7 +249,17 @@ class StoreSecrets:
         return get_object(self.live[name] or {}, "metadata").get("resourceVersion")
 
     def _read(self, role: SecretRole) -> Entries:
-        return _parse_own_entries(self.get_live(role), self.resource.identity)
+        return self._read_owned(self.resource.identity.name_secret(role))
+
+    def _read_owned(self, name: str) -> Entries:
+        return _parse_own_entries(self.live.get(name), self.resource.identity)
+
+
+def list_user_secrets(identity: Identity, live: Mapping[str, JsonObject | None]) -> list[str]:
+    """Return the names of the users' Secrets that `<store>-operator` lists. `live` must contain that Secret."""
+    entries = _parse_own_entries(live[identity.name_secret(SecretRole.OPERATOR)], identity)
+    names = entries.get(USER_SECRETS_ENTRY, b"").decode(errors="replace").split()
+    return [name for name in names if _SECRET_NAME.fullmatch(name)]
 
 
 @dataclass(frozen=True, slots=True)

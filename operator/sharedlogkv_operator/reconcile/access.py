@@ -17,12 +17,12 @@ from sharedlogkv_operator.core.access_file import Issuer
 from sharedlogkv_operator.core.conditions import Finding, Outcome
 from sharedlogkv_operator.core.diff import Child, find_foreign_child
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.json_fields import JsonObject
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import build_selector_text
 from sharedlogkv_operator.core.pods import SECRETS_VERSION, choose_secrets_version, view_pods
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole
-from sharedlogkv_operator.core.store_secrets import StoreSecrets
+from sharedlogkv_operator.core.resource import Identity, Resource
+from sharedlogkv_operator.core.store_secrets import StoreSecrets, list_user_secrets
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
@@ -91,12 +91,12 @@ class AccessStep:
             KubeUnavailable, KubeRefused: a Secret can't be read.
         """
         secrets, lines = await self._read(resource, fresh=False), []
-        for role in SecretRole:
-            if conflict := _find_conflict(secrets, role):
+        for name in secrets.names:
+            if conflict := _find_conflict(secrets, name):
                 lines.append(conflict.message)
-            elif secrets.plan_write(role):
-                verb = "change" if secrets.get_live(role) else "create"
-                lines.append(f"{verb} Secret {resource.identity.name_secret(role)}")
+            elif secrets.plan_write(name):
+                lines.append(f"{'change' if secrets.live[name] else 'create'} Secret {name}")
+        lines += (f"delete Secret {name}" for name in secrets.obsolete_names)
         return lines, _describe_unusable(secrets)
 
     def _needs_write(self, secrets: StoreSecrets) -> bool:
@@ -105,19 +105,21 @@ class AccessStep:
         uid = secrets.resource.identity.uid
         if self._up_to_date.get(uid) == secrets.input_version and not secrets.is_rotating:
             return False
-        if any(map(secrets.plan_write, SecretRole)):
+        if secrets.obsolete_names or any(map(secrets.plan_write, secrets.names)):
             return True
         self._up_to_date[uid] = secrets.input_version
         return False
 
     async def _read(self, resource: Resource, *, fresh: bool) -> StoreSecrets:
         issuer = await self._read_issuer() if resource.spec.access.has_service_accounts else None
+        identity = resource.identity
+        live = {name: await self._read_secret(identity, name, fresh=fresh) for name in resource.access_secret_names}
+        for name in list_user_secrets(identity, live):
+            if name not in live:
+                live[name] = await self._read_secret(identity, name, fresh=fresh)
         return StoreSecrets(
             resource,
-            {
-                name: await self._read_secret(resource.identity, name, fresh=fresh)
-                for name in resource.access_secret_names
-            },
+            live,
             issuer=issuer,
             now=self._now(),
             generate_key=lambda: ec.generate_private_key(ec.SECP256R1()),
@@ -129,7 +131,7 @@ class AccessStep:
         try:
             return await self._kube.get_secret(identity.namespace, name, fresh=fresh)
         except KubeRefused as error:
-            if name in map(identity.name_secret, SecretRole):
+            if name in identity.secret_names:
                 raise
             log.warning("a Secret can't be read, and counts as missing", resource=identity.key, error=str(error))
             return None
@@ -148,19 +150,30 @@ class AccessStep:
     async def _write(self, secrets: StoreSecrets) -> tuple[StoreSecrets, Finding | None]:
         """Return the stored Secrets and the first problem. A foreign or refused Secret does not stop the others."""
         identity, problem = secrets.resource.identity, None
-        for role in SecretRole:
-            name = identity.name_secret(role)
-            if conflict := _find_conflict(secrets, role):
+        for name in secrets.names:
+            if conflict := _find_conflict(secrets, name):
                 problem = problem or conflict
-            elif manifest := secrets.plan_write(role):
+            elif manifest := secrets.plan_write(name):
                 try:
-                    written = await self._kube.write_secret(manifest, replaces=secrets.get_live(role))
+                    written = await self._kube.write_secret(manifest, replaces=secrets.live[name])
                 except KubeRefused as error:
                     problem = problem or Finding(Reason.CHILD_REFUSED, f"the Secret {name} can't be written: {error}")
                 else:
                     log.info("a Secret was written", resource=identity.key, secret=name)
                     secrets = replace(secrets, live={**secrets.live, name: written})
-        return secrets, problem
+        return secrets, problem or await self._delete_obsolete(secrets)
+
+    async def _delete_obsolete(self, secrets: StoreSecrets) -> Finding | None:
+        """Delete the Secrets of former users. Their tokens are already revoked."""
+        identity = secrets.resource.identity
+        for name in secrets.obsolete_names:
+            uid = str(get_object(secrets.live[name] or {}, "metadata")["uid"])
+            try:
+                await self._kube.delete_child("Secret", identity.namespace, name, uid=uid)
+            except KubeRefused as error:
+                return Finding(Reason.CHILD_REFUSED, f"the Secret {name} can't be deleted: {error}")
+            log.info("a Secret was deleted", resource=identity.key, secret=name)
+        return None
 
     async def _annotate_pods(self, identity: Identity, version: str) -> bool:
         """Annotate the running pods. Return True if a pod needs another annotation later.
@@ -180,8 +193,8 @@ class AccessStep:
         return any(value != version for value in values.values())
 
 
-def _find_conflict(secrets: StoreSecrets, role: SecretRole) -> Finding | None:
-    foreign = find_foreign_child(secrets.resource.identity, [Child("Secret", {}, secrets.get_live(role))])
+def _find_conflict(secrets: StoreSecrets, name: str) -> Finding | None:
+    foreign = find_foreign_child(secrets.resource.identity, [Child("Secret", {}, secrets.live[name])])
     return None if foreign is None else describe_conflict(foreign)
 
 

@@ -6,6 +6,7 @@ The fakes and the real clients pass the same tests: kube_contract.py and kafka_c
 import asyncio
 import copy
 import itertools
+import uuid
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -182,7 +183,8 @@ class FakeKube:
                 raise KubeUnavailable("the object has been modified")
             if replaces is not None and replaces.get("immutable"):
                 raise KubeRefused("field is immutable when `immutable` is set")
-            self.put_secret(manifest)
+            uid = replaces["metadata"].get("uid") if replaces else str(uuid.uuid4())
+            self.put_secret({**manifest, "metadata": {**manifest["metadata"], "uid": uid}})
             return copy.deepcopy(self.secrets[key])
 
     async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str, orphan: bool = False) -> None:
@@ -213,6 +215,8 @@ class FakeKube:
     def _find(self, kind, namespace, name):
         if kind == "SharedLogKV":
             return self.resources.get((namespace, name))
+        if kind == "Secret":
+            return self.secrets.get((namespace, name))
         for item in {"Pod": self.pods, "ReplicaSet": self.replica_sets}.get(kind, ()):
             if (item["metadata"]["namespace"], item["metadata"]["name"]) == (namespace, name):
                 return item
@@ -221,6 +225,7 @@ class FakeKube:
     def _remove(self, owner, *, orphan):
         """Remove a child, a ReplicaSet or a pod, and remove or orphan its dependents."""
         self.children = {key: child for key, child in self.children.items() if child is not owner}
+        self.secrets = {key: secret for key, secret in self.secrets.items() if secret is not owner}
         self.replica_sets = [item for item in self.replica_sets if item is not owner]
         self.pods = [item for item in self.pods if item is not owner]
         for item in [*self.replica_sets, *self.pods]:

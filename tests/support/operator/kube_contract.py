@@ -76,7 +76,8 @@ async def scale(site: KubeSite, replicas: int) -> None:
 
 
 async def write_token(site: KubeSite, token: bytes, *, replaces: JsonObject | None) -> JsonObject:
-    manifest = build_secret((await get(site)).identity, SecretRole.ADMIN, {"token": token})
+    identity = (await get(site)).identity
+    manifest = build_secret(identity, identity.name_secret(SecretRole.ADMIN), {"token": token})
     return await site.kube.write_secret(manifest, replaces=replaces)
 
 
@@ -98,6 +99,12 @@ class KubeContract:
         assert await site.kube.get_child("Deployment", site.namespace, "store") is None
         assert await site.kube.get_secret(site.namespace, "absent") is None
         await site.kube.delete_child("Deployment", site.namespace, "store", uid="any")
+
+    @pytest.mark.asyncio
+    async def test_a_secret_is_deleted_by_its_uid(self, site: KubeSite) -> None:
+        metadata = (await write_token(site, b"a", replaces=None))["metadata"]
+        await site.kube.delete_child("Secret", site.namespace, metadata["name"], uid=metadata["uid"])
+        assert await site.kube.get_secret(site.namespace, metadata["name"]) is None
 
     @pytest.mark.asyncio
     async def test_every_resource_is_listed(self, site: KubeSite) -> None:

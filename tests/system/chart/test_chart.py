@@ -178,7 +178,7 @@ def test_the_rules_have_no_wildcards_and_no_excess_verbs(cluster: Cluster) -> No
     assert {resource for group, resource in granted if group == ""} == {"events", "pods", "secrets", "services"}
     for api_version, plural in (KINDS[kind] for kind in WATCHED_KINDS if kind != "SharedLogKV"):
         assert {"list", "watch"} <= granted[api_version.rpartition("/")[0], plural], plural
-    assert granted["", "secrets"] == {"get", "list", "watch", "create", "patch"}
+    assert granted["", "secrets"] == {"get", "list", "watch", "create", "patch", "delete"}
     assert "delete" not in granted["", "services"] | granted["", "pods"]
 
 

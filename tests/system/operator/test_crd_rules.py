@@ -2,6 +2,7 @@
 
 import pytest
 
+from sharedlogkv_operator.core.resource import parse_resource
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import build_store
 from tests.system.operator.crd_specs import (
@@ -27,6 +28,17 @@ ACCEPTED: dict[str, Manifest] = {
     "brokers at IPv6 addresses": with_servers(
         "[fd00::1]:9092,[::ffff:10.0.0.1]:9092,kafka:9092,[1:2:3:4:5:6:7:8]:9092"
     ),
+    "brokers as people type them": with_servers("a:1, b PLAINTEXT://c:2,\n[fd00::1],"),
+    "a prefix with its settings": with_kafka(bootstrapServers="SASL_SSL://a:9093", tls={}, sasl=sasl("scram-sha-512")),
+    "an endpoint without a scheme": with_kafka(tls={}, sasl=sasl("oauthbearer", oauth={"tokenUrl": "a:8443/token"})),
+    "words in other letter cases": {"writeMode": "readonly", "tls": {"mode": "ENABLED", "dnsNames": ["a"]}},
+    "an origin with a slash": {"access": {"corsOrigins": ["https://App.example/"]}},
+    "a user with a generated Secret": with_user(tokenSecretRefs=[], secretName="shop-store"),
+    "the size of the history": with_template(env=[{"name": "SLKV_REPLICA_HISTORY_BYTES", "value": "64Mi"}]),
+    "durations of the autoscaler": {"autoscaling": {"catchUpSeconds": "1h30m", "maxBrokerEgressBytesPerSecond": "1MB"}},
+    **{f"the lease {text}": {"leader": {"leaseSeconds": text}} for text in ("60", "1m", "2.5S", "2000ms")},
+    **{f"the lag {lag!r}": {"reads": {"maxLagSeconds": lag}} for lag in ("500ms", "1m30s", "0.5", "1h", 2)},
+    **{f"the size {text}": {"maxBytes": text} for text in ("1Mi", "4Gi", "64MB", "1.5 gib", "2000kb", "1024Ki")},
     "TLS by the system's authorities": with_kafka(tls={}),
     "an open store without TLS": {"access": {"mode": "Open"}, "tls": {"mode": "Disabled"}},
     "a browser's origin": {"access": {"corsOrigins": ["http://localhost:3000"]}, "tls": {"dnsNames": ["*.a.example"]}},
@@ -76,6 +88,7 @@ async def test_a_good_spec_is_accepted(cluster: Cluster, environment: Environmen
     assert status == 201, answer["message"]
     for field, value in spec.items():
         assert includes(answer["spec"][field], value)
+    parse_resource({**answer, "metadata": {**answer["metadata"], "resourceVersion": "1"}})  # a dry run has none
 
 
 def includes(found: object, given: object) -> bool:
@@ -88,18 +101,29 @@ def includes(found: object, given: object) -> bool:
 REFUSED: dict[str, tuple[Manifest, str]] = {
     "no kafka": ({"kafka": None}, "spec.kafka"),
     "no brokers": ({"kafka": {}}, "spec.kafka.bootstrapServers: Required value"),
-    "a broker without a port": (with_servers("kafka"), "should match"),
+    "a port without a colon": (with_servers("kafka 9092"), "a port follows its host after a colon"),
+    "a prefix with SSL, without TLS": (with_servers("SSL://a:9093"), "needs tls"),
+    "a prefix with SASL, without SASL": (with_servers("sasl_plaintext://a:9093"), "needs sasl"),
+    "SASL plain in lower case, without TLS": (with_kafka(sasl=sasl("plain")), "PLAIN needs tls"),
+    "delete in lower case, by mistake": (with_topic(reclaimPolicy="delete"), "needs topic.allowDataLoss true"),
+    "a short lease as text": ({"leader": {"leaseSeconds": "1500ms"}}, "shorter lease can expire"),
+    "a long lease as text": ({"leader": {"leaseSeconds": "1m1s"}}, "must be from 2 to 60"),
+    "a word as a duration": ({"leader": {"leaseSeconds": "soon"}}, "should match"),
+    "a short overlap as text": ({"tls": {"caOverlapSeconds": "9"}}, "must be from 10s to"),
+    **{
+        f"the lag {lag!r}": ({"reads": {"maxLagSeconds": lag}}, "spec.reads.maxLagSeconds")
+        for lag in ("2h", "3601", "soon", 3601, -0.5, True, [1], {"a": 1})
+    },
+    "a small size as text": ({"maxBytes": "1MB"}, "must be at least 1Mi"),
+    "a size in thousandths": ({"maxBytes": "64m"}, "should match"),
     "port 0": (with_servers("a:0"), "should match"),
     "port 65536": (with_servers("a:65536"), "should match"),
     "port 99999, of the second broker": (with_servers("a:1,b:99999"), "should match"),
     "a port of six digits": (with_servers("a:655350"), "should match"),
     "an IPv6 address without brackets": (with_servers("fd00::1:9092"), "should match"),
     "a name in brackets": (with_servers("[kafka]:9092"), "should match"),
-    "an IPv6 address without a port": (with_servers("[fd00::1]"), "should match"),
     "two brokers without a comma": (with_servers("[::1]:1[::2]:2"), "should match"),
     "a URL for a broker": (with_servers("kafka://kafka:9092"), "should match"),
-    "a blank between brokers": (with_servers("a:1, b:1"), "should match"),
-    "a comma at the end": (with_servers("a:1,"), "should match"),
     "too many brokers": (with_servers(",".join(["broker.example.com:9092"] * 50)), "Too long"),
     "SASL PLAIN without TLS": (with_kafka(sasl=sasl("PLAIN")), "PLAIN needs tls"),
     "OAUTHBEARER without TLS": (with_kafka(sasl=sasl("OAUTHBEARER", oauth={"tokenUrl": "https://a"})), "needs tls"),
@@ -242,7 +266,7 @@ REFUSED: dict[str, tuple[Manifest, str]] = {
     "a common name without a CA": (with_user(commonNames=["shop"]), "needs tls.clientCASecretRef"),
     "a rule without a prefix": (with_user(rules=[{"actions": ["read"]}]), "prefix: Required value"),
     "monitoring a prefix": (with_user(rules=[{"prefix": "a", "actions": ["monitor"]}]), "needs the empty prefix"),
-    "all origins": ({"access": {"corsOrigins": ["*"]}}, "without a path or a wildcard"),
+    "all origins": ({"access": {"corsOrigins": ["*"]}}, "no path or wildcard"),
     "a certificate without TLS": ({"tls": {"mode": "Disabled", "secretRef": {"name": "a"}}}, "need the mode Enabled"),
     "names for a foreign certificate": ({"tls": {"dnsNames": ["a"], "secretRef": {"name": "a"}}}, "has no effect"),
     "a reserved container": (with_template(containers=[{"name": "replica"}]), "reserved"),

@@ -158,7 +158,7 @@ async def test_an_invalid_ca_certificate_is_reported(site: Site) -> None:
     await site.put_secret("ca", {"ca.crt": "no certificate"})
     await site.reconcile()
     assert await site.condition("Stalled") == ("True", "SecretInvalid")
-    assert "ssl.ca.pem" in await site.message()
+    assert "the entry ca.crt of the Secret ca has no certificate" in await site.message()
 
 
 async def test_a_wrong_password_is_reported_until_the_secret_is_corrected(site: Site) -> None:

@@ -1,7 +1,5 @@
 """The tokens and access rules that a pass writes into a store's Secrets."""
 
-import hashlib
-import json
 import logging
 
 import pytest
@@ -10,19 +8,14 @@ from sharedlogkv_operator.core.access_file import Issuer
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.pods import SECRETS_VERSION
 from tests.support.certificates import create_authority, issue
-from tests.support.operator.objects import Manifest
 from tests.support.operator.world import World, failing, set_interference, settled
+from tests.support.saved_forms import SAVED_FORMS
+from tests.unit.operator.access_file import build_user, identify, read_access
 
 pytestmark = pytest.mark.asyncio
 
 SHOP, BLOG, NEW = b"s" * 32, b"b" * 32, b"n" * 32
 OWN_SECRETS = ("store-operator", "store-admin", "store-replica")
-
-
-def build_user(name: str, **credentials: object) -> Manifest:
-    """Return a user. By default, its token is in the Secret of the same name."""
-    rules = [{"prefix": f"{name}/", "actions": ["read"]}]
-    return {"name": name, "rules": rules, **(credentials or {"tokenSecretRefs": [{"name": name, "key": "token"}]})}
 
 
 async def with_two_users() -> World:
@@ -36,16 +29,6 @@ async def with_two_users() -> World:
         await world.reconcile()
     assert (identify(world, SHOP), identify(world, BLOG)) == (["shop"], ["blog"])
     return world
-
-
-def read_access(world: World) -> Manifest:
-    document: Manifest = json.loads(world.read_secret("store-replica")["access.json"])
-    return document
-
-
-def identify(world: World, token: bytes) -> list[str]:
-    digest = hashlib.sha256(token).hexdigest()
-    return [user["name"] for user in read_access(world)["users"] if digest in user["tokenHashes"]]
 
 
 async def test_a_store_is_closed_by_default_and_has_three_built_in_users() -> None:
@@ -257,3 +240,16 @@ async def test_a_deletion_asks_the_replicas_although_the_secrets_are_gone() -> N
     world.kube.delete("demo", "store")
     await world.reconcile()
     assert world.kafka.topics == {}
+
+
+@pytest.mark.parametrize("save", SAVED_FORMS.values(), ids=SAVED_FORMS)
+async def test_a_token_a_certificate_and_a_ca_work_in_every_saved_form(save) -> None:
+    world, ca = await with_two_users(), create_authority()
+    world.change_secret("shop", {"token": save(NEW.decode())})
+    world.change_secret("tls", {key: save(text) for key, text in {**issue(ca).entries, "ca.crt": ca.pem}.items()})
+    references = {"secretRef": {"name": "tls"}, "clientCASecretRef": {"name": "tls", "key": "ca.crt"}}
+    world.kube.change_spec("demo", "store", tls={"mode": "Enabled", "caOverlapSeconds": 60, **references})
+    await world.reconcile()
+    assert identify(world, NEW) == ["shop"]
+    assert world.condition("Ready").reason != "AccessInvalid"
+    assert ca.pem.encode() in world.read_secret("store-admin")["ca.crt"]

@@ -103,3 +103,10 @@ def test_the_admin_clients_are_a_json_list_of_objects() -> None:
     assert parse_config([*flags, '[{"podSelector": {}}]'], {}).admin_clients == [{"podSelector": {}}]
     with pytest.raises(ConfigError, match="must be a JSON list of objects"):
         parse_config([*flags, '["monitoring"]'], {})
+
+
+def test_durations_words_and_lists_have_the_forms_of_all_programs() -> None:
+    flags = ["--replica-image=x", "--resync-seconds=1m30s", "--log-level=INFO", "--network-policies=False"]
+    config = parse_config(flags, {"SLKV_OPERATOR_NAMESPACES": "a, b c"})
+    assert (config.resync_seconds, config.log_level, config.network_policies) == (90, "info", False)
+    assert config.namespaces == ("a", "b", "c")

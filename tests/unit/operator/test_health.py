@@ -67,7 +67,7 @@ def test_the_message_says_why_pods_cannot_be_created() -> None:
 def test_a_rollout_and_a_first_start_have_different_reasons() -> None:
     rolling = ready(replicas(replicas=4, updated=2, available=3))
     assert (rolling.status, rolling.reason) == (ConditionStatus.FALSE, "RollingOut")
-    assert rolling.message.startswith("2 of 3 replicas have the latest template")
+    assert rolling.message.startswith("2 of 4 pods still have an earlier template")
     assert ready(replicas(is_observed=False)).reason == "RollingOut"
     assert ready(replicas(is_observed=False, replicas=0, updated=0, available=0)).reason == "ReplicasNotReady"
 

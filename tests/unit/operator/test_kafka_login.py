@@ -15,8 +15,12 @@ from sharedlogkv_operator.core.kafka_login import (
 )
 from sharedlogkv_operator.core.manifests import build_deployment
 from sharedlogkv_operator.core.reasons import Reason
+from tests.support.certificates import create_authority, issue
 from tests.support.operator.objects import SERVERS, Manifest, build_resource
+from tests.support.saved_forms import PEM_FORMS, SAVED_FORMS
 
+CA = create_authority()
+CLIENT = issue(CA)
 TLS: Manifest = {"tls": {}}
 PRIVATE_CA: Manifest = {"tls": {"caSecretRef": {"name": "ca", "key": "ca.crt"}}}
 MUTUAL: Manifest = {
@@ -95,10 +99,10 @@ def test_replicas_get_secrets_as_files_and_never_as_variables() -> None:
 
 
 def test_the_operator_logs_in_with_the_content_of_the_secrets() -> None:
-    found = login(PRIVATE_CA | SASL, ca=secret(ca_crt="PEM"), user=secret(password="pass\n"))
+    found = login(PRIVATE_CA | SASL, ca=secret(ca_crt=CA.pem), user=secret(password="pass\n"))
     assert dict(found.properties) == {
         "security.protocol": "SASL_SSL",
-        "ssl.ca.pem": "PEM",
+        "ssl.ca.pem": CA.pem,
         "sasl.mechanism": "SCRAM-SHA-512",
         "sasl.username": "alice",
         "sasl.password": "pass",
@@ -107,13 +111,40 @@ def test_the_operator_logs_in_with_the_content_of_the_secrets() -> None:
 
 
 def test_a_client_certificate_is_passed_with_its_key() -> None:
-    found = login(MUTUAL, user=secret(user_crt="CHAIN", user_key="KEY"))
+    found = login(MUTUAL, user=secret(user_crt=CLIENT.pem, user_key=CLIENT.key_pem))
     assert dict(found.properties) == {
         "security.protocol": "SSL",
-        "ssl.certificate.pem": "CHAIN",
-        "ssl.key.pem": "KEY",
+        "ssl.certificate.pem": CLIENT.pem,
+        "ssl.key.pem": CLIENT.key_pem,
     }
     assert found.user is None
+
+
+@pytest.mark.parametrize("form", PEM_FORMS)
+def test_the_login_is_the_same_for_every_saved_form(form: str) -> None:
+    def log_in(form: str) -> Login:
+        entries = {"ca.crt": CA.pem, "user.crt": CLIENT.pem, "user.key": CLIENT.key_pem}
+        saved = {key: PEM_FORMS[form](text) for key, text in entries.items()}
+        saved["password"] = SAVED_FORMS.get(form, str.encode)("hush")
+        both = {"data": {key: base64.b64encode(content).decode() for key, content in saved.items()}}
+        return login({"tls": PRIVATE_CA["tls"] | MUTUAL["tls"], **SASL}, ca=both, user=both)
+
+    assert log_in(form) == log_in("plain")
+
+
+@pytest.mark.parametrize(
+    ("chain", "key", "message"),
+    [
+        (CLIENT.key_pem, CLIENT.pem, "user.crt of the Secret user has no certificate, but a block PRIVATE KEY"),
+        (CLIENT.pem.replace("MII", "AAA", 1), CLIENT.key_pem, "user.crt of the Secret user has a damaged certificate"),
+        (CLIENT.pem, CA.key_pem, "user.key of the Secret user has a key that is not that of the first certificate"),
+    ],
+    ids=["swapped", "damaged", "another key"],
+)
+def test_an_unusable_entry_is_named_with_the_cause(chain: str, key: str, message: str) -> None:
+    with pytest.raises(KafkaRefused, match=message) as raised:
+        login(MUTUAL, user=secret(user_crt=chain, user_key=key))
+    assert raised.value.reason is Reason.SECRET_INVALID
 
 
 def test_a_plain_connection_needs_no_login() -> None:
@@ -152,6 +183,6 @@ def test_the_command_that_grants_missing_acls_is_quoted_for_a_shell() -> None:
 
 
 def test_the_client_secret_is_hidden_and_its_rotation_makes_another_login() -> None:
-    first, second = (login(OAUTH, ca=secret(ca_crt="ca"), user=secret(password=text)) for text in ("hush", "new"))
+    first, second = (login(OAUTH, ca=secret(ca_crt=CA.pem), user=secret(password=text)) for text in ("hush", "new"))
     assert first != second
     assert "hush" not in f"{first} {first.properties}"

@@ -1,14 +1,18 @@
 """Passes while Kafka is unreachable, or refuses requests or the login."""
 
+import base64
+
 import pytest
 
 from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.reasons import Reason
+from tests.support.certificates import create_authority
 from tests.support.operator.fakes import BROKER_DEFAULTS
 from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio
+CA = create_authority().pem
 
 FIT = {
     **BROKER_DEFAULTS,
@@ -26,7 +30,7 @@ LOGIN = {
 
 
 def put_secrets(world: World, password: str = "aHVzaA==") -> None:
-    world.kube.secrets["demo", "ca"] = {"data": {"ca.crt": "UEVN"}}
+    world.kube.secrets["demo", "ca"] = {"data": {"ca.crt": base64.b64encode(CA.encode()).decode()}}
     world.kube.secrets["demo", "user"] = {"data": {"password": password}}
 
 

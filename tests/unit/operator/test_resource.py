@@ -75,7 +75,7 @@ def test_absent_topology_constraints_differ_from_an_empty_list() -> None:
     [
         ({"replicas": "three"}, "Expected `int`.* at `spec.replicas`"),
         ({"replicas": True}, "Expected `int`.* at `spec.replicas`"),
-        ({"writeMode": "Anarchy"}, "'Anarchy' - at `spec.writeMode`"),
+        ({"writeMode": "Anarchy"}, "spec.writeMode must be one of Leader, "),
         ({"kafka": {}}, "missing required field `bootstrapServers`"),
         ({"kafka": []}, "Expected `object`"),
         ({"topic": {"reclaimPolicy": "Delete", "allowDataLoss": "yes"}}, "Expected `bool`"),
