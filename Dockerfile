@@ -7,8 +7,7 @@ ARG BASE_IMAGE=docker.io/library/python:3.11-slim-bookworm
 FROM ${BASE_IMAGE} AS requirements
 COPY pyproject.toml ./
 RUN python3 -c 'import tomllib; \
-extras = tomllib.load(open("pyproject.toml", "rb"))["project"]["optional-dependencies"]; \
-print(*extras["client"], *extras["operator"], *extras["replica"], sep="\n")' > /requirements.txt
+print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], sep="\n")' > /requirements.txt
 
 FROM ${BASE_IMAGE} AS build
 # Optional path of a mounted CA bundle for pip, if the system's CAs are not enough.
@@ -37,6 +36,8 @@ RUN [ "$COMPILE" != 0 ] || exit 0; \
     && realpath /app/lib/python3*/site-packages > "$(realpath /build/pip/lib/python3*/site-packages)/app.pth"
 # Compiling takes a minute. This layer stays cached when only the operator or the client changes.
 COPY setup.py ./
+COPY client/sharedlogkv/__init__.py client/sharedlogkv/
+COPY client/sharedlogkv/inputs client/sharedlogkv/inputs
 COPY replica replica
 RUN mkdir /build/compiled; [ "$COMPILE" != 0 ] || exit 0; \
     SHAREDLOGKV_COMPILE=1 /build/pip/bin/python setup.py -q build_ext \

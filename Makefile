@@ -58,11 +58,11 @@ demo-down: ## Remove the demo's cluster (on your own cluster: the demo's namespa
 venv: $(VENV)/.installed ## Create .venv with the project and all that its tests need
 
 $(VENV)/.installed: pyproject.toml constraints.txt
-	tools/create-venv $(PYTHON) client,operator,replica,dev
-	touch $@ $(VENV)/.replica
+	tools/create-venv $(PYTHON) '.[dev]'
+	touch $@ $(VENV)/.programs
 
-$(VENV)/.replica: pyproject.toml constraints.txt
-	tools/create-venv $(PYTHON) replica
+$(VENV)/.programs: pyproject.toml constraints.txt
+	tools/create-venv $(PYTHON) .
 	touch $@
 
 ##@ Without a cluster

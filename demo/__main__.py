@@ -54,8 +54,8 @@ def show() -> None:
             stack.enter_context(reserve_testbeds([TESTBED_NAME]))
             build = stack.enter_context(ClusterBuild(LOGS / "cluster.log"))
             print(f"The cluster of part two is being built in the background (log: {LOGS}/cluster.log).")
-        install = ("make", ".venv/.replica")
-        terminal.run_step("Install the replica", install, log=LOGS / "replica.log", usual_seconds=30)
+        install = ("make", ".venv/.programs")
+        terminal.run_step("Install the programs", install, log=LOGS / "replica.log", usual_seconds=30)
         with replicas_in_temporary_folder(*NAMES) as replicas:
             ReplicaStory(terminal, replicas).tell()
         if obstacle:

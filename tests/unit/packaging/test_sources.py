@@ -75,8 +75,8 @@ def test_the_constraints_name_every_dependency_in_order() -> None:
     project = tomllib.loads((REPOSITORY / "pyproject.toml").read_text())["project"]
     wanted = {
         re.split(r"[<>=~! \[;]", requirement)[0].lower()
-        for extra in project["optional-dependencies"].values()
-        for requirement in extra
+        for requirements in (project["dependencies"], *project["optional-dependencies"].values())
+        for requirement in requirements
     }
     lines = [line for line in (REPOSITORY / "constraints.txt").read_text().splitlines() if not line.startswith("#")]
     names = [line.split("==")[0].lower() for line in lines]
