@@ -188,7 +188,7 @@ bench: ## Run the benchmarks against etcd and others
 .PHONY: release
 release: ## Build images, chart, install.yaml, SBOM and checksums in build/release (REGISTRY=; needs root)
 	tools/install-debian-packages arch-test binfmt-support buildah ca-certificates debian-archive-keyring \
-	  mmdebstrap python3-venv qemu-user-static
+	  mmdebstrap qemu-user-static
 	$(PYTHON) -m tools.release $(REGISTRY)
 
 ##@ Parts

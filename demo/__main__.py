@@ -13,7 +13,6 @@ import signal
 import subprocess
 import sys
 from contextlib import ExitStack
-from importlib.util import find_spec
 from pathlib import Path
 from types import FrameType
 
@@ -35,9 +34,6 @@ OWN_NAMESPACE = "sharedlogkv-demo"
 def show() -> None:
     """Show both parts; part two only if there is a cluster or this machine can run one."""
     require_programs("bash", "curl", "make")
-    has_venv = find_spec("ensurepip") is not None
-    if not has_venv and os.geteuid() != 0:
-        raise DemoFailed("please install python3-venv")
     own_cluster = has_own_cluster(os.environ)
     if own_cluster:
         require_programs(*cluster_story.PROGRAMS)
@@ -46,9 +42,6 @@ def show() -> None:
     with ExitStack() as stack:
         terminal = stack.enter_context(Terminal({}))
         terminal.say("Part one: three replicas of the store on this machine. No Kafka, no cluster.")
-        if not has_venv:  # before the build, which uses apt-get as well
-            command = ("tools/install-debian-packages", "python3-venv")
-            terminal.run_step("Install python3-venv", command, log=LOGS / "python.log", usual_seconds=20)
         build = None
         if not own_cluster and not obstacle:
             stack.enter_context(reserve_testbeds([TESTBED_NAME]))

@@ -1,6 +1,5 @@
 """A machine that lacks something is refused in one sentence, before anything is downloaded."""
 
-import importlib.util
 import platform
 import shutil
 from collections.abc import Callable
@@ -27,9 +26,3 @@ def test_a_missing_resource_is_named(
     change(monkeypatch)
     with pytest.raises(errors.TestbedError, match=f"^this machine cannot carry a testbed: .*{reason}"):
         requirements.check()
-
-
-def test_python_without_ensurepip_needs_a_package(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "python3-venv" not in requirements.missing_packages()
-    monkeypatch.setattr(importlib.util, "find_spec", lambda module: None if module == "ensurepip" else module)
-    assert "python3-venv" in requirements.missing_packages()

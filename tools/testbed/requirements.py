@@ -1,6 +1,5 @@
 """Checks whether this machine can carry a testbed, before anything is downloaded or started."""
 
-import importlib.util
 import os
 import platform
 import shutil
@@ -56,8 +55,7 @@ def check_rights() -> None:
 
 def missing_packages() -> list[str]:
     """Returns the Debian packages that must be installed."""
-    packages = [package for name, package in _PACKAGES.items() if not (shutil.which(name) or Path("/", name).is_file())]
-    return packages if _has_venv() else ["python3-venv", *packages]
+    return [package for name, package in _PACKAGES.items() if not (shutil.which(name) or Path("/", name).is_file())]
 
 
 def memory_bytes() -> int:
@@ -109,8 +107,3 @@ def _missing_resources() -> list[str]:
 def _existing(folder: Path) -> Path:
     """Returns the folder, or the nearest one above it that exists."""
     return next(path for path in (folder, *folder.parents) if path.exists())
-
-
-def _has_venv() -> bool:
-    """Returns True if Python can make virtual environments. Debian has these modules in a package of their own."""
-    return all(importlib.util.find_spec(module) for module in ("ensurepip", "venv"))

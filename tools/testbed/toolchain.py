@@ -91,7 +91,8 @@ def _install(package: str) -> Path:
     finished = folder / "finished"
     with lock(layout.CACHE / f"locks/.{name}"):
         if not finished.exists():
-            run(sys.executable, "-m", "venv", "--clear", folder)
+            shutil.rmtree(folder, ignore_errors=True)
+            run(layout.REPOSITORY / "tools/empty-venv", sys.executable, folder)
             run(folder / "bin/pip", "install", "--disable-pip-version-check", "--quiet", package)
             finished.touch()
     return folder
