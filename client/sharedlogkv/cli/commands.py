@@ -42,12 +42,16 @@ async def _read_with_consistency(arguments: Namespace, read: Callable[[Consisten
 
 async def _require_revision(store: Store, arguments: Namespace, revision: int | str | None) -> None:
     """Fail at once if the store has not reached a revision. The read itself would wait for it until the timeout."""
-    if not isinstance(revision, int) or arguments.consistency not in (None, "linearizable"):
-        return
-    now = await _read_with_consistency(arguments, lambda level: store.list(UNUSED_PREFIX, limit=1, consistency=level))
-    if now.revision < revision:
-        message = f"the store has not reached revision {revision}; it is at revision {now.revision}"
-        raise CommandFailed(message, ExitStatus.UNAVAILABLE)
+
+    async def check(level: Consistency | None) -> None:
+        # Only a linearizable read shows the store's revision. Other reads show a replica's, which may be behind.
+        if isinstance(revision, int) and level == "linearizable":
+            now = await store.list(UNUSED_PREFIX, limit=1, consistency=level)
+            if now.revision < revision:
+                message = f"the store has not reached revision {revision}; it is at revision {now.revision}"
+                raise CommandFailed(message, ExitStatus.UNAVAILABLE)
+
+    await _read_with_consistency(arguments, check)
 
 
 async def _get(store: Store, arguments: Namespace) -> None:

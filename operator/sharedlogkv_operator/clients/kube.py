@@ -531,6 +531,16 @@ def _describe(error: BaseException) -> str:
     return str(error) or type(error).__name__
 
 
+def _describe_login_failure(error: BaseException) -> str:
+    """Return the cause with the name of the kubeconfig file. The library reports a missing file as an invalid one."""
+    paths = os.environ.get("KUBECONFIG", "~/.kube/config")
+    if "KUBECONFIG" not in os.environ and Path(SERVICE_TOKEN_FILENAME).exists():
+        return _describe(error)
+    if not any(Path(path).expanduser().is_file() for path in paths.split(os.pathsep)):
+        return f"there is no kubeconfig file {paths}; set KUBECONFIG"
+    return f"{paths}: {_describe(error)}"
+
+
 async def load_configuration() -> Configuration:
     """Read the credentials from `KUBECONFIG`, or else the pod's service account, or else ~/.kube/config.
 
@@ -546,5 +556,5 @@ async def load_configuration() -> Configuration:
                 client_configuration=configuration
             )
     except (kubernetes_config.ConfigException, OSError, LookupError, TypeError, ValueError, YAMLError) as error:
-        raise ConfigError(f"no way to log in to Kubernetes: {_describe(error)}") from error
+        raise ConfigError(f"no way to log in to Kubernetes: {_describe_login_failure(error)}") from error
     return configuration

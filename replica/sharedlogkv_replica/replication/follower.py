@@ -280,9 +280,11 @@ class Follower:
     def _reset(self, error: ReplicaError) -> None:
         """Drop the map and become NotReady, because the map may no longer match the log."""
         reason = REASONS_OF_LOG_ERRORS[type(error)]
-        logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
+        readiness = Readiness(False, reason, str(error))
+        if readiness != self.readiness:  # otherwise another attempt has failed in the same way
+            logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
         self.has_map = False
-        self.readiness = Readiness(False, reason, str(error))
+        self.readiness = readiness
         self.store.clear()
         self.recorder.map_lost()
         self._held.clear()

@@ -117,3 +117,4 @@ def test_an_unusable_kafka_file_is_named_and_the_replica_is_not_ready(tmp_path, 
         finally:
             process.kill()
     assert "Traceback" not in output.read_text()
+    assert output.read_text().count(f"{files[flag]} is empty") == 1

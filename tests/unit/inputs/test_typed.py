@@ -103,6 +103,10 @@ def test_a_guessed_scheme_never_sends_a_token_unencrypted_to_another_machine(add
     assert complete_store_url(address, has_tls_files=has_tls_files, has_token=has_token) == scheme + address
 
 
+def test_a_port_alone_is_on_this_machine():
+    assert complete_store_url(":8080", has_tls_files=False, has_token=True) == "http://127.0.0.1:8080"
+
+
 def test_an_origin_gets_the_form_that_browsers_send():
     origins = ["HTTPS://App.example/", "https://app.example:443", "http://app.example:443"]
     assert list(map(parse_origin, origins)) == ["https://app.example", "https://app.example", "http://app.example:443"]

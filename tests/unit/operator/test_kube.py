@@ -7,7 +7,7 @@ import pytest
 from aiohttp import web
 from kubernetes.aio.client import Configuration
 
-from sharedlogkv_operator.clients.kube import ApiServer
+from sharedlogkv_operator.clients.kube import ApiServer, load_configuration
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.metrics import Metrics
 
@@ -118,3 +118,10 @@ async def test_the_default_cluster_name_is_the_uid_of_kube_system() -> None:
     async with serving("a", refusing={"kube-system"}) as client:
         with pytest.raises(KubeRefused, match=r"set the operator's clusterName.*forbidden in kube-system"):
             await client.get_cluster_name()
+
+
+@pytest.mark.asyncio
+async def test_a_missing_kubeconfig_file_is_not_called_invalid(tmp_path, monkeypatch) -> None:
+    monkeypatch.setenv("KUBECONFIG", str(tmp_path / "missing"))
+    with pytest.raises(ConfigError, match=f"there is no kubeconfig file {tmp_path}/missing"):
+        await load_configuration()
