@@ -12,31 +12,33 @@ from tests.support.replica import examples
 from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 
 DOCS = Path(__file__).parents[3] / "docs"
-PAGES = examples.CURL_PAGES
-DOCUMENT = (DOCS / "http-api.md").read_text()
+PAGES = (*examples.CURL_PAGES, "errors.md", "limits.md", "python-client.md", "cli.md", "recipes.md")
+ERRORS = (DOCS / "errors.md").read_text()
 
 
-@pytest.mark.parametrize("page", PAGES)
+@pytest.mark.parametrize("page", examples.CURL_PAGES)
 def test_every_example_prints_what_the_document_says(page: str) -> None:
+    text = (DOCS / page).read_text()
+    if page == "http-api.md":  # the example of errors.md continues this page
+        text += ERRORS
     with serving_in_a_thread(write_mode=WriteMode.LEADER) as service:
-        examples.check_curl((DOCS / page).read_text(), f"http://{LOOPBACK}:{service.server.port}")
+        examples.check_curl(text, f"http://{LOOPBACK}:{service.server.port}")
 
 
 def test_every_problem_is_explained_with_its_status() -> None:
-    rows = dict(re.findall(r"^\| \[`([a-z-]+)`\]\(#\1\) \| (\d+) \|", DOCUMENT, re.MULTILINE))
-    assert rows == {slug: str(kind.status) for slug, kind in PROBLEMS.items()}
-    assert re.findall(r"^### ([a-z-]+)$", DOCUMENT, re.MULTILINE) == sorted(PROBLEMS)
+    rows = re.findall(r"^\| `([a-z-]+)` \| (\d+) \| [^|]+ \| [^|]+ \|$", ERRORS, re.MULTILINE)
+    assert sorted(rows) == sorted((slug, str(kind.status)) for slug, kind in PROBLEMS.items())
 
 
 @pytest.mark.parametrize("page", PAGES)
 def test_every_link_leads_to_a_heading(page: str) -> None:
     for target, anchor in re.findall(r"\]\(([\w-]+\.md)?#([a-z-]+)\)", (DOCS / page).read_text()):
         headings = re.findall(r"^#+ (.*)$", (DOCS / (target or page)).read_text(), re.MULTILINE)
-        assert anchor in {heading.lower().replace(" ", "-") for heading in headings}, (target, anchor)
+        assert anchor in {re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings}, (target, anchor)
 
 
 def test_the_limits_are_those_of_the_server() -> None:
-    limits = Limits()
+    limits, page = Limits(), (DOCS / "limits.md").read_text()
     for row in (
         f"| request target | {limits.target_bytes >> 10} KiB |",
         f"| header fields | {limits.head_bytes >> 10} KiB |",
@@ -44,7 +46,7 @@ def test_the_limits_are_those_of_the_server() -> None:
         f"| time for the body | {limits.body_timeout_seconds:g} s |",
         f"| time between two requests | {limits.idle_timeout_seconds:g} s |",
         f"| time in which the client reads nothing of an answer | {limits.stall_timeout_seconds:g} s |",
-        f"| open connections of a replica | {limits.connections:,} |",
+        f"| open connections of a replica | {limits.connections:,} (`--max-connections`) |",
         f"| request bodies that a replica receives at the same time | {limits.bodies_bytes >> 20} MiB |",
     ):
-        assert row in DOCUMENT
+        assert row in page
