@@ -17,7 +17,7 @@ from tests.simulation.world import RECORD_COST, REPLAY_RECORDS, REQUEST_COST
 
 pytestmark = pytest.mark.slow
 
-DOCS = Path(__file__).parents[2] / "docs"
+SIMULATION = Path(__file__).parents[1] / "simulation"
 OTHERS = tuple(scaler for scaler in SCALERS if scaler != OURS)
 BY_LAG = ("KEDA, sum of lag", "HPA, greatest lag")
 NAMES = {scenario.name: scenario for scenario in SCENARIOS}
@@ -198,7 +198,7 @@ def test_the_cause_is_found(scenario: str, rule: Rule) -> None:
 
 def test_the_documentation_shows_what_is_simulated() -> None:
     """`make simulate` brings it up to date."""
-    page = (DOCS / "autoscaling.md").read_text()
+    page = (SIMULATION / "README.md").read_text()
     assert render_table(result, bounds) in page
     assert render_waste(result, bounds) in page
-    assert draw(result, bounds) == (DOCS / "autoscaling.svg").read_text()
+    assert draw(result, bounds) == (SIMULATION / "autoscaling.svg").read_text()

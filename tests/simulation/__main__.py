@@ -1,4 +1,4 @@
-"""`python -m tests.simulation` runs every scenario and writes the results into docs/."""
+"""`python -m tests.simulation` runs every scenario and writes the results into the README.md of this folder."""
 
 import functools
 from pathlib import Path
@@ -7,7 +7,8 @@ from tests.simulation.foresight import Bounds, find_bounds
 from tests.simulation.report import draw, render_table, render_waste
 from tests.simulation.scenarios import SCALERS, SCENARIOS, Result, play
 
-DOCS = Path(__file__).parents[2] / "docs"
+PAGE = Path(__file__).with_name("README.md")
+PICTURE = Path(__file__).with_name("autoscaling.svg")
 MARKS = ("<!-- {}: begin -->\n", "<!-- {}: end -->\n")
 NAMES = {scenario.name: scenario for scenario in SCENARIOS}
 
@@ -26,15 +27,14 @@ def bounds(scenario: str, seed: int) -> Bounds:
 
 def main() -> None:
     """Writes the tables and the picture."""
-    page = DOCS / "autoscaling.md"
-    text = page.read_text()
+    text = PAGE.read_text()
     for name, table in (("simulated", render_table(result, bounds)), ("waste", render_waste(result, bounds))):
         begin, end = (mark.format(name) for mark in MARKS)
         before, rest = text.split(begin)
         text = f"{before}{begin}{table}{end}{rest.split(end)[1]}"
         print(table)
-    page.write_text(text)
-    (DOCS / "autoscaling.svg").write_text(draw(result, bounds))
+    PAGE.write_text(text)
+    PICTURE.write_text(draw(result, bounds))
 
 
 if __name__ == "__main__":
