@@ -100,6 +100,11 @@ def list_runbook_sections(report: Report) -> list[str]:
     return [str(step.runbook).partition("#")[2] for step in choose_next_steps(report)]
 
 
+def list_anchors(page: str) -> set[str]:
+    text = (Path(__file__).parents[3] / page).read_text()
+    return {re.sub(r",? ", "-", title.lower()) for title in re.findall(r"^#+ (.*)$", text, re.MULTILINE)}
+
+
 def test_a_healthy_store_looks_as_in_the_document() -> None:
     assert show(report_on(build_store())) == list_examples(of_plugin=True)[-1][1]
 
@@ -195,8 +200,11 @@ def test_every_problem_that_the_operator_reports_has_a_step_and_a_section_in_the
     notices = {Reason.ACCESS_OPEN, Reason.DEPRECATED_FIELDS, Reason.MAX_BYTES_ABOVE_MEMORY}
     problems = set(Reason) - notices  # the message of a notice is the advice
     assert set(STEPS) == {reason.value for reason in problems} - {reason for _, reason, _ in HEALTHY.values()}
-    runbook = (Path(__file__).parents[3] / "docs/operations.md").read_text()
-    anchors = {re.sub(r",? ", "-", title.lower()) for title in re.findall(r"^#+ (.*)$", runbook, re.MULTILINE)}
     for reason in STEPS:
-        [section] = list_runbook_sections(report_on(build_store(Ready=("False", reason, ""))))
-        assert section in anchors
+        [step] = choose_next_steps(report_on(build_store(Ready=("False", reason, ""))))
+        page, _, section = str(step.runbook).partition("#")
+        assert section in list_anchors(page)
+
+
+def test_the_runbook_keeps_the_section_to_which_released_plugins_link() -> None:
+    assert "take-over-a-topic" in list_anchors("docs/operations.md")

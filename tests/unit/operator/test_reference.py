@@ -1,4 +1,4 @@
-"""docs/reference.md names everything that a user can set or see, and nothing that does not exist."""
+"""The manual names everything that a user can set or see, and nothing that does not exist."""
 
 import json
 import re
@@ -28,10 +28,17 @@ CRD: dict[str, Any] = yaml.safe_load((REPOSITORY / "crds/sharedlogkvs.sharedlog.
 SCHEMA: dict[str, Any] = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
 
 
-def rows(heading: str) -> dict[str, str]:
+def rows(heading: str, page: str = TEXT) -> dict[str, str]:
     """The tables under a heading: what is named in each row's first cell, and the rest; of two, the first counts."""
-    section = TEXT.split(f"\n## {heading}\n")[1].split("\n## ")[0]
+    section = page.split(f"\n## {heading}\n")[1].partition("\n## ")[0]
     return dict(reversed(re.findall(r"^\| `([^`]+)` \| (.*) \|$", section, re.MULTILINE)))
+
+
+def read_reasons(*, of_scaling: bool) -> dict[str, set[str]]:
+    """Return the documented reasons by condition, for the autoscaler's conditions or for all others."""
+    reasons = {name: set(re.findall(r"`(\w+)`", row)) for name, row in rows("Reasons").items()}
+    assert set(reasons) == set(CONDITION_TYPES)
+    return {name: found for name, found in reasons.items() if name.startswith("Scaling") == of_scaling}
 
 
 @pytest.mark.parametrize("group", ["topic", "leader", "reads"])
@@ -59,7 +66,7 @@ def test_the_pod_template_s_fields_are_those_that_reach_the_pods() -> None:
 
 
 def test_every_setting_of_a_new_topic_is_there_with_its_value() -> None:
-    documented = {name: row for name, row in rows("The topic").items() if not name.startswith("sharedlog.dev/")}
+    documented = rows("Settings", (REPOSITORY / "docs/topic.md").read_text())
     assert set(documented) == {*CREATION_DEFAULTS, *OWNED_SETTINGS, "min.insync.replicas"}
     for setting, value in {**CREATION_DEFAULTS, **OWNED_SETTINGS}.items():
         assert value in documented[setting].split(" | ")[0]
@@ -72,10 +79,10 @@ def test_the_settings_that_the_crd_refuses_are_those_that_the_operator_owns() ->
 
 
 def test_every_condition_and_every_reason_is_there() -> None:
-    documented = rows("Conditions")
-    assert set(documented) == {*CONDITION_TYPES, *(reason.value for reason in Reason)}
-    stalled = {name for name, row in documented.items() if row.startswith("Stalled |")}
-    assert stalled - {"NotStalled"} == {reason.value for reason in STALLED}
+    assert set(rows("Conditions")) == set(CONDITION_TYPES)
+    documented = read_reasons(of_scaling=False)
+    assert set[str]().union(*documented.values()) == {reason.value for reason in Reason}
+    assert documented["Stalled"] - {"NotStalled"} == {reason.value for reason in STALLED}
 
 
 def test_the_runbook_has_an_entry_for_every_reason_and_for_nothing_else() -> None:
@@ -92,10 +99,8 @@ def test_what_to_do_is_told_for_every_reason_of_the_scaling_and_for_nothing_else
 
 
 def test_every_reason_of_the_scaling_is_there() -> None:
-    section = TEXT.split("\n## Scaling\n")[1].split("\n## ")[0]
-    cells = re.findall(r"^\| (`[A-Z][^|]*) \| Scaling", section, re.MULTILINE)
-    documented = {name for cell in cells for name in re.findall(r"`(\w+)`", cell)}
-    reasons = [*Rule, *Limit, *ScalingReason]
+    documented = set[str]().union(*read_reasons(of_scaling=True).values())
+    reasons = [*Rule, *Limit, *ScalingReason, Reason.SUSPENDED, Reason.PAUSED, Reason.PLANNING]
     assert documented == {reason.value for reason in reasons}
 
 

@@ -30,7 +30,7 @@ _LOGS: Final = "{kubectl} logs --selector sharedlog.dev/store={name} --prefix --
 _PODS: Final = "{kubectl} get pods --selector sharedlog.dev/store={name} --watch"
 _EDIT: Final = "{kubectl} edit slkv {name}"
 _OPERATOR: Final = "{cluster} get pods --all-namespaces --selector app.kubernetes.io/name=sharedlogkv-operator"
-_TAKE_OVER: Final = f"{RUNBOOK}#take-over-a-topic"
+_TAKE_OVER: Final = "docs/backup.md#take-over-a-topic"
 _SCALING: Final = f"{RUNBOOK}#when-replicas-are-scaled"
 _PAUSING: Final = f"{RUNBOOK}#paused-planning"
 
