@@ -134,7 +134,7 @@ fuzz-short: venv ## Fuzz each target with a few thousand inputs
 	$(BIN)/python -m tests.fuzz
 
 .PHONY: simulate
-simulate: venv ## Run the autoscaler's simulation, and update docs/autoscaling.md
+simulate: venv ## Run the autoscaler's simulation, and update tests/simulation/README.md
 	$(BIN)/python -m tests.simulation
 
 ##@ On a cluster

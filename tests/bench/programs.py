@@ -37,7 +37,7 @@ def require_program(name: str) -> str:
     """
     found = find_program(name)
     if found is None:
-        raise BenchError(f"{name} is not installed; see docs/performance.md for what the benchmarks need")
+        raise BenchError(f"{name} is not installed; see tests/bench/README.md for what the benchmarks need")
     return found
 
 

@@ -1,4 +1,4 @@
-"""The reasons of all conditions. docs/reference.md explains them, and docs/operations.md has the remedies."""
+"""The reasons of all conditions. docs/operations.md explains each, with its remedy."""
 
 from enum import Enum
 from typing import Final

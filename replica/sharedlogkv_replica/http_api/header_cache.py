@@ -2,7 +2,7 @@
 
 Most clients send the same header with every request of a connection. When the parser finds a simple GET or PUT, the
 cache keeps the bytes between its target and its body. For a later request with the same bytes, the parser would come to
-the same result. This is only a short cut: without it, the responses are the same. docs/performance.md has its gain.
+the same result. This is only a short cut: without it, the responses are the same. ADR 3 has its gain.
 
 The cache holds no permission. The guard checks the credentials in the header again for each request.
 """

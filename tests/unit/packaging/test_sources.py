@@ -10,20 +10,13 @@ from pathlib import Path
 
 import pytest
 
+from tests.unit.packaging.sources import sources
+
 REPOSITORY = Path(__file__).parents[3]
-TEXTS = {".cfg", ".json", ".md", ".py", ".sh", ".toml", ".txt", ".xml", ".yaml", ".yml", ""}
 # Classes of one character, so that this file does not find itself.
 UNFINISHED = re.compile(r"\b(T[O]DO|FIX[M]E|X[X]X)\b")
 CONFLICT = re.compile(r"^(<{7}|>{7}) ", re.MULTILINE)
 DEVELOPERS_PATH = re.compile(r"(?<![\w.])/(home|root|Users)/\w")
-
-
-def sources() -> list[Path]:
-    """Return the files that are the project's: no caches, no virtual environment, nothing built."""
-    built = re.compile(r"\..*|.*\.egg-info|build")
-    roots = [p for p in REPOSITORY.iterdir() if not built.fullmatch(p.name)]
-    files = [f for root in roots for f in ([root] if root.is_file() else root.rglob("*")) if f.is_file()]
-    return [f for f in [*files, REPOSITORY / ".ci/run"] if f.suffix in TEXTS and "__pycache__" not in f.parts]
 
 
 def test_the_standard_library_s_operator_is_not_shadowed_by_our_folder() -> None:

@@ -1,0 +1,53 @@
+"""The manual's index has every page, and each link and each mention of a page leads somewhere."""
+
+import re
+from pathlib import Path
+
+from tests.unit.packaging.sources import sources
+from tools.project import REPOSITORY
+
+DOCS = REPOSITORY / "docs"
+FILES = sources()
+
+
+def read_prose(page: Path) -> str:
+    return re.sub(r"^ *```.*?^ *```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+def list_anchors(page: Path) -> set[str]:
+    """Return the anchors of the headings, as GitHub derives them."""
+    titles = re.findall(r"^#+ (.*)$", read_prose(page), re.MULTILINE)
+    return {re.sub(r"[^\w -]", "", title.lower()).replace(" ", "-") for title in titles}
+
+
+def list_links(page: Path) -> list[str]:
+    return [link for link in re.findall(r"\]\(([^)\s]+)\)", read_prose(page)) if "://" not in link]
+
+
+def leads_somewhere(link: str, *, base: Path, own: Path) -> bool:
+    path, _, anchor = link.partition("#")
+    target = base / path if path else own
+    return target.exists() and (not anchor or anchor in list_anchors(target))
+
+
+def test_no_link_is_broken():
+    links = [(page, link) for page in FILES if page.suffix == ".md" for link in list_links(page)]
+    assert len(links) > 100
+    assert [(page.name, link) for page, link in links if not leads_somewhere(link, base=page.parent, own=page)] == []
+
+
+def test_the_pages_that_the_product_names_exist():
+    folders = ("charts", "client", "crds", "demo", "dist", "examples", "operator", "replica", "tools")
+    mentions = [
+        (file, link)
+        for file in FILES
+        if file.relative_to(REPOSITORY).parts[0] in folders and file.suffix != ".md"
+        for link in re.findall(r"(?<![\w/])docs/[\w/-]+\.md(?:#[\w-]+)?", file.read_text())
+    ]
+    assert len(mentions) > 30
+    assert [(file.name, link) for file, link in mentions if not leads_somewhere(link, base=REPOSITORY, own=file)] == []
+
+
+def test_the_index_has_every_page():
+    linked = {link.partition("#")[0] for link in list_links(DOCS / "README.md")}
+    assert {page.name for page in DOCS.glob("*.md")} - linked == {"README.md"}
