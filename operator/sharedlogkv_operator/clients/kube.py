@@ -107,6 +107,10 @@ class KubeClient(Protocol):
         """Return a Secret that a store owns or refers to, or None if it does not exist."""
         ...
 
+    async def list_secrets(self, namespace: str, selector: str) -> Sequence[JsonObject]:
+        """Return the Secrets that match `selector`. This read is always fresh."""
+        ...
+
     async def apply_child(self, manifest: Manifest) -> JsonObject:
         """Apply the manifest on the server, overriding other field managers. Return the child."""
         ...
@@ -257,6 +261,10 @@ class ApiServer(KubeClient):
     @override
     async def get_secret(self, namespace: str, name: str, *, fresh: bool = False) -> JsonObject | None:
         return await self._cache.get(ObjectKey("Secret", namespace, name), self._get, fresh=fresh)
+
+    @override
+    async def list_secrets(self, namespace: str, selector: str) -> Sequence[JsonObject]:
+        return await self._list("Secret", namespace, selector)
 
     @override
     async def apply_child(self, manifest: Manifest) -> JsonObject:

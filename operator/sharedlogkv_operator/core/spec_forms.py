@@ -1,7 +1,7 @@
 """Converts the text in a spec to its one canonical form: `1m` to 60, `1Gi` to bytes, `leader` to `Leader`.
 
 So the rest of the operator knows only canonical values, and another spelling of a value restarts no replica.
-The CRD has already refused text that these parsers can't read.
+The CRD accepts only text that these parsers can read.
 """
 
 from collections.abc import Callable, Mapping, Sequence

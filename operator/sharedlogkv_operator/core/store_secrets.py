@@ -4,7 +4,7 @@
 - `<store>-admin`: the endpoint, the admin's token and the CA bundle, for applications.
 - `<store>-replica`: the certificate, the CA bundle, access.json and the peers' secret. The replicas mount it.
 - One Secret for each user with `secretName`: like `<store>-admin`, with the user's name and token. `<store>-operator`
-  lists these Secrets before they are written, so that they can be deleted after their names have left the spec.
+  records its name before it is created. By this list, the operator finds and deletes the Secrets of removed users.
 
 Each key and token is stored in exactly one Secret, and the other Secrets are derived from stored values only. So the
 Secrets agree again after a crash between two writes.
@@ -62,7 +62,7 @@ class StoreSecrets:
 
     Attributes:
         resource: the store.
-        live: the Secrets of `resource.access_secret_names` and of `list_user_secrets`. A missing Secret is None.
+        live: the Secrets of `resource.access_secret_names` and of removed users. A missing Secret is None.
         issuer: None if it is unknown. The issuer in the stored access.json then stays.
         now: the current time.
         generate_key: returns a new private key.
@@ -84,8 +84,8 @@ class StoreSecrets:
 
     @property
     def obsolete_names(self) -> list[str]:
-        """The names of the users' Secrets that the store still owns, although the spec no longer names them."""
-        return sorted(self._find_owned_user_secrets().difference(self.resource.access_secret_names))
+        """The names of the users' Secrets that the store still owns, although no user gets them any more."""
+        return sorted(self._find_user_secrets().difference(self._select_users()))
 
     def plan_write(self, name: str) -> Manifest | None:
         """Return the next version of a Secret in `names`, or None if it is up to date."""
@@ -115,6 +115,9 @@ class StoreSecrets:
             check_key = functools.partial(certificates.check_key_pair, secrets[source.name].get(CERTIFICATE_ENTRY, b""))
             problem = find_entry_problem(secrets, source.name, CERTIFICATE_ENTRY, certificates.check_certificates)
             problems += filter(None, [problem or find_entry_problem(secrets, source.name, KEY_ENTRY, check_key)])
+            if secrets[source.name].get(CA_ENTRY):  # some issuers leave it out or empty
+                problem = find_entry_problem(secrets, source.name, CA_ENTRY, certificates.check_certificates)
+                problems += filter(None, [problem])
         return problems
 
     @property
@@ -139,7 +142,8 @@ class StoreSecrets:
 
     def _build_operator_entries(self) -> Entries:
         authority = certificates.renew_authority(self._parse_authority(), now=self.now, generate_key=self.generate_key)
-        user_secrets = " ".join(sorted({*self._select_users(), *self._find_owned_user_secrets()})).encode()
+        user_secrets = " ".join(sorted({*self._select_users(), *self._find_user_secrets()})).encode()
+        # The entry is written only if a user has a Secret, or to empty an earlier list.
         has_list = bool(user_secrets) or USER_SECRETS_ENTRY in self._read(SecretRole.OPERATOR)
         return {
             CA_ENTRY: authority.certificate_pem,
@@ -153,26 +157,33 @@ class StoreSecrets:
 
     def _build_user_entries(self, user: User) -> Entries:
         token = self._find_token(user) or self.generate_token()
-        return {**self._build_address_entries(), USER_ENTRY: user.name.encode(), TOKEN_ENTRY: token}
+        address = self._build_address_entries()
+        return {**address, CA_VARIABLE_ENTRY: address[CA_ENTRY], USER_ENTRY: user.name.encode(), TOKEN_ENTRY: token}
 
     def _select_users(self) -> dict[str, User]:
-        """Return the users that get a Secret, by its name. A name must be free, and only one user may have it."""
-        identity, users = self.resource.identity, self.resource.spec.access.users
-        taken = [*identity.secret_names, *self.resource.spec.tls.secret_names, *(user.secret_name for user in users)]
-        return {
-            name: user
-            for user in users
-            if (name := user.secret_name) and taken.count(name) == 1
-            if (live := self.live[name]) is None or is_owned(live, identity)
-        }
+        """Return the users that get a Secret, by its name."""
+        users = self.resource.spec.access.users
+        return {user.secret_name: user for user in users if user.secret_name and self._may_have(user, user.secret_name)}
+
+    def _may_have(self, user: User, name: str) -> bool:
+        """Return True if the Secret already belongs to the user, or if nothing else uses its name."""
+        if self._read_owned(name).get(USER_ENTRY) == user.name.encode():
+            return True
+        identity, spec, live = self.resource.identity, self.resource.spec, self.live[name]
+        reserved = {*identity.secret_names, *spec.tls.secret_names, *spec.kafka.secret_names}
+        reserved |= {source.name for each in spec.access.users for source in each.token_secret_refs}
+        reserved |= {other.secret_name for other in spec.access.users if other is not user and other.secret_name}
+        return name not in reserved and (live is None or is_owned(live, identity))
 
     def _find_token(self, user: User) -> bytes | None:
         """Return the stored token in a user's Secret. A token never passes from one user to another."""
         entries = self._read_owned(user.secret_name or "")
         return parse_token(entries.get(TOKEN_ENTRY)) if entries.get(USER_ENTRY) == user.name.encode() else None
 
-    def _find_owned_user_secrets(self) -> set[str]:
-        return {name for name in list_user_secrets(self.resource.identity, self.live) if self._read_owned(name)}
+    def _find_user_secrets(self) -> set[str]:
+        """Return the names of the stored Secrets that were generated for present or former users."""
+        names = self.live.keys() - self.resource.identity.secret_names
+        return {name for name in names if self._read_owned(name)}
 
     def _build_address_entries(self) -> Entries:
         """Return the URL and the CAs, which all clients need."""
@@ -184,8 +195,10 @@ class StoreSecrets:
             if self.live[source.name] is None:  # The replicas keep its certificate, so clients must keep its CA.
                 bundle += certificates.parse_bundle(self._read(SecretRole.ADMIN).get(CA_ENTRY, b""))
             bundle += certificates.parse_bundle(parse_entries(self.live[source.name]).get(CA_ENTRY, b""))
-        pem = certificates.format_bundle(dict.fromkeys(bundle))
-        return {URL_ENTRY: build_endpoint(self.resource).encode(), CA_ENTRY: pem, CA_VARIABLE_ENTRY: pem}
+        return {
+            URL_ENTRY: build_endpoint(self.resource).encode(),
+            CA_ENTRY: certificates.format_bundle(dict.fromkeys(bundle)),
+        }
 
     def _build_replica_entries(self) -> Entries:
         tls = self._parse_server_tls()
@@ -210,6 +223,7 @@ class StoreSecrets:
 
     def _build_access_file(self) -> AccessFile:
         operator, admin = self._read(SecretRole.OPERATOR), self._read(SecretRole.ADMIN)
+        generated = self._find_user_secrets()
         return build_access_file(
             self.resource,
             built_in_tokens={
@@ -217,7 +231,8 @@ class StoreSecrets:
                 "monitor": parse_token(operator.get(MONITOR_TOKEN_ENTRY)),
                 "admin": parse_token(admin.get(TOKEN_ENTRY)),
             },
-            secrets={name: parse_entries(secret) for name, secret in self.live.items()},
+            # A generated token belongs to one user, so `tokenSecretRefs` can't give it to another.
+            secrets={name: {} if name in generated else parse_entries(secret) for name, secret in self.live.items()},
             issuer=self.issuer or parse_issuer(self._read(SecretRole.REPLICA).get(ACCESS_ENTRY, b"")),
             generated_tokens={
                 user.name: token for user in self._select_users().values() if (token := self._find_token(user))
@@ -255,9 +270,9 @@ class StoreSecrets:
         return _parse_own_entries(self.live.get(name), self.resource.identity)
 
 
-def list_user_secrets(identity: Identity, live: Mapping[str, JsonObject | None]) -> list[str]:
-    """Return the names of the users' Secrets that `<store>-operator` lists. `live` must contain that Secret."""
-    entries = _parse_own_entries(live[identity.name_secret(SecretRole.OPERATOR)], identity)
+def list_user_secrets(identity: Identity, operator_secret: JsonObject) -> list[str]:
+    """Return the names of the users' Secrets that `<store>-operator` has recorded."""
+    entries = _parse_own_entries(operator_secret, identity)
     names = entries.get(USER_SECRETS_ENTRY, b"").decode(errors="replace").split()
     return [name for name in names if _SECRET_NAME.fullmatch(name)]
 

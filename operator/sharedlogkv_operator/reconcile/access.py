@@ -13,6 +13,7 @@ from typing import Final
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from sharedlogkv_operator.clients.kube import KubeClient
+from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access_file import Issuer
 from sharedlogkv_operator.core.conditions import Finding, Outcome
 from sharedlogkv_operator.core.diff import Child, find_foreign_child
@@ -21,7 +22,7 @@ from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import build_selector_text
 from sharedlogkv_operator.core.pods import SECRETS_VERSION, choose_secrets_version, view_pods
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Identity, Resource
+from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole
 from sharedlogkv_operator.core.store_secrets import StoreSecrets, list_user_secrets
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict
@@ -114,9 +115,13 @@ class AccessStep:
         issuer = await self._read_issuer() if resource.spec.access.has_service_accounts else None
         identity = resource.identity
         live = {name: await self._read_secret(identity, name, fresh=fresh) for name in resource.access_secret_names}
-        for name in list_user_secrets(identity, live):
-            if name not in live:
+        if (operator_secret := live[identity.name_secret(SecretRole.OPERATOR)]) is not None:
+            for name in set(list_user_secrets(identity, operator_secret)).difference(live):
                 live[name] = await self._read_secret(identity, name, fresh=fresh)
+        elif fresh:  # The list of the users' Secrets is lost, so find them by their label.
+            listed = await self._kube.list_secrets(identity.namespace, f"{constants.STORE_LABEL}={identity.name}")
+            for secret in listed:
+                live.setdefault(str(get_object(secret, "metadata")["name"]), secret)
         return StoreSecrets(
             resource,
             live,
@@ -161,10 +166,10 @@ class AccessStep:
                 else:
                     log.info("a Secret was written", resource=identity.key, secret=name)
                     secrets = replace(secrets, live={**secrets.live, name: written})
-        return secrets, problem or await self._delete_obsolete(secrets)
+        return secrets, await self._delete_obsolete(secrets) or problem
 
     async def _delete_obsolete(self, secrets: StoreSecrets) -> Finding | None:
-        """Delete the Secrets of former users. Their tokens are already revoked."""
+        """Delete the Secrets of former users."""
         identity = secrets.resource.identity
         for name in secrets.obsolete_names:
             uid = str(get_object(secrets.live[name] or {}, "metadata")["uid"])

@@ -175,6 +175,13 @@ class FakeKube:
                 raise KubeRefused("spec.selector: field is immutable")
             return copy.deepcopy(manifest)
 
+    async def list_secrets(self, namespace, selector):
+        """See `KubeClient`."""
+        with self._read("list_secrets", fresh=True):
+            return _select(
+                [each for each in self.secrets.values() if each.get("metadata", {}).get("labels")], namespace, selector
+            )
+
     async def write_secret(self, manifest: Manifest, *, replaces: Mapping[str, Any] | None) -> Manifest:
         """See `KubeClient`."""
         with self._call("write_secret"):

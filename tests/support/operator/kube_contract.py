@@ -101,8 +101,11 @@ class KubeContract:
         await site.kube.delete_child("Deployment", site.namespace, "store", uid="any")
 
     @pytest.mark.asyncio
-    async def test_a_secret_is_deleted_by_its_uid(self, site: KubeSite) -> None:
+    async def test_a_secret_is_listed_by_its_label_and_deleted_by_its_uid(self, site: KubeSite) -> None:
         metadata = (await write_token(site, b"a", replaces=None))["metadata"]
+        for store, uids in (("store", [metadata["uid"]]), ("other", [])):
+            listed = await site.kube.list_secrets(site.namespace, f"sharedlog.dev/store={store}")
+            assert [secret["metadata"]["uid"] for secret in listed] == uids
         await site.kube.delete_child("Secret", site.namespace, metadata["name"], uid=metadata["uid"])
         assert await site.kube.get_secret(site.namespace, metadata["name"]) is None
 

@@ -253,3 +253,15 @@ async def test_a_token_a_certificate_and_a_ca_work_in_every_saved_form(save) -> 
     assert identify(world, NEW) == ["shop"]
     assert world.condition("Ready").reason != "AccessInvalid"
     assert ca.pem.encode() in world.read_secret("store-admin")["ca.crt"]
+
+
+@pytest.mark.parametrize("entry", ["tls.crt", "tls.key", "ca.crt"])
+async def test_a_damaged_entry_of_the_own_certificate_is_named(entry) -> None:
+    world, ca = await settled(), create_authority()
+    entries = {key: text.encode() for key, text in {**issue(ca).entries, "ca.crt": ca.pem}.items()}
+    world.change_secret("tls", entries | {entry: entries[entry][:100]})
+    world.kube.change_spec(
+        "demo", "store", tls={"mode": "Enabled", "caOverlapSeconds": 60, "secretRef": {"name": "tls"}}
+    )
+    await world.reconcile()
+    assert f"the entry {entry} of the Secret tls is cut off" in world.condition("Ready").message

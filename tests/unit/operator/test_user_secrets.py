@@ -24,8 +24,7 @@ async def with_shop():
 async def test_one_pass_gives_a_user_the_url_the_ca_and_a_token_that_stays():
     world, token = await with_shop()
     secret, admin = world.read_secret("shop-store"), world.read_secret("store-admin")
-    assert secret == {**admin, "SLKV_USER": b"shop", "SLKV_TOKEN": token}
-    assert secret["SLKV_CA"] == secret["ca.crt"]
+    assert secret == {**admin, "SLKV_USER": b"shop", "SLKV_TOKEN": token, "SLKV_CA": admin["ca.crt"]}
     assert identify(world, token) == ["shop"]
     world.restart_operator()
     world.take_writes()
@@ -45,6 +44,30 @@ async def test_a_removed_user_loses_the_token_and_the_secret_also_across_a_resta
     world.restart_operator()
     await set_users(world)
     assert identify(world, token) == []
+    assert ("demo", "shop-store") not in world.kube.secrets
+
+
+async def test_a_removed_user_s_secret_is_deleted_although_the_list_of_secrets_is_lost():
+    world, _ = await with_shop()
+    del world.kube.secrets["demo", "store-operator"]
+    await set_users(world)
+    assert ("demo", "shop-store") not in world.kube.secrets
+
+
+async def test_a_second_user_with_the_same_secret_name_does_not_lock_out_the_first():
+    world, token = await with_shop()
+    await set_users(world, blog="shop-store", shop="shop-store")
+    assert identify(world, token) == ["shop"]
+    assert "user blog: the Secret shop-store is used for something else" in world.condition("Ready").message
+
+
+async def test_a_reference_does_not_give_a_generated_token_to_another_user():
+    world, token = await with_shop()
+    blog = build_user("blog", tokenSecretRefs=[{"name": "shop-store", "key": "SLKV_TOKEN"}])
+    for users, holders in (([build_user("shop", secretName="shop-store"), blog], ["shop"]), ([blog], [])):
+        world.kube.change_spec("demo", "store", access={"mode": "Authenticated", "users": users})
+        await world.reconcile()
+        assert identify(world, token) == holders
     assert ("demo", "shop-store") not in world.kube.secrets
 
 
