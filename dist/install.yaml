@@ -356,7 +356,7 @@ spec:
                             maxLength: 32
                             maximum: 1800
                             minimum: 1
-                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: periodSeconds must be from 1s to 1800s
@@ -370,7 +370,7 @@ spec:
                             maxLength: 32
                             maximum: 3600
                             minimum: 0
-                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: stabilizationWindowSeconds must be from 0s
@@ -390,7 +390,7 @@ spec:
                             maxLength: 32
                             maximum: 3600
                             minimum: 0
-                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                            pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                             x-kubernetes-int-or-string: true
                             x-kubernetes-validations:
                             - message: stabilizationWindowSeconds must be from 0s
@@ -405,7 +405,7 @@ spec:
                     maxLength: 32
                     maximum: 86400
                     minimum: 1
-                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: catchUpSeconds must be from 1s to 86400s
@@ -471,7 +471,7 @@ spec:
                     maxLength: 32
                     maximum: 3600
                     minimum: 1
-                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: targetLagSeconds must be from 1s to 3600s
@@ -686,7 +686,7 @@ spec:
                       After the leader crashes, writes wait at least this long for
                       a new leader.
                     maxLength: 32
-                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: leader.leaseSeconds must be from 2 to 60; a shorter
@@ -1914,7 +1914,7 @@ spec:
                       maxLength: 0
                       maximum: 0
                       minLength: 1
-                    pattern: (?i)^(1h|60m|3600s?|([12]?[0-9]{1,3}|3[0-5][0-9]{2})([.][0-9]{1,6})?s?|[0-9]{1,6}ms|[1-5]?[0-9]m([1-5]?[0-9]s)?)$
+                    pattern: (?i)^(1h|3600s?|([12]?[0-9]{1,3}|3[0-5][0-9]{2})([.][0-9]{1,6})?s?|[0-9]{1,6}ms|(?-i:60m|[1-5]?[0-9]([.][0-9]{1,6}m|m([1-5]?[0-9]s)?)))$
                     x-kubernetes-preserve-unknown-fields: true
                   shedAtLagSeconds:
                     default: 30
@@ -1924,7 +1924,7 @@ spec:
                     maxLength: 32
                     maximum: 3600
                     minimum: 0
-                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: shedAtLagSeconds must be from 0s to 3600s
@@ -2054,7 +2054,7 @@ spec:
                     maxLength: 32
                     maximum: 2419200
                     minimum: 10
-                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                     x-kubernetes-int-or-string: true
                     x-kubernetes-validations:
                     - message: caOverlapSeconds must be from 10s to 2419200s

@@ -22,7 +22,7 @@ from sharedlogkv_replica.program import run_event_loop
 _SETTINGS: Final = ("--write-mode=Leader", "--admin-port=0", "--drain-seconds=0", "--stop-seconds=0.5")
 _POLL_SECONDS: Final = 0.01
 _WAITING: Final = (Reason.STARTING, Reason.REPLAYING, Reason.SERVING, Reason.STOPPING)
-"""With any other reason, a log in a file does not become usable by itself."""
+"""The reasons for which the start keeps waiting. Any other reason is an error."""
 
 
 class LocalStoreFailed(Exception):
@@ -42,7 +42,7 @@ def serve(data_socket: socket.socket, log: str, *, on_ready: Callable[[str], Non
     """
     host, port = data_socket.getsockname()
     try:
-        url = complete_log_url(log)
+        url = complete_log_url(log, is_word_a_file=True)
         if url.startswith("kafka:"):
             raise ConfigError("--log must be a file; sharedlogkv-replica serves a Kafka topic")
         with _lock_log(url, holder=f"http://{host}:{port}"):
@@ -81,13 +81,13 @@ def _show_warnings() -> None:
 def _lock_log(url: str, *, holder: str) -> Iterator[None]:
     """Keep other local stores away from a log file. Two of them could not forward writes to each other.
 
-    The lock is on the file `<log>.lock`, which contains `holder`. Replicas lock the log itself for each append.
+    The lock is on the file `<log>.slkv-lock`, which contains `holder`. Replicas lock the log itself for each append.
     """
     if not url.startswith("file:"):
         yield
         return
     log = Path(os.path.realpath(parse_path(url)))
-    path = log.with_name(f"{log.name}.lock")
+    path = log.with_name(f"{log.name}.slkv-lock")
     try:
         file = path.open("a+", errors="replace")
     except OSError as error:

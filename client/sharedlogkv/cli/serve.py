@@ -55,7 +55,7 @@ def _listen(port: int) -> socket.socket:
 
 
 def _show_welcome(port: int, log: str, admin_url: str) -> None:
-    slkv = "slkv" if port == DEFAULT_PORT else f"slkv --url {HOST}:{port}"
+    slkv = "slkv" if port == DEFAULT_PORT and "SLKV_URL" not in os.environ else f"slkv --url {HOST}:{port}"
     streams.write_lines(
         [
             f"The store runs at http://{HOST}:{port}, with its data in {escape_text(log)}. Ctrl-C stops it.",

@@ -40,8 +40,8 @@ class Store:
     Every read reflects all earlier reads and writes of this object, at any replica (session consistency).
 
     Args:
-        urls: the URL of the store's Service, or the URLs of several replicas. Without a scheme, `http` is used; `https`
-            if a CA or a certificate is given, or a token for a store on another machine.
+        urls: the URL of the store's Service, or the URLs of several replicas. An address without a scheme gets `https`
+            if a CA or a certificate is given, or if a token would leave this machine. Otherwise it gets `http`.
         bearer_token: the secret of a user or a service account. A function is called for each request, so
             `Path(...).read_text` follows a file that is renewed.
         ca_file: PEM file with the CAs to trust, instead of the system's CAs.
@@ -319,7 +319,7 @@ def _build_tls_context(
 ) -> ssl.SSLContext | None:
     if not ca and ca_file is None and cert_file is None:
         return None
-    authorities = Content("the CA (SLKV_CA)", ca.encode(errors="replace")) if ca else None
+    authorities = Content("the CA given as text (SLKV_CA)", ca.encode(errors="replace")) if ca else None
     context = create_client_context(read_file(parse_path(ca_file)) if ca_file else authorities)
     if cert_file is not None:
         chain = read_file(parse_path(cert_file))

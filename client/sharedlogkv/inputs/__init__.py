@@ -7,6 +7,8 @@
 | `saved` | the content of a file or a Secret: text, passwords, tokens and PEM |
 | `files` | files, and TLS contexts made from them |
 
-A parser raises `ValueError`. The message continues the name of the input, as in "must be one of A, B" or "is empty".
-It never quotes a secret. This package needs only the standard library, and only `files` does IO.
+A parser raises `ValueError`. Its message has no subject, so that the caller can put the input's name before it:
+`ca.crt` and `is empty`. It never quotes a secret.
+
+This package needs only the standard library, and only `files` does IO.
 """

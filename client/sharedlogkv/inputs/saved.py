@@ -8,7 +8,7 @@ import contextlib
 import re
 from typing import Final
 
-_PEM_BEGIN: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----[ \t]*(?=[\r\n]|$)")
+_PEM_BEGIN: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----")
 _CERTIFICATE_LABELS: Final = ("CERTIFICATE", "TRUSTED CERTIFICATE", "X509 CERTIFICATE")
 
 
@@ -67,17 +67,20 @@ def parse_private_key(content: bytes, *, may_be_encrypted: bool = False) -> str:
 
 
 def _find_pem_blocks(content: bytes) -> list[tuple[str, str]]:
-    """Return the label and the text of each block (RFC 7468). Comments between blocks may have any encoding."""
-    text, blocks = to_utf8(content).decode("ascii", "ignore"), []
+    """Return the label and the text of each block (RFC 7468).
+
+    Text between blocks may have any encoding. Lines that begin with `#` are ignored, so a block can be commented out.
+    """
+    lines = to_utf8(content).decode("ascii", "ignore").splitlines()
+    text, blocks = "\n".join(line.strip() for line in lines if not line.lstrip().startswith("#")), []
     for begin in _PEM_BEGIN.finditer(text):
         label = begin[1]
         end_line = f"-----END {label}-----"
         body, has_end, _ = text[begin.end() :].partition(end_line)
         if not has_end or "-----" in body:
             raise ValueError(f"is cut off: the line {end_line} is missing")
-        lines = [line.strip() for line in body.strip().splitlines()]
-        if ":" not in body:  # only after header lines, as in an encrypted key, an empty line has a meaning
-            lines = list(filter(None, lines))
+        # An encrypted key has header lines, which an empty line ends. In other blocks, all white space separates lines.
+        lines = body.strip().splitlines() if ":" in body else body.split()
         blocks.append((label, "\n".join([f"-----BEGIN {label}-----", *lines, end_line, ""])))
     return blocks
 

@@ -21,6 +21,8 @@ _SIZE: Final = re.compile(rf"{_AMOUNT}(?:([kmgt])(i?))?b?")
 def parse_seconds(text: str, *, default_unit: str = "s") -> float:
     """Return the seconds of a duration such as `60`, `60s`, `1h30m` or `500ms`. A bare number has `default_unit`."""
     lower = text.strip().lower()
+    if re.fullmatch(rf"{_AMOUNT}M", text.strip()):
+        raise ValueError("must be a duration such as 5m or 30d, because M may mean minutes or months")
     if _DURATION.fullmatch(lower):
         return float(sum(Decimal(amount) * _UNIT_MS[unit] for amount, unit in _DURATION_PART.findall(lower)) / 1000)
     try:

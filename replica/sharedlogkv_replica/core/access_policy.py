@@ -120,8 +120,10 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
         try:
             origins.add(parse_origin(origin).encode())
         except ValueError as error:
-            origins.add(origin.encode())  # such as `null`, which a browser sends for a local file
-            ignored.append(f"{origin!r} in corsOrigins matches only this exact text; it {error}")
+            if origin == "null":  # browsers send it for a local file
+                origins.add(b"null")
+            else:
+                ignored.append(f"{origin!r} in corsOrigins {error}")
     limits = {ANONYMOUS.name: _merge_limits(_Limits(), file.limits)}
     for user in file.users:
         if user.name in limits:

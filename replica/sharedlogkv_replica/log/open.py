@@ -19,24 +19,26 @@ MEMORY_COMPACTION_LAG_SECONDS: Final = 10.0
 """Long enough for a client's retries. Short enough that a few keys take little memory, however often they are
 overwritten."""
 
-_BROKERS_AND_TOPIC: Final = re.compile(r"([A-Za-z_]+://)?[^/]+:[0-9]+([ ,][^/]*)?/[^/]+")
 _KINDS: Final = ("memory", "file", "kafka")
+_BROKERS_AND_TOPIC: Final = re.compile(r"((SASL_)?(PLAINTEXT|SSL)://)?[^/]+:[0-9]+([ ,][^/]*)?/[^/]+", re.IGNORECASE)
 
 
-def complete_log_url(text: str) -> str:
+def complete_log_url(text: str, *, is_word_a_file: bool = False) -> str:
     """Return the URL of the log that a user names. `host:port/topic` is a topic, and a path is a file.
+
+    A single word may be meant as a topic, so it names a file only with `is_word_a_file`.
 
     Raises:
         ConfigError: the text names no log. A misspelt URL does not become the name of a new file.
     """
     scheme, colon, rest = text.partition(":")
     kind = scheme.lower()
-    if _BROKERS_AND_TOPIC.fullmatch(text) and not (kind in _KINDS and rest.startswith("/")):
-        if "://" not in text or kind.endswith(("plaintext", "ssl")):
-            return f"kafka://{text}"
-    elif colon and (kind in ("file", "kafka") or text.lower() == "memory:"):
+    if text.lower() == "memory:" or (colon and kind == "file") or (kind == "kafka" and rest.startswith("/")):
         return f"{kind}:{rest}"
-    elif text.startswith(("/", "./", "../", "~")) or not (colon or kind in ("", *_KINDS)):
+    if _BROKERS_AND_TOPIC.fullmatch(text):
+        return f"kafka://{text}"
+    is_name = "." in text or "/" in text or (is_word_a_file and kind.strip() not in ("", *_KINDS))
+    if text.startswith(("/", "./", "../", "~")) or (is_name and not colon):
         return typed.parse_path(text).absolute().as_uri()
     raise ConfigError(
         f"the log {text!r} is none of `memory:`, `file:///path`, `./path` and `kafka://host:port[,host:port...]/topic`"

@@ -37,7 +37,7 @@ ACCEPTED: dict[str, Manifest] = {
     "the size of the history": with_template(env=[{"name": "SLKV_REPLICA_HISTORY_BYTES", "value": "64Mi"}]),
     "durations of the autoscaler": {"autoscaling": {"catchUpSeconds": "1h30m", "maxBrokerEgressBytesPerSecond": "1MB"}},
     **{f"the lease {text}": {"leader": {"leaseSeconds": text}} for text in ("60", "1m", "2.5S", "2000ms")},
-    **{f"the lag {lag!r}": {"reads": {"maxLagSeconds": lag}} for lag in ("500ms", "1m30s", "0.5", "1h", 2)},
+    **{f"the lag {lag!r}": {"reads": {"maxLagSeconds": lag}} for lag in ("500ms", "1m30s", "1.5m", "0.5", "1h", 2)},
     **{f"the size {text}": {"maxBytes": text} for text in ("1Mi", "4Gi", "64MB", "1.5 gib", "2000kb", "1024Ki")},
     "TLS by the system's authorities": with_kafka(tls={}),
     "an open store without TLS": {"access": {"mode": "Open"}, "tls": {"mode": "Disabled"}},
@@ -108,11 +108,12 @@ REFUSED: dict[str, tuple[Manifest, str]] = {
     "delete in lower case, by mistake": (with_topic(reclaimPolicy="delete"), "needs topic.allowDataLoss true"),
     "a short lease as text": ({"leader": {"leaseSeconds": "1500ms"}}, "shorter lease can expire"),
     "a long lease as text": ({"leader": {"leaseSeconds": "1m1s"}}, "must be from 2 to 60"),
+    "minutes or months": ({"leader": {"leaseSeconds": "1M"}}, "should match"),
     "a word as a duration": ({"leader": {"leaseSeconds": "soon"}}, "should match"),
     "a short overlap as text": ({"tls": {"caOverlapSeconds": "9"}}, "must be from 10s to"),
     **{
         f"the lag {lag!r}": ({"reads": {"maxLagSeconds": lag}}, "spec.reads.maxLagSeconds")
-        for lag in ("2h", "3601", "soon", 3601, -0.5, True, [1], {"a": 1})
+        for lag in ("2h", "1M", "3601", "soon", 3601, -0.5, True, [1], {"a": 1})
     },
     "a small size as text": ({"maxBytes": "1MB"}, "must be at least 1Mi"),
     "a size in thousandths": ({"maxBytes": "64m"}, "should match"),

@@ -26,7 +26,7 @@ def test_a_duration_has_any_units(text, seconds):
     assert parse_seconds(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["", "s", "soon", "-1", "-1s", "nan", "inf", "1h30", "1,5s", "5 minutes", "1w"])
+@pytest.mark.parametrize("text", ["", "s", "soon", "-1", "-1s", "nan", "inf", "1h30", "1,5s", "5 minutes", "1w", "1M"])
 def test_other_text_is_no_duration(text):
     with pytest.raises(ValueError, match="must be a duration such as"):
         parse_seconds(text)
@@ -104,7 +104,8 @@ def test_a_guessed_scheme_never_sends_a_token_unencrypted_to_another_machine(add
 
 
 def test_a_port_alone_is_on_this_machine():
-    assert complete_store_url(":8080", has_tls_files=False, has_token=True) == "http://127.0.0.1:8080"
+    for port in (":8080", "8080"):
+        assert complete_store_url(port, has_tls_files=False, has_token=True) == "http://127.0.0.1:8080"
 
 
 def test_an_origin_gets_the_form_that_browsers_send():

@@ -3,8 +3,8 @@
 #
 # The operator converts text to canonical values (core/spec_forms.py), so the rules here must accept all spellings:
 # - An enum lists its canonical words first, and then their other letter cases. Rules compare in lower case.
-# - `minimum` and `maximum` apply only to numbers, so a rule repeats them for text. It appends ".0s" to a duration,
-#   which makes "60" valid for CEL and leaves the value of "1m" unchanged.
+# - `minimum` and `maximum` apply only to numbers, so a rule repeats them for text. CEL needs a unit in a duration,
+#   so the rule appends ".0s": "60" becomes "60.0s", and "1m" becomes "1m.0s", which is one minute plus zero seconds.
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
@@ -387,7 +387,7 @@ spec:
                         least this long for a new leader.
                       default: 3
                       maxLength: 32
-                      pattern: &duration "(?i)^([0-9]{1,9}|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|m|h)){1,4})$"
+                      pattern: &duration "(?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$"
                       x-kubernetes-validations:
                         - rule: >-
                             type(self) == int ? self >= 2 && self <= 60 : duration(self.lowerAscii() + '.0s') >=
@@ -418,11 +418,11 @@ spec:
                       default: 1
                       minimum: 0.001
                       maximum: 3600
-                      # Text is 1h, or minutes, seconds and milliseconds that add up to less.
-                      pattern: "(?i)^(1h|60m|3600s?|([12]?[0-9]{1,3}|3[0-5][0-9]{2})([.][0-9]{1,6})?s?|\
-                        [0-9]{1,6}ms|[1-5]?[0-9]m([1-5]?[0-9]s)?)$"
-                      # No text has this length. So this refuses booleans, lists, objects, and the integer 0, which the
-                      # API server accepts in spite of the minimum.
+                      # So the pattern limits text to an hour: 1h, seconds, milliseconds, or minutes with seconds.
+                      pattern: "(?i)^(1h|3600s?|([12]?[0-9]{1,3}|3[0-5][0-9]{2})([.][0-9]{1,6})?s?|\
+                        [0-9]{1,6}ms|(?-i:60m|[1-5]?[0-9]([.][0-9]{1,6}m|m([1-5]?[0-9]s)?)))$"
+                      # `not` refuses a value that passes all three limits. Text never does, and neither does a positive
+                      # number. This leaves booleans, lists, objects, and 0, which passes `minimum` in the API server.
                       not: {maximum: 0, minLength: 1, maxLength: 0}
                     shedAtLagSeconds:
                       x-kubernetes-int-or-string: true

@@ -67,7 +67,7 @@ def test_an_invalid_location_is_refused_with_the_expected_form(url: str) -> None
 
 
 @pytest.mark.parametrize(
-    "url", ["", "memory", "memory://", "http://host/topic", "kafka", "host:9092", "kafak://host:1/t", "flie:x"]
+    "url", ["", "memory", "memory://", "http://host/topic", "orders", "host:9092", "kafak://host:1/t", "flie:x"]
 )
 def test_an_unknown_kind_of_log_is_refused_with_the_known_kinds(url: str) -> None:
     with pytest.raises(ConfigError, match=r"memory:.*file:///path.*kafka://"):
@@ -80,11 +80,11 @@ def test_an_invalid_path_is_refused_with_the_expected_form(url: str) -> None:
         open_log(url)
 
 
-@pytest.mark.parametrize("text", ["my log", "./my log", "file:my%20log", "FILE:./my log", "~/my log"])
+@pytest.mark.parametrize("text", ["my a.log", "./my a.log", "file:my%20a.log", "FILE:./my a.log", "~/my a.log"])
 def test_a_file_may_be_named_by_a_relative_path(text: str, tmp_path, monkeypatch) -> None:
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("HOME", str(tmp_path))
-    assert parse_path(complete_log_url(text)).absolute() == tmp_path / "my log"
+    assert parse_path(complete_log_url(text)).absolute() == tmp_path / "my a.log"
 
 
 @pytest.mark.parametrize("text", ["kafka:9092/t", "KAFKA://kafka/t", "PLAINTEXT://kafka:9092/t", "kafka:9092, b/t"])
