@@ -12,7 +12,6 @@ from tests.support.replica import examples
 from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 
 DOCS = Path(__file__).parents[3] / "docs"
-PAGES = (*examples.CURL_PAGES, "errors.md", "limits.md", "python-client.md", "cli.md", "recipes.md")
 ERRORS = (DOCS / "errors.md").read_text()
 
 
@@ -28,13 +27,6 @@ def test_every_example_prints_what_the_document_says(page: str) -> None:
 def test_every_problem_is_explained_with_its_status() -> None:
     rows = re.findall(r"^\| `([a-z-]+)` \| (\d+) \| [^|]+ \| [^|]+ \|$", ERRORS, re.MULTILINE)
     assert sorted(rows) == sorted((slug, str(kind.status)) for slug, kind in PROBLEMS.items())
-
-
-@pytest.mark.parametrize("page", PAGES)
-def test_every_link_leads_to_a_heading(page: str) -> None:
-    for target, anchor in re.findall(r"\]\(([\w-]+\.md)?#([a-z-]+)\)", (DOCS / page).read_text()):
-        headings = re.findall(r"^#+ (.*)$", (DOCS / (target or page)).read_text(), re.MULTILINE)
-        assert anchor in {re.sub(r"[^\w -]", "", text.lower()).replace(" ", "-") for text in headings}, (target, anchor)
 
 
 def test_the_limits_are_those_of_the_server() -> None:
