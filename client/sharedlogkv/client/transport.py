@@ -19,6 +19,7 @@ import aiohttp
 from aiohttp.connector import Connection
 from yarl import URL
 
+from sharedlogkv.client.connector import Connector
 from sharedlogkv.client.errors import (
     ConditionFailed,
     OutcomeUnknown,
@@ -160,7 +161,7 @@ class Transport:
         """Create two sessions: one keeps its connections, and one opens a new connection for each request."""
         self._sessions = {
             is_pooled: aiohttp.ClientSession(
-                connector=aiohttp.TCPConnector(limit=0, force_close=not is_pooled, ssl=self._tls or True),
+                connector=Connector(limit=0, force_close=not is_pooled, ssl=self._tls or True),
                 timeout=aiohttp.ClientTimeout(),
                 cookie_jar=aiohttp.DummyCookieJar(),
                 response_class=_EvictingResponse,
@@ -172,7 +173,10 @@ class Transport:
         """Close all connections."""
         sessions, self._sessions = self._sessions, {}
         for session in sessions.values():
+            connector = session.connector
             await session.close()
+            assert isinstance(connector, Connector)
+            await connector.abort_remaining()
 
     def observe(self, token: str) -> None:
         """Keep `token` unless the current token is a newer one of the same log."""
