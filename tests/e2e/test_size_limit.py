@@ -33,7 +33,6 @@ def test_a_full_store_warns_and_refuses_new_keys_until_others_are_deleted(make_s
     with store.clients(store.await_pods(3)) as clients:
         for number in range(10):
             assert clients[0].put(b"key-%d" % number, VALUE).status == 204
-        assert clients[0].request("GET", "/v1/kv/key-0?revision=2").status == 410, "the history is short"
         for client in clients:
             refused = client.put(b"key-10", VALUE)
             assert (refused.status, refused.json()["type"].rpartition("/")[2]) == (507, "store-full")
@@ -42,4 +41,6 @@ def test_a_full_store_warns_and_refuses_new_keys_until_others_are_deleted(make_s
         for number in range(5):
             assert clients[1].delete(b"key-%d" % number).status == 204
         assert clients[2].put(b"key-10", VALUE).status == 204
+        past = clients[2].request("GET", "/v1/kv/key-0?revision=2&consistency=linearizable")
+        assert past.status == 410, "the five deleted values do not fit into the history"
         wait_until(lambda: ready_reason(store) == "Serving", what="the warning ends", timeout_seconds=60)
