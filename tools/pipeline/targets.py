@@ -109,9 +109,10 @@ def _prepare(options: Options) -> Pipeline:
 def _system_lanes(options: Options) -> list[list[Stage]]:
     """Return the system tests in two halves, each on its own testbed."""
     ignored = (f"--ignore={path}" for path in WAITING_SYSTEM_TESTS)
+    shared = ("-m", "not exclusive")
     return [
-        options.testbed("system").around(options.pytest("system", 1380, "tests/system", *ignored)),
-        options.testbed("waiting").around(options.pytest("system waiting", 1140, *WAITING_SYSTEM_TESTS)),
+        options.testbed("system").around(options.pytest("system", 1680, "tests/system", *ignored, *shared)),
+        options.testbed("waiting").around(options.pytest("system waiting", 1200, *WAITING_SYSTEM_TESTS, *shared)),
     ]
 
 
@@ -152,10 +153,10 @@ def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
     Suites that mostly wait run side by side. Each has its own testbed, so its faults reach no other suite. Tests that
-    measure processor time (the marker `exclusive`) and the chaos run have the machine to themselves.
+    measure time (the marker `exclusive`) and the chaos run have the machine to themselves.
     """
     e2e = options.testbed("test", nodes=3)
-    shared = e2e.inside(options.pytest("e2e", 1320, "tests/e2e", "-m", "not exclusive"))
+    shared = e2e.inside(options.pytest("e2e", 1440, "tests/e2e", "-m", "not exclusive"))
     # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
     exclusive = e2e.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
     demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
@@ -165,6 +166,7 @@ def _test_rest(options: Options) -> Pipeline:
         SideBySide([[*e2e.start(), shared], *_system_lanes(options)]),
         exclusive,
         *e2e.stop(),
+        *options.testbed("alone").around(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive")),
         SideBySide([_upgrade(options), [*_getting_started(options), *demo]]),
         *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
     ]

@@ -101,6 +101,7 @@ class closed_port:  # noqa: N801 -- reads as the function it is used as
 
 
 @pytest.mark.asyncio
+@pytest.mark.exclusive
 async def test_a_refused_kafka_connection_is_reported_in_time_with_the_reason() -> None:
     with closed_port() as port:
         metrics = Metrics()
@@ -117,6 +118,7 @@ async def test_a_refused_kafka_connection_is_reported_in_time_with_the_reason() 
 
 
 @pytest.mark.asyncio
+@pytest.mark.exclusive
 async def test_a_hanging_broker_times_out_without_blocking_the_event_loop() -> None:
     with socket.socket() as silent:
         silent.bind(("127.0.0.1", 0))

@@ -80,6 +80,7 @@ async def test_one_of_two_operators_is_active(pair: tuple[Running, Running], sto
     assert lease["spec"]["holderIdentity"] == holder
 
 
+@pytest.mark.exclusive
 async def test_a_stopped_operator_hands_over_at_once(pair: tuple[Running, Running], stores: Stores) -> None:
     leader, other = pair
     assert await leader.stop() == 0

@@ -234,6 +234,7 @@ async def test_a_new_operator_continues_the_work_of_a_killed_one(
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
+@pytest.mark.exclusive
 async def test_it_ends_cleanly_in_seconds_even_while_kafka_does_not_answer(
     environment: Environment, api: KubeApi, namespace: str, number: signal.Signals
 ) -> None:
@@ -251,6 +252,7 @@ async def test_it_ends_cleanly_in_seconds_even_while_kafka_does_not_answer(
     assert [line["message"] for line in operator.lines][-1] == "stopped"
 
 
+@pytest.mark.exclusive
 async def test_a_dead_kafka_cluster_delays_no_store_on_another(
     environment: Environment, api: KubeApi, namespace: str, topic: str
 ) -> None:
