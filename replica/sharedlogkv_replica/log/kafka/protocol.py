@@ -110,14 +110,20 @@ class FixedToken(AbstractTokenProvider):  # type: ignore[misc] # aiokafka has no
         return self._token
 
 
-class _SaslConnection(AIOKafkaConnection):  # type: ignore[misc] # aiokafka has no types
-    """Reads two parts of the answer to a login that aiokafka ignores.
+class _Connection(AIOKafkaConnection):  # type: ignore[misc] # aiokafka has no types
+    """Closes at once, and reads two parts of the answer to a login that aiokafka ignores.
 
     - The lifetime of the session. After it, the broker hangs up at the next request (KIP-368).
     - The rejection of an access token, which comes without an error code (RFC 7628, section 3.2.2).
     """
 
     usable_until = math.inf
+
+    def close(self, reason: object = None, exc: BaseException | None = None) -> Any:
+        # aiokafka alone would first send what is buffered, and wait for the broker to confirm the end of TLS.
+        if self._writer is not None:
+            self._writer.transport.abort()
+        return super().close(reason, exc)
 
     def send(self, request: object) -> Any:
         answer = super().send(request)
@@ -139,10 +145,8 @@ class BrokerConnection:
     All requests raise `ConnectionError` if the connection is lost, or if no answer comes in time.
     """
 
-    def __init__(self, connection: _SaslConnection) -> None:
+    def __init__(self, connection: _Connection) -> None:
         self._connection = connection
-        # needed for `abort`: aiokafka has no public way to abort
-        self._transport: asyncio.Transport = connection._writer.transport
 
     @property
     def alive(self) -> bool:
@@ -196,7 +200,6 @@ class BrokerConnection:
 
         The future ends when all resources are released.
         """
-        self._transport.abort()
         closed: asyncio.Future[None] = self._connection.close()
         return closed
 
@@ -223,7 +226,7 @@ async def connect(address: Address, *, timeout_seconds: float, options: Mapping[
     Raises:
         ConnectionError: no Kafka broker answers at the address.
     """
-    connection = _SaslConnection(
+    connection = _Connection(
         address.host, address.port, client_id="sharedlogkv", request_timeout_ms=int(timeout_seconds * 1000), **options
     )
     try:

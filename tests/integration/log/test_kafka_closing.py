@@ -1,0 +1,31 @@
+"""A connection to a broker that fails leaves no socket open."""
+
+import asyncio
+import socket
+import ssl
+
+import pytest
+
+from sharedlogkv_replica.log.kafka.protocol import Address, connect
+from tests.support.certificates import create_authority, issue
+
+
+def keep_silent_until_the_end(listener, context):
+    """Answer nothing, never confirm the end of TLS, and return when the client has closed the TCP connection."""
+    plain, _ = listener.accept()
+    with plain.dup() as raw, context.wrap_socket(plain, server_side=True):
+        raw.settimeout(20)  # asyncio gives up on the confirmation after 30 s
+        while raw.recv(65536):
+            pass
+
+
+@pytest.mark.asyncio
+async def test_a_failed_login_does_not_wait_for_the_broker_to_end_tls():
+    ca, context = create_authority(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    issue(ca).load_into(context)
+    options = {"security_protocol": "SSL", "ssl_context": ssl.create_default_context(cadata=ca.pem)}
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        broker = asyncio.create_task(asyncio.to_thread(keep_silent_until_the_end, listener, context))
+        with pytest.raises(ConnectionError, match="no answer"):
+            await connect(Address(*listener.getsockname()), timeout_seconds=5, options=options)
+        await broker
