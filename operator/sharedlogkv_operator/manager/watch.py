@@ -7,7 +7,7 @@ import asyncio
 import itertools
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from http import HTTPStatus
-from typing import Final
+from typing import Any, Final
 
 import aiohttp
 import kopf
@@ -123,6 +123,7 @@ class Watcher:
             error = next((task.exception() for task in done if not task.cancelled()), None)
             raise WatchEnded(f"the watches ended: {error!r}") from error
         finally:
+            asyncio.get_running_loop().set_exception_handler(_ignore_abandoned_watches)
             await _stop(tasks)
             # If one watch fails, kopf leaves the others running. `asyncio.run` would cancel them together with the
             # helper tasks that they wait for, and the process would never exit.
@@ -219,6 +220,16 @@ async def _stop(tasks: Collection[asyncio.Task[object]]) -> None:
         task.cancel()
     if tasks:
         await asyncio.wait(tasks, timeout=STOP_SECONDS)
+
+
+def _ignore_abandoned_watches(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+    """Log the loop's errors, except a harmless one at the exit.
+
+    A watch that is cancelled during an event leaves its nested generators open. `asyncio.run` closes them all at once,
+    so the outer generator fails to close the inner one.
+    """
+    if getattr(context.get("asyncgen"), "__name__", None) != "infinite_watch":
+        loop.default_exception_handler(context)
 
 
 def _is_for_secrets(request: aiohttp.ClientRequest) -> bool:

@@ -94,7 +94,7 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
         await until(is_gone, what="the end of the resource")
         assert await admin.describe_topic(topic) is not None, "no replica runs that could read the owner in the log"
         assert await operator.stop() == 0
-    told = [line["reason"] for line in operator.lines if line["level"] in ("WARNING", "ERROR")]
+    told = [line.get("reason", line) for line in operator.lines if line["level"] in ("WARNING", "ERROR")]
     assert told == ["TopicKept"]
 
 

@@ -221,3 +221,31 @@ async def test_the_watch_of_secrets_invalidates_them_and_asks_for_no_data(watche
     for request in watched.server.requests:
         if request.url.name == "secrets":
             assert "fieldSelector" in request.query or "as=PartialObjectMetadata" in request.headers["Accept"]
+
+
+@pytest.mark.parametrize("events", range(1, 9))
+def test_a_stop_in_the_middle_of_events_logs_no_problem(events: int, caplog: pytest.LogCaptureFixture) -> None:
+    async def stop_after_the_events() -> None:
+        server, keys = FakeApiServer(), list[str]()
+        server.pods = []
+        for number in range(100):
+            server.events.put_nowait({"type": "ADDED", "object": build_pod(f"pod-{number}")})
+
+        def enqueue(key: str) -> None:
+            keys.append(key)
+            if len(keys) == events:
+                task.cancel()
+
+        async with RawTestServer(server.answer) as http:
+
+            async def load() -> Configuration:
+                return Configuration(host=str(http.make_url("")))
+
+            watcher = Watcher(("demo",), cache=Cache(), enqueue=enqueue, load_configuration=load, metrics=Metrics())
+            task = asyncio.create_task(watcher.run(restore_signal_handlers=lambda: None))
+            await asyncio.wait({task})
+            assert task.cancelled()
+
+    asyncio.run(stop_after_the_events())  # closes the generators that are left, as in the operator
+    expected = "Unresolved resources"  # the fake server has only some of the kinds
+    assert [message for message in caplog.messages if not message.startswith(expected)] == []
