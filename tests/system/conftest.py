@@ -1,5 +1,6 @@
 """Fixtures of the tests against a real Kafka and a real API server; there need be no nodes."""
 
+import gc
 import json
 import uuid
 from collections.abc import Generator, Iterator
@@ -19,6 +20,13 @@ def cluster(environment: Environment) -> Cluster:
     cluster.kubectl("apply", "--server-side", "--force-conflicts", "--filename", str(REPOSITORY / "crds"))
     cluster.kubectl("wait", "--for=condition=Established", "crd/sharedlogkvs.sharedlog.dev", "--timeout=30s")
     return cluster
+
+
+@pytest.fixture(autouse=True)
+def _collect_garbage() -> Iterator[None]:
+    """Let the warning about an unclosed socket fail the test that left it open, and not a later one."""
+    yield
+    gc.collect()
 
 
 @pytest.fixture
