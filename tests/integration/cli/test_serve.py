@@ -85,6 +85,12 @@ def test_an_unusable_log_ends_it_with_one_line(tmp_path, log, message):
     assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"notes.txt": "my notes"}
 
 
+def test_it_refuses_the_url_of_another_store(capfd):
+    with pytest.raises(SystemExit, match="2"):
+        run(["--url=127.0.0.1:9000", "serve"], {})
+    assert "`serve` takes --port and --log" in capfd.readouterr().err
+
+
 def test_without_a_url_slkv_uses_the_local_store_or_fails_without_a_retry(tmp_path, monkeypatch, capfd):
     with serving(tmp_path, "--log=memory:") as (_, address):
         monkeypatch.setattr(serve, "DEFAULT_PORT", int(address.partition(":")[2]))
