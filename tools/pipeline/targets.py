@@ -106,16 +106,6 @@ def _prepare(options: Options) -> Pipeline:
 # --- suites ----------------------------------------------------------------------------------------------------------
 
 
-def _system_lanes(options: Options) -> list[list[Stage]]:
-    """Return the system tests in two halves, each on its own testbed."""
-    ignored = (f"--ignore={path}" for path in WAITING_SYSTEM_TESTS)
-    shared = ("-m", "not exclusive")
-    return [
-        options.testbed("system").around(options.pytest("system", 1680, "tests/system", *ignored, *shared)),
-        options.testbed("waiting").around(options.pytest("system waiting", 1200, *WAITING_SYSTEM_TESTS, *shared)),
-    ]
-
-
 def _getting_started(options: Options) -> list[Stage]:
     # The commands of docs/getting-started.md install the operator and a broker themselves: they need an empty cluster.
     testbed = options.testbed("empty", nodes=2, brokers=0)
@@ -152,22 +142,31 @@ def _stages_without_cluster(options: Options) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    Suites that mostly wait run side by side. Each has its own testbed, so its faults reach no other suite. Tests that
-    measure time (the marker `exclusive`) and the chaos run have the machine to themselves.
+    Suites that mostly wait run side by side, in one lane for each of two processors. Each suite has its own testbed, so
+    its faults reach no other suite. Tests that measure time (the marker `exclusive`) and the chaos run have the machine
+    to themselves.
     """
-    e2e = options.testbed("test", nodes=3)
-    shared = e2e.inside(options.pytest("e2e", 1440, "tests/e2e", "-m", "not exclusive"))
+    shared = ("-m", "not exclusive")
+    cluster = options.testbed("test", nodes=3)
+    e2e = cluster.inside(options.pytest("e2e", 1320, "tests/e2e", *shared))
     # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
-    exclusive = e2e.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
+    e2e_exclusive = cluster.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
+    waiting = options.testbed("waiting").around(options.pytest("system waiting", 1000, *WAITING_SYSTEM_TESTS, *shared))
+
+    servers = options.testbed("system")
+    not_waiting = (f"--ignore={path}" for path in WAITING_SYSTEM_TESTS)
+    system = servers.inside(options.pytest("system", 1200, "tests/system", *not_waiting, *shared))
+    system_exclusive = servers.inside(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive"))
     demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
-        SideBySide([[*e2e.start(), shared], *_system_lanes(options)]),
-        exclusive,
-        *e2e.stop(),
-        *options.testbed("alone").around(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive")),
-        SideBySide([_upgrade(options), [*_getting_started(options), *demo]]),
+        SideBySide([[*cluster.start(), e2e], waiting]),
+        e2e_exclusive,
+        *cluster.stop(),
+        SideBySide([[*servers.start(), system], [*_upgrade(options), *_getting_started(options), *demo]]),
+        system_exclusive,
+        *servers.stop(),
         *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
     ]
 

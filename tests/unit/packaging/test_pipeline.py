@@ -66,7 +66,8 @@ def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_
     for part in (part for part in pipeline if isinstance(part, SideBySide)):
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
-    assert {"chaos", "e2e exclusive"} <= {part.name for part in pipeline if isinstance(part, Stage)}
+    alone = {part.name for part in pipeline if isinstance(part, Stage)}
+    assert {"chaos", "e2e exclusive", "system exclusive"} <= alone
 
 
 def test_lanes_run_at_the_same_time():
@@ -82,8 +83,8 @@ def test_lanes_run_at_the_same_time():
 
 
 def test_a_failure_stops_what_follows_but_for_the_clean_up():
-    results = run_with_failure(plan("test-rest"), "system")
-    assert (results["system"], results["system down"]) == ("FAILED", "ok")
+    results = run_with_failure(plan("test-rest"), "system waiting")
+    assert (results["system waiting"], results["waiting down"]) == ("FAILED", "ok")
     assert ("test up" in results) == ("test down" in results)
     assert not {"e2e exclusive", "chaos down", "demo-down"} & results.keys()
 
