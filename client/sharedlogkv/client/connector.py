@@ -1,11 +1,15 @@
 """The pool of connections. Unlike aiohttp's own, it leaves no TLS connection open when it is closed."""
 
 import asyncio
+import contextlib
 import functools
-from typing import Any
+from typing import Any, Final
 
 import aiohttp
 from aiohttp.connector import Connection
+
+CLOSE_SECONDS: Final = 1.0
+"""Longest wait for the sockets to close. They usually need a few turns of the event loop."""
 
 
 class Connector(aiohttp.TCPConnector):
@@ -17,25 +21,28 @@ class Connector(aiohttp.TCPConnector):
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
-        self._open_transports: set[asyncio.Transport] = set()
+        self._closed_by_transport: dict[asyncio.Transport, asyncio.Future[None]] = {}
 
     async def connect(self, *arguments: Any, **settings: Any) -> Connection:
         """See `aiohttp.BaseConnector`."""
         connection = await super().connect(*arguments, **settings)
         transport, protocol = connection.transport, connection.protocol
         closed = None if protocol is None else protocol.closed
-        if transport is not None and closed is not None and transport not in self._open_transports:
-            self._open_transports.add(transport)
+        if transport is not None and closed is not None and transport not in self._closed_by_transport:
+            self._closed_by_transport[transport] = closed
             closed.add_done_callback(functools.partial(self._forget, transport))
         return connection
 
     def _forget(self, transport: asyncio.Transport, closed: asyncio.Future[None]) -> None:
-        self._open_transports.remove(transport)
+        del self._closed_by_transport[transport]
         if not closed.cancelled():
             closed.exception()  # The request has got this error already. Otherwise asyncio would log it.
 
     async def abort_remaining(self) -> None:
         """Close the connections that are still open after `close`."""
-        for transport in list(self._open_transports):
-            transport.abort()
-        await asyncio.sleep(0)  # an aborted transport closes its socket in the next turn of the event loop
+        for transport in list(self._closed_by_transport):
+            # Python 3.11.2 raises this error if both sides have ended TLS. Such a connection closes by itself.
+            with contextlib.suppress(AttributeError):
+                transport.abort()
+        if self._closed_by_transport:
+            await asyncio.wait(self._closed_by_transport.values(), timeout=CLOSE_SECONDS)
