@@ -62,6 +62,11 @@ class Reply:
         return values[0] if values else None
 
     @property
+    def undated_headers(self) -> list[tuple[str, str]]:
+        """The fields with an empty date, to compare answers that may be from different seconds."""
+        return [(name, "" if name == "date" else value) for name, value in self.headers]
+
+    @property
     def problem(self) -> str:
         """The slug of the problem that this answer reports."""
         assert self.header("content-type") == "application/problem+json", self
