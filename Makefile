@@ -110,10 +110,11 @@ property: venv ## Run the property tests
 models: venv ## Check the TLA+ models of the election, compacted logs, watches and leases
 	$(BIN)/python -m tests.models
 
-# Three processes, because these tests mostly wait.
+# Three processes, because these tests mostly wait. On a single processor, replicas would then miss their deadlines.
+INTEGRATION_WORKERS = $(if $(filter 1,$(shell nproc)),0,3)
 .PHONY: integration
 integration: venv ## Run the tests of the replica's servers, its processes, and its log on a real Kafka
-	$(WITH_BROKER) $(PYTEST) tests/integration -n 3 --dist loadfile $(ARGS)
+	$(WITH_BROKER) $(PYTEST) tests/integration -n $(INTEGRATION_WORKERS) --dist loadfile $(ARGS)
 
 .PHONY: coverage
 coverage: venv ## Print the lines that the unit, property and integration tests run in their own processes
