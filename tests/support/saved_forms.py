@@ -22,6 +22,7 @@ PEM_FORMS = {
     **SAVED_FORMS,
     "comments": lambda text: _with_comments(text).encode(),
     "comments in Latin-1": lambda text: _with_comments(text).encode("latin-1"),
+    "a comment that quotes a block": lambda text: f"Copy from -----BEGIN CERTIFICATE----- on:\n{text}".encode(),
     "on one line": lambda text: text.replace("\n", " ").encode(),
     "beside a disabled block": lambda text: ("".join(f"# {line}\n" for line in text.splitlines()) + text).encode(),
     "indented": lambda text: "".join(f"    {line}\n" for line in text.splitlines()).encode(),

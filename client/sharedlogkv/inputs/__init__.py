@@ -8,7 +8,7 @@
 | `files` | files, and TLS contexts made from them |
 
 A parser raises `ValueError`. Its message has no subject, so that the caller can put the input's name before it:
-`ca.crt` and `is empty`. It never quotes a secret.
+`is empty` becomes `ca.crt is empty`. It never quotes a secret.
 
 This package needs only the standard library, and only `files` does IO.
 """

@@ -65,7 +65,7 @@ def complete_store_url(text: str, *, has_tls_files: bool, has_token: bool) -> st
 
     A token calls for TLS unless the store is on this machine. So a guess never sends a token unencrypted.
     """
-    address = re.sub(r"^:?([0-9]+)$", r"127.0.0.1:\1", text.strip())  # a port alone is on this machine
+    address = re.sub(r"^:?([0-9]+)(?=/|$)", r"127.0.0.1:\1", text.strip())  # a port alone is on this machine
     needs_tls = has_tls_files or (has_token and not _is_loopback(urlsplit(add_scheme(address, "http")).hostname or ""))
     return add_scheme(address, "https" if needs_tls else "http")
 

@@ -8,7 +8,9 @@ import contextlib
 import re
 from typing import Final
 
-_PEM_BEGIN: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----")
+_PEM_BEGIN: Final = re.compile(r"-----BEGIN ([A-Z0-9 ]+)-----(?=\s*?($|\n|[A-Za-z0-9+/]{16}))")
+"""A line end or base64 must follow, because a comment may quote the first line of a block."""
+
 _CERTIFICATE_LABELS: Final = ("CERTIFICATE", "TRUSTED CERTIFICATE", "X509 CERTIFICATE")
 
 
@@ -72,7 +74,8 @@ def _find_pem_blocks(content: bytes) -> list[tuple[str, str]]:
     Text between blocks may have any encoding. Lines that begin with `#` are ignored, so a block can be commented out.
     """
     lines = to_utf8(content).decode("ascii", "ignore").splitlines()
-    text, blocks = "\n".join(line.strip() for line in lines if not line.lstrip().startswith("#")), []
+    text = "\n".join(line.strip() for line in lines if not line.lstrip().startswith("#"))
+    blocks = []
     for begin in _PEM_BEGIN.finditer(text):
         label = begin[1]
         end_line = f"-----END {label}-----"
@@ -80,8 +83,9 @@ def _find_pem_blocks(content: bytes) -> list[tuple[str, str]]:
         if not has_end or "-----" in body:
             raise ValueError(f"is cut off: the line {end_line} is missing")
         # An encrypted key has header lines, which an empty line ends. In other blocks, all white space separates lines.
-        lines = body.strip().splitlines() if ":" in body else body.split()
-        blocks.append((label, "\n".join([f"-----BEGIN {label}-----", *lines, end_line, ""])))
+        has_headers = ":" in body
+        body_lines = body.strip().splitlines() if has_headers else body.split()
+        blocks.append((label, "\n".join([f"-----BEGIN {label}-----", *body_lines, end_line, ""])))
     return blocks
 
 
@@ -90,4 +94,6 @@ def _describe_missing(wanted: str, blocks: list[tuple[str, str]], content: bytes
         return f"has no {wanted}, but a block {blocks[0][0]}"
     if not to_utf8(content).strip():
         return "is empty"
+    if re.search(rb"#.*-----BEGIN", to_utf8(content)):
+        return f"has no {wanted}, except in lines that begin with #, which are ignored"
     return f"has no {wanted} in the format PEM, which begins with the line -----BEGIN ...-----"

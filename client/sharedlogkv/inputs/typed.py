@@ -15,13 +15,14 @@ _AMOUNT: Final = r"([0-9]{1,20}(?:\.[0-9]{1,20})?|\.[0-9]{1,20}) ?"
 _UNIT_MS: Final = {"ms": 1, "s": 1000, "m": 60_000, "h": 3_600_000, "d": 86_400_000}
 _DURATION_PART: Final = re.compile(rf"{_AMOUNT}(ms|s|m|h|d) ?")
 _DURATION: Final = re.compile(rf"(?:{_DURATION_PART.pattern}){{1,5}}")
+_MAYBE_MONTHS: Final = re.compile(rf"{_AMOUNT}M( ?{_AMOUNT}[dDhH].*)?")
 _SIZE: Final = re.compile(rf"{_AMOUNT}(?:([kmgt])(i?))?b?")
 
 
 def parse_seconds(text: str, *, default_unit: str = "s") -> float:
     """Return the seconds of a duration such as `60`, `60s`, `1h30m` or `500ms`. A bare number has `default_unit`."""
     lower = text.strip().lower()
-    if re.fullmatch(rf"{_AMOUNT}M", text.strip()):
+    if _MAYBE_MONTHS.fullmatch(text.strip()):
         raise ValueError("must be a duration such as 5m or 30d, because M may mean minutes or months")
     if _DURATION.fullmatch(lower):
         return float(sum(Decimal(amount) * _UNIT_MS[unit] for amount, unit in _DURATION_PART.findall(lower)) / 1000)

@@ -53,6 +53,7 @@ def test_joined_files_may_each_have_a_byte_order_mark():
         (parse_certificates, CA.parsed.public_bytes(Encoding.DER), "has no certificate in the format PEM"),
         (parse_certificates, CA.pem[:200].encode(), "is cut off"),
         (parse_certificates, (CA.pem[:200] + "\n" + CA.pem).encode(), "is cut off"),
+        (parse_certificates, f"# CA {' '.join(CA.pem.split())}".encode(), "has no certificate, except in lines that"),
         (parse_certificates, CA.key_pem.encode(), "has no certificate, but a block PRIVATE KEY"),
         (parse_private_key, CA.pem.encode(), "has no private key, but a block CERTIFICATE"),
         (parse_private_key, encrypt(PrivateFormat.PKCS8), "has a private key with a passphrase"),

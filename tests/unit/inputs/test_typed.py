@@ -17,6 +17,7 @@ from sharedlogkv.inputs.typed import (
 
 DURATIONS = {"60": 60, "60s": 60, "1m": 60, "1h30m": 5400, "1h 30m": 5400, "1.5h": 5400, "1.1h": 3960, "500ms": 0.5}
 DURATIONS |= {"1m30s": 90, "7d": 604800, "60S": 60, " 2.5 ": 2.5, "0": 0, "1e-3": 0.001, ".5s": 0.5, "90 s": 90}
+DURATIONS |= {"1H30M": 5400, "1M30S": 90}
 SIZES = {"1048576": 1 << 20, "1Gi": 1 << 30, "1GiB": 1 << 30, "1gi": 1 << 30, "64MB": 64_000_000, "64mb": 64_000_000}
 SIZES |= {"64M": 64_000_000, "64 MiB": 64 << 20, "1.5Ki": 1536, "512B": 512, "1k": 1000, "2Ti": 2 << 40, "1_000": 1000}
 
@@ -26,7 +27,9 @@ def test_a_duration_has_any_units(text, seconds):
     assert parse_seconds(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["", "s", "soon", "-1", "-1s", "nan", "inf", "1h30", "1,5s", "5 minutes", "1w", "1M"])
+@pytest.mark.parametrize(
+    "text", ["", "s", "soon", "-1", "-1s", "nan", "inf", "1h30", "1,5s", "5 minutes", "1w", "1M", "1M15d"]
+)
 def test_other_text_is_no_duration(text):
     with pytest.raises(ValueError, match="must be a duration such as"):
         parse_seconds(text)
@@ -106,6 +109,7 @@ def test_a_guessed_scheme_never_sends_a_token_unencrypted_to_another_machine(add
 def test_a_port_alone_is_on_this_machine():
     for port in (":8080", "8080"):
         assert complete_store_url(port, has_tls_files=False, has_token=True) == "http://127.0.0.1:8080"
+    assert complete_store_url(":8080/", has_tls_files=False, has_token=True) == "http://127.0.0.1:8080/"
 
 
 def test_an_origin_gets_the_form_that_browsers_send():
