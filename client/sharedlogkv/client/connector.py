@@ -17,32 +17,35 @@ class Connector(aiohttp.TCPConnector):
 
     After an answer with `Connection: close`, aiohttp begins the shutdown of TLS and forgets the connection. If the
     event loop ends before the server has confirmed the shutdown, the socket stays open.
+
+    This class uses `ResponseHandler.closed`, a future that aiohttp does not document.
     """
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
-        self._closed_by_transport: dict[asyncio.Transport, asyncio.Future[None]] = {}
+        self._open_transports: dict[asyncio.Transport, asyncio.Future[None]] = {}
 
     async def connect(self, *arguments: Any, **settings: Any) -> Connection:
         """See `aiohttp.BaseConnector`."""
         connection = await super().connect(*arguments, **settings)
         transport, protocol = connection.transport, connection.protocol
         closed = None if protocol is None else protocol.closed
-        if transport is not None and closed is not None and transport not in self._closed_by_transport:
-            self._closed_by_transport[transport] = closed
+        if transport is not None and closed is not None and transport not in self._open_transports:
+            self._open_transports[transport] = closed
             closed.add_done_callback(functools.partial(self._forget, transport))
         return connection
 
     def _forget(self, transport: asyncio.Transport, closed: asyncio.Future[None]) -> None:
-        del self._closed_by_transport[transport]
+        del self._open_transports[transport]
         if not closed.cancelled():
-            closed.exception()  # The request has got this error already. Otherwise asyncio would log it.
+            closed.exception()  # Retrieve the error, or asyncio logs it. The request has raised it already.
 
-    async def abort_remaining(self) -> None:
-        """Close the connections that are still open after `close`."""
-        for transport in list(self._closed_by_transport):
-            # Python 3.11.2 raises this error if both sides have ended TLS. Such a connection closes by itself.
+    async def close(self, **settings: Any) -> None:
+        """Close all connections, including those that are still shutting down."""
+        await super().close(**settings)
+        for transport in list(self._open_transports):
+            # Python 3.11.2 raises AttributeError if both sides have ended TLS. Such a connection closes by itself.
             with contextlib.suppress(AttributeError):
                 transport.abort()
-        if self._closed_by_transport:
-            await asyncio.wait(self._closed_by_transport.values(), timeout=CLOSE_SECONDS)
+        if self._open_transports:
+            await asyncio.wait(self._open_transports.values(), timeout=CLOSE_SECONDS)

@@ -173,10 +173,7 @@ class Transport:
         """Close all connections."""
         sessions, self._sessions = self._sessions, {}
         for session in sessions.values():
-            connector = session.connector
             await session.close()
-            assert isinstance(connector, Connector)
-            await connector.abort_remaining()
 
     def observe(self, token: str) -> None:
         """Keep `token` unless the current token is a newer one of the same log."""
