@@ -62,7 +62,7 @@ async def test_the_fast_path_and_the_full_path_respond_alike_to_a_get() -> None:
         plain = [await client.ask("GET", "/v1/kv/a") for _ in range(3)]
         full = await client.ask("GET", "/v1/kv/a?consistency=eventual")
         assert service.counters.fast_gets == 3
-        assert full.undated_headers == plain[0].undated_headers == plain[2].undated_headers
+        assert full.timeless_headers == plain[0].timeless_headers == plain[2].timeless_headers
         assert plain[2].body == full.body == b"1"
         assert list(service.counters.requests()) == [("GET", "2xx", 4)]
         await service.put("b", b"2")
@@ -140,7 +140,7 @@ async def test_head_is_answered_as_get_without_content(target: str) -> None:
         get = await client.ask("GET", target)
         head = await client.ask("HEAD", target)
         assert head.status == get.status
-        assert sorted(head.undated_headers) == sorted(get.undated_headers)
+        assert sorted(head.timeless_headers) == sorted(get.timeless_headers)
         assert (await client.ask("GET", "/v1/kv/a")).body == b"12345"
 
 

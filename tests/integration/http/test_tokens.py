@@ -94,7 +94,7 @@ async def test_the_fast_path_and_the_full_path_treat_tokens_alike() -> None:
             again = await client.ask("GET", "/v1/kv/a", slkv_token=token)
             assert plain.status == full.status == again.status
             if plain.status == 200:
-                assert plain.undated_headers == full.undated_headers == again.undated_headers
+                assert plain.timeless_headers == full.timeless_headers == again.timeless_headers
             else:
                 assert plain.problem == full.problem == again.problem
         assert service.counters.fast_gets == 2 * len(["0", "2", "02", "2 "])

@@ -62,9 +62,9 @@ class Reply:
         return values[0] if values else None
 
     @property
-    def undated_headers(self) -> list[tuple[str, str]]:
-        """The fields with an empty date, to compare answers that may be from different seconds."""
-        return [(name, "" if name == "date" else value) for name, value in self.headers]
+    def timeless_headers(self) -> list[tuple[str, str]]:
+        """The fields without the values that change with time, to compare two answers."""
+        return [(name, "" if name in ("date", "slkv-lag-ms") else value) for name, value in self.headers]
 
     @property
     def problem(self) -> str:
