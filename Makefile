@@ -110,7 +110,7 @@ property: venv ## Run the property tests
 models: venv ## Check the TLA+ models of the election, compacted logs, watches and leases
 	$(BIN)/python -m tests.models
 
-# Three processes, because these tests mostly wait. On a single processor, replicas would then miss their deadlines.
+# Three workers, because these tests mostly wait. With one processor use none, or replicas miss their deadlines.
 INTEGRATION_WORKERS = $(if $(filter 1,$(shell nproc)),0,3)
 .PHONY: integration
 integration: venv ## Run the tests of the replica's servers, its processes, and its log on a real Kafka

@@ -42,7 +42,7 @@ def serve(data_socket: socket.socket, log: str, *, on_ready: Callable[[str], Non
     """
     host, port = data_socket.getsockname()
     try:
-        url = complete_log_url(log, is_word_a_file=True)
+        url = complete_log_url(log, allow_bare_name=True)
         if url.startswith("kafka:"):
             raise ConfigError("--log must be a file; sharedlogkv-replica serves a Kafka topic")
         with _lock_log(url, holder=f"http://{host}:{port}"):

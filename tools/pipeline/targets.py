@@ -142,31 +142,31 @@ def _stages_without_cluster(options: Options) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    Suites that mostly wait run side by side, in one lane for each of two processors. Each suite has its own testbed, so
+    Suites that mostly wait run side by side, in two lanes, because CI has two processors. Each has its own testbed, so
     its faults reach no other suite. Tests that measure time (the marker `exclusive`) and the chaos run have the machine
     to themselves.
     """
-    shared = ("-m", "not exclusive")
-    cluster = options.testbed("test", nodes=3)
-    e2e = cluster.inside(options.pytest("e2e", 1320, "tests/e2e", *shared))
+    not_exclusive = ("-m", "not exclusive")
+    e2e_testbed = options.testbed("test", nodes=3)
+    e2e = e2e_testbed.inside(options.pytest("e2e", 1320, "tests/e2e", *not_exclusive))
     # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
-    e2e_exclusive = cluster.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
-    waiting = options.testbed("waiting").around(options.pytest("system waiting", 1000, *WAITING_SYSTEM_TESTS, *shared))
+    e2e_exclusive = e2e_testbed.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
+    waiting = options.pytest("system waiting", 1000, *WAITING_SYSTEM_TESTS, *not_exclusive)
 
-    servers = options.testbed("system")
+    system_testbed = options.testbed("system")
     not_waiting = (f"--ignore={path}" for path in WAITING_SYSTEM_TESTS)
-    system = servers.inside(options.pytest("system", 1200, "tests/system", *not_waiting, *shared))
-    system_exclusive = servers.inside(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive"))
+    system = system_testbed.inside(options.pytest("system", 1200, "tests/system", *not_waiting, *not_exclusive))
+    system_exclusive = system_testbed.inside(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive"))
     demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
-        SideBySide([[*cluster.start(), e2e], waiting]),
+        SideBySide([[*e2e_testbed.start(), e2e], options.testbed("waiting").around(waiting)]),
         e2e_exclusive,
-        *cluster.stop(),
-        SideBySide([[*servers.start(), system], [*_upgrade(options), *_getting_started(options), *demo]]),
+        *e2e_testbed.stop(),
+        SideBySide([[*system_testbed.start(), system], [*_upgrade(options), *_getting_started(options), *demo]]),
         system_exclusive,
-        *servers.stop(),
+        *system_testbed.stop(),
         *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
     ]
 

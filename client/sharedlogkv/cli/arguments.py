@@ -57,8 +57,9 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
     arguments = _parse_without_store(words, defaults) if is_plugin else None
     if arguments is None:
         arguments = parser.parse_args(words, argparse.Namespace(**defaults))
-    if arguments.command == "serve" and any(getattr(arguments, name) != value for name, value in defaults.items()):
-        parser.error("options such as --url are for commands that connect to a store; `serve` takes --port and --log")
+    has_common_options = any(getattr(arguments, name) != value for name, value in defaults.items())
+    if arguments.command == "serve" and has_common_options:
+        parser.error("`serve` takes only --port and --log; the other options are for commands that connect to a store")
     if arguments.timeout_seconds is None:
         is_probe = arguments.command == "status" and not is_plugin
         arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS

@@ -123,6 +123,7 @@ class Watcher:
             error = next((task.exception() for task in done if not task.cancelled()), None)
             raise WatchEnded(f"the watches ended: {error!r}") from error
         finally:
+            # The handler stays installed, because the error comes when the event loop ends.
             asyncio.get_running_loop().set_exception_handler(_ignore_abandoned_watches)
             await _stop(tasks)
             # If one watch fails, kopf leaves the others running. `asyncio.run` would cancel them together with the
@@ -223,10 +224,10 @@ async def _stop(tasks: Collection[asyncio.Task[object]]) -> None:
 
 
 def _ignore_abandoned_watches(loop: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-    """Log the loop's errors, except a harmless one at the exit.
+    """Ignore the error "generator didn't stop after athrow()" of a cancelled watch. Log all other errors.
 
-    A watch that is cancelled during an event leaves its nested generators open. `asyncio.run` closes them all at once,
-    so the outer generator fails to close the inner one.
+    A watch that is cancelled during an event leaves kopf's generator `infinite_watch` open, and another one inside it.
+    `asyncio.run` closes both at once, so the outer one fails to close the inner one.
     """
     if getattr(context.get("asyncgen"), "__name__", None) != "infinite_watch":
         loop.default_exception_handler(context)

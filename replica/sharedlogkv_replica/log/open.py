@@ -23,10 +23,10 @@ _KINDS: Final = ("memory", "file", "kafka")
 _BROKERS_AND_TOPIC: Final = re.compile(r"((SASL_)?(PLAINTEXT|SSL)://)?[^/]+:[0-9]+([ ,][^/]*)?/[^/]+", re.IGNORECASE)
 
 
-def complete_log_url(text: str, *, is_word_a_file: bool = False) -> str:
+def complete_log_url(text: str, *, allow_bare_name: bool = False) -> str:
     """Return the URL of the log that a user names. `host:port/topic` is a topic, and a path is a file.
 
-    A single word may be meant as a topic, so it names a file only with `is_word_a_file`.
+    A single word may be meant as a topic, so it names a file only with `allow_bare_name`.
 
     Raises:
         ConfigError: the text names no log. A misspelt URL does not become the name of a new file.
@@ -37,8 +37,9 @@ def complete_log_url(text: str, *, is_word_a_file: bool = False) -> str:
         return f"{kind}:{rest}"
     if _BROKERS_AND_TOPIC.fullmatch(text):
         return f"kafka://{text}"
-    is_name = "." in text or "/" in text or (is_word_a_file and kind.strip() not in ("", *_KINDS))
-    if text.startswith(("/", "./", "../", "~")) or (is_name and not colon):
+    is_bare_name = text.strip().lower() not in ("", *_KINDS)
+    is_file_name = not colon and ("." in text or "/" in text or (allow_bare_name and is_bare_name))
+    if is_file_name or text.startswith(("/", "./", "../", "~")):
         return typed.parse_path(text).absolute().as_uri()
     raise ConfigError(
         f"the log {text!r} is none of `memory:`, `file:///path`, `./path` and `kafka://host:port[,host:port...]/topic`"

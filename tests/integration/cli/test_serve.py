@@ -88,7 +88,7 @@ def test_an_unusable_log_ends_it_with_one_line(tmp_path, log, message):
 def test_it_refuses_the_url_of_another_store(capfd):
     with pytest.raises(SystemExit, match="2"):
         run(["--url=127.0.0.1:9000", "serve"], {})
-    assert "`serve` takes --port and --log" in capfd.readouterr().err
+    assert "`serve` takes only --port and --log" in capfd.readouterr().err
 
 
 def test_without_a_url_slkv_uses_the_local_store_or_fails_without_a_retry(tmp_path, monkeypatch, capfd):

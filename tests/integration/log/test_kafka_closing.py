@@ -20,7 +20,7 @@ def keep_silent_until_the_end(listener, context):
 
 
 @pytest.mark.asyncio
-async def test_a_failed_login_does_not_wait_for_the_broker_to_end_tls():
+async def test_the_connection_to_a_silent_broker_is_closed_without_the_end_of_tls():
     ca, context = create_authority(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     issue(ca).load_into(context)
     options = {"security_protocol": "SSL", "ssl_context": ssl.create_default_context(cadata=ca.pem)}

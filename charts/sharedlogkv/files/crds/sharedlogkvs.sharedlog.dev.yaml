@@ -387,6 +387,7 @@ spec:
                         least this long for a new leader.
                       default: 3
                       maxLength: 32
+                      # `m` must be in lower case, because M may mean months.
                       pattern: &duration "(?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$"
                       x-kubernetes-validations:
                         - rule: >-
@@ -418,11 +419,11 @@ spec:
                       default: 1
                       minimum: 0.001
                       maximum: 3600
-                      # So the pattern limits text to an hour: 1h, seconds, milliseconds, or minutes with seconds.
+                      # `maximum` does not apply to text, so the pattern limits text to an hour.
                       pattern: "(?i)^(1h|3600s?|([12]?[0-9]{1,3}|3[0-5][0-9]{2})([.][0-9]{1,6})?s?|\
                         [0-9]{1,6}ms|(?-i:60m|[1-5]?[0-9]([.][0-9]{1,6}m|m([1-5]?[0-9]s)?)))$"
-                      # `not` refuses a value that passes all three limits. Text never does, and neither does a positive
-                      # number. This leaves booleans, lists, objects, and 0, which passes `minimum` in the API server.
+                      # `not` refuses booleans, lists, objects, and 0, which passes `minimum` in the API server.
+                      # Positive numbers fail its `maximum` and all text fails its lengths, so both stay valid.
                       not: {maximum: 0, minLength: 1, maxLength: 0}
                     shedAtLagSeconds:
                       x-kubernetes-int-or-string: true

@@ -111,16 +111,16 @@ class FixedToken(AbstractTokenProvider):  # type: ignore[misc] # aiokafka has no
 
 
 class _Connection(AIOKafkaConnection):  # type: ignore[misc] # aiokafka has no types
-    """Closes at once, and reads two parts of the answer to a login that aiokafka ignores.
+    """aiokafka's connection, with three changes.
 
-    - The lifetime of the session. After it, the broker hangs up at the next request (KIP-368).
-    - The rejection of an access token, which comes without an error code (RFC 7628, section 3.2.2).
+    - It closes at once. aiokafka would send what is buffered, and wait for the broker to confirm the end of TLS.
+    - It reads the lifetime of a SASL session. After it, the broker hangs up at the next request (KIP-368).
+    - It notices the rejection of an access token, which comes without an error code (RFC 7628, section 3.2.2).
     """
 
     usable_until = math.inf
 
     def close(self, reason: object = None, exc: BaseException | None = None) -> Any:
-        # aiokafka alone would first send what is buffered, and wait for the broker to confirm the end of TLS.
         if self._writer is not None:
             self._writer.transport.abort()
         return super().close(reason, exc)
