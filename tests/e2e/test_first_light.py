@@ -95,6 +95,7 @@ def test_kubectl_scale_adds_and_removes_replicas_without_losing_data(store: Stor
 @pytest.mark.timeout(300)
 def test_a_rolling_restart_under_load_loses_no_request_and_no_write(store: Store) -> None:
     before = {pod.uid for pod in store.await_pods(3)}
+    store.await_service()
     with Load(store.through_service(), clients=4) as load:
         wait_until(lambda: load.requests > 400 or load.violations, what="the load runs", timeout_seconds=30)
         store.apply(replicas=3, podTemplate={"annotations": {"restarted": "yes"}})
@@ -110,4 +111,4 @@ def test_a_rolling_restart_under_load_loses_no_request_and_no_write(store: Store
         for client in clients:
             for record in load.records:
                 for key, value in record.acknowledged.items():
-                    assert client.get(key).body == value
+                    assert client.get(key, consistency="linearizable").body == value

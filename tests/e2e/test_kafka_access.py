@@ -92,8 +92,9 @@ def test_a_revoked_acl_is_reported_and_the_store_recovers_without_restarts(
     cluster.kubectl("delete", "pod", pods[0].name, "--wait=false", namespace=store.namespace)
 
     def newcomer() -> str:
-        (new,) = [pod for pod in store.pods() if pod.uid not in {pod.uid for pod in pods}]
-        with store.clients([new], port=ADMIN_PORT) as (admin,):
+        new = [pod for pod in store.pods() if pod.ip and pod.uid not in {pod.uid for pod in pods}]
+        assert len(new) == 1
+        with store.clients(new, port=ADMIN_PORT) as (admin,):
             return str(json.loads(admin.request("GET", "/status").body)["reason"])
 
     wait_until(lambda: newcomer() == "LogRefused", what="a replica that is refused", timeout_seconds=90)

@@ -93,7 +93,7 @@ def test_a_rollout_replaces_the_leader_last_and_keeps_enough_replicas_ready(stor
         leaders = leader_of(store)
         if leaders != "None" and leaders not in seen[-1:]:
             seen.append(leaders)
-        gone = set(before.values()) - {pod.name for pod in present}
+        gone = set(before.values()) - {pod.name for pod in present if not pod.is_terminating}
         if former in gone and len(gone) < 3:
             breaches.append(f"the leader went before others: {sorted(gone)}")
         ready = [pod.name for pod in present if pod.is_ready and not pod.is_terminating]

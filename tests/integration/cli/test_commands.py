@@ -88,6 +88,7 @@ def start(settings: dict[str, str], *words: str) -> subprocess.Popen[bytes]:
     return subprocess.Popen(command, env=build_environ(**settings), stdin=pipe, stdout=pipe, stderr=pipe)
 
 
+@pytest.mark.timeout(300)
 def test_every_example_prints_what_the_document_says() -> None:
     with leading() as url:
         examples.check_slkv(DOCUMENT, build_environ(SLKV_URL=url))

@@ -6,7 +6,7 @@ from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core.topic import CreateTopic, build_topic_config
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.schedule import Result
-from tests.support.cluster.kubernetes import KubeApi, build_store, condition
+from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
 from tests.support.operator.objects import build_resource
 
 Manifest = dict[str, Any]
@@ -107,7 +107,8 @@ class Store:
     async def events(self) -> list[str]:
         """The reasons of its events."""
         events = await self.api.list("Event", self.namespace)
-        return [event["reason"] for event in events if event["involvedObject"]["name"] == self.name]
+        store = {"kind": "SharedLogKV", "name": self.name}  # its children have the same name
+        return [event["reason"] for event in events if event["involvedObject"].items() >= store.items()]
 
     async def exists(self) -> bool:
         """Returns True if the store exists."""
@@ -135,3 +136,19 @@ async def applied_mark(store: Store, kind: str) -> object:
 async def is_absent(admin: ConfluentAdmin, topic: str) -> bool:
     """Returns True if the topic does not exist."""
     return await admin.describe_topic(topic) is None
+
+
+async def await_settings(admin: ConfluentAdmin, topic: str, settings: dict[str, str]) -> None:
+    """Waits until the topic has these settings. A broker shows a change shortly after the controller confirms it."""
+
+    async def has_settings() -> bool:
+        found = await admin.describe_topic(topic)
+        return found is not None and found.config.items() >= settings.items()
+
+    await until(has_settings, what=f"the settings {settings}")
+
+
+async def change_settings(admin: ConfluentAdmin, topic: str, settings: dict[str, str]) -> None:
+    """Alters the topic, and waits until the broker shows the change."""
+    await admin.alter_topic(topic, settings)
+    await await_settings(admin, topic, settings)

@@ -123,6 +123,16 @@ class Store:
             return lambda: ReplicaClient(spec["clusterIP"], spec["ports"][0]["port"], credentials)
         return lambda: self._some_ready_pod(credentials)
 
+    def await_service(self, credentials: Credentials | None = None) -> None:
+        """Wait until the Service answers. It gets its endpoints a moment after the store is Ready."""
+        connect = self.through_service(credentials)
+
+        def is_served() -> bool:
+            with connect() as client:
+                return client.get(b"any").status in (200, 404)
+
+        wait_until(is_served, what="the Service has endpoints", timeout_seconds=60)
+
     @contextmanager
     def _some_ready_pod(self, credentials: Credentials) -> Iterator[ReplicaClient]:
         ready = [pod for pod in self.pods() if pod.is_ready and not pod.is_terminating]

@@ -47,8 +47,9 @@ def broker(sasl: SaslListener | None = None) -> Iterator[str]:
     # An address that no other program uses: on 127.0.0.1, a free port could be taken before the broker binds it.
     host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
     port, controller_port = _free_ports(host, 2)
-    LOG.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="sharedlogkv-kafka-") as folder, LOG.open("wb") as log:
+    log_file = LOG.with_stem("kafka-sasl") if sasl else LOG  # the two kinds of broker may run at the same time
+    log_file.parent.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(prefix="sharedlogkv-kafka-") as folder, log_file.open("wb") as log:
         data, settings = Path(folder, "data"), Path(folder, "broker.properties")
         kafka.write_storage(data, 1)
         more = f",SASL_SSL://{host}:{sasl.port}\n{sasl.configure(host)}" if sasl else ""
@@ -66,7 +67,7 @@ def broker(sasl: SaslListener | None = None) -> Iterator[str]:
         def started() -> bool:
             if process.poll() is not None:
                 raise TestbedError("the Kafka broker ended as it started")
-            return kafka.STARTED in LOG.read_bytes()
+            return kafka.STARTED in log_file.read_bytes()
 
         try:
             wait_for("the Kafka broker to start", started, timeout_seconds=START_SECONDS)

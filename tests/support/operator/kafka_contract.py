@@ -7,6 +7,8 @@ import pytest
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused
 from sharedlogkv_operator.core.topic import CreateTopic
+from tests.support.cluster.kubernetes import until
+from tests.support.cluster.live_store import change_settings, is_absent
 
 SETTINGS = {"cleanup.policy": "compact", "min.insync.replicas": "1", "segment.ms": "60000"}
 
@@ -43,7 +45,7 @@ class KafkaAdminContract:
         await admin.create_topic(CreateTopic(topic, 1, SETTINGS))
         before = await admin.describe_topic(topic)
         assert before is not None
-        await admin.alter_topic(topic, {"segment.ms": "120000"})
+        await change_settings(admin, topic, {"segment.ms": "120000"})
         after = await admin.describe_topic(topic)
         assert after == replace(before, config={**before.config, "segment.ms": "120000"})
 
@@ -56,6 +58,7 @@ class KafkaAdminContract:
             assert found is not None
             ids.add(found.id)
             await admin.delete_topic(topic)
+            await until(lambda: is_absent(admin, topic), what="the end of the topic")
         assert len(ids) == 2
 
     @pytest.mark.asyncio

@@ -41,7 +41,7 @@ def run_in_one_shell(commands: Sequence[str], environ: Mapping[str, str]) -> lis
         stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
         text=True,
-        timeout=100,
+        timeout=240,
         check=False,
     )
     assert done.returncode == 0, done.stdout

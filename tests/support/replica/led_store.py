@@ -221,10 +221,12 @@ class LedStore:
 
 
 @contextmanager
-def running_store(log: str, folder: Path) -> Iterator[LedStore]:
+def running_store(log: str, folder: Path, *, write_seconds: float = WRITE_SECONDS) -> Iterator[LedStore]:
     """Yield a store with three running replicas. They are killed at the end of the `with` block."""
     store = LedStore(log, folder)
     try:
+        for replica in store.replicas:
+            replica.start(write_seconds=write_seconds)
         store.start()
         yield store
     finally:

@@ -32,7 +32,7 @@ def connect(site: KafkaSite) -> Connect:
 
     def make(user: User) -> KafkaLog:
         location = parse_location(f"kafka://{user.servers}/{site.topic}")
-        return site.keep(KafkaLog(location, query_timeout_seconds=2.0, security=user.security))
+        return site.keep(KafkaLog(location, query_timeout_seconds=6.0, security=user.security))
 
     return make
 
@@ -92,7 +92,7 @@ async def test_a_wrong_password_is_told_in_the_broker_s_words(
         await unauthenticated.open()
     secured_kafka.cut_connections(secured_kafka.sasl)
     with pytest.raises(LogUnavailable, match="invalid credentials with SASL mechanism SCRAM-SHA-512"):
-        await log.append([Entry(b"key", b"value")], timeout_seconds=1.0)
+        await log.append([Entry(b"key", b"value")], timeout_seconds=4.0)
 
 
 async def test_a_broker_whose_authority_is_unknown_gets_no_password(

@@ -143,6 +143,7 @@ async def test_a_hanging_broker_times_out_without_blocking_the_event_loop() -> N
 
 
 @pytest.mark.asyncio
+@pytest.mark.exclusive
 async def test_an_unresolvable_broker_name_is_reported() -> None:
     admin = ConfluentAdmin("kafka.invalid:9092", metrics=Metrics(), request_seconds=1)
     with pytest.raises(KafkaTimeout, match="Failed to resolve"):

@@ -10,7 +10,7 @@ import pytest_asyncio
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, until
-from tests.support.cluster.live_store import Store, add_topic, applied_mark, is_absent
+from tests.support.cluster.live_store import Store, add_topic, applied_mark, await_settings, change_settings, is_absent
 
 pytestmark = pytest.mark.asyncio
 
@@ -146,24 +146,21 @@ async def test_always_corrects_the_topic_and_compacts_it_only_with_allow_data_lo
     await store.change(topic={"adoptionPolicy": "Always", "allowDataLoss": True})
     await store.reconcile()
     assert await store.condition("TopicReady") == ("True", "TopicBound")
-    found = await admin.describe_topic(store.topic)
-    assert found is not None
-    wanted = {"cleanup.policy": "compact", "message.timestamp.type": "LogAppendTime"}
-    assert found.config.items() >= wanted.items()
+    await await_settings(admin, store.topic, {"cleanup.policy": "compact", "message.timestamp.type": "LogAppendTime"})
     assert {"TopicAdopted", "TopicReconfigured"} <= set(await store.events())
 
 
 async def test_drift_policy_warn_reports_drift_without_correcting_it(store: Store, admin: ConfluentAdmin) -> None:
     await store.create(topic={"driftPolicy": "Warn", "config": {"segment.ms": "60000"}})
     await store.reconcile()
-    await admin.alter_topic(store.topic, {"segment.ms": "1000"})
+    await change_settings(admin, store.topic, {"segment.ms": "1000"})
     await store.reconcile()
     assert await store.condition("TopicReady") == ("True", "TopicDrifted")
     found = await admin.describe_topic(store.topic)
     assert found is not None
     assert found.config["segment.ms"] == "1000"
     # Apply the fix that the message suggests.
-    await admin.alter_topic(store.topic, {"segment.ms": "60000"})
+    await change_settings(admin, store.topic, {"segment.ms": "60000"})
     await store.reconcile()
     assert await store.condition("TopicReady") == ("True", "TopicBound")
 

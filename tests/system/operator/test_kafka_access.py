@@ -10,7 +10,7 @@ import pytest
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
-from tests.support.cluster.live_store import NO_NODE
+from tests.support.cluster.live_store import NO_NODE, await_settings, change_settings, is_absent
 from tests.support.cluster.local_pods import local_pods
 from tests.support.log.secured_kafka import (
     LEADER_RIGHT,
@@ -109,15 +109,13 @@ async def test_the_documented_acls_suffice_to_create_alter_and_delete_a_topic(
     await site.create(mechanism, reclaimPolicy="Delete", allowDataLoss=True, config={"segment.ms": "60000"})
     await site.reconcile()
     assert await site.condition("TopicReady") == ("True", "TopicBound"), await site.message()
-    await admin.alter_topic(site.topic, {"segment.ms": "1000"})
+    await change_settings(admin, site.topic, {"segment.ms": "1000"})
     await site.reconcile()
-    found = await admin.describe_topic(site.topic)
-    assert found is not None
-    assert found.config["segment.ms"] == "60000"
+    await await_settings(admin, site.topic, {"segment.ms": "60000"})
     await site.api.delete("SharedLogKV", site.namespace, "store")
     await site.reconcile()
     assert await site.read() is None
-    assert await admin.describe_topic(site.topic) is None
+    await until(lambda: is_absent(admin, site.topic), what="the end of the topic")
 
 
 async def test_secrets_are_mounted_as_files_and_a_rotation_causes_no_rollout(site: Site) -> None:
@@ -228,7 +226,7 @@ async def test_missing_acls_to_alter_and_to_delete_are_reported_when_they_are_ne
     await site.create(SCRAM, rights=rights, reclaimPolicy="Delete", allowDataLoss=True, config={"segment.ms": "60000"})
     await site.reconcile()
     assert await site.condition("TopicReady") == ("True", "TopicBound"), await site.message()
-    await admin.alter_topic(site.topic, {"segment.ms": "1000"})
+    await change_settings(admin, site.topic, {"segment.ms": "1000"})
     await site.reconcile_until("KafkaAccessDenied")
     assert f"needs the ACL AlterConfigs on topic {site.topic}" in await site.message()
     await site.api.delete("SharedLogKV", site.namespace, "store")

@@ -79,7 +79,8 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
         async def reconfigured(times: int) -> bool:
             events = await api.list("Event", namespace)
             counts = [event["count"] for event in events if event["reason"] == "TopicReconfigured"]
-            return counts == [times]
+            # A pass may see the old setting once more, because the broker shows a change after a moment.
+            return len(counts) == 1 and counts[0] >= times
 
         await until(lambda: reconfigured(1), what="the setting set back")
         await admin.alter_topic(topic, {"cleanup.policy": "compact,delete"})

@@ -9,7 +9,15 @@ from sharedlogkv_operator.core.topic import CreateTopic
 from sharedlogkv_operator.core.write_mode import parse_template_mode
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KINDS, until
-from tests.support.cluster.live_store import CHILDREN, Store, add_topic, applied_mark, is_absent
+from tests.support.cluster.live_store import (
+    CHILDREN,
+    Store,
+    add_topic,
+    applied_mark,
+    await_settings,
+    change_settings,
+    is_absent,
+)
 
 pytestmark = pytest.mark.asyncio
 
@@ -186,7 +194,7 @@ async def test_an_incompatible_topic_is_refused_with_each_difference(store: Stor
     assert "message.timestamp.type: is CreateTime, must be LogAppendTime" in message
     assert await store.children() == set()
     # Apply the fix that the message suggests.
-    await admin.alter_topic(store.topic, {"cleanup.policy": "compact", "message.timestamp.type": "LogAppendTime"})
+    await change_settings(admin, store.topic, {"cleanup.policy": "compact", "message.timestamp.type": "LogAppendTime"})
     await store.reconcile()
     assert await store.condition("TopicReady") == ("True", "TopicBound")
 
@@ -205,12 +213,11 @@ async def test_read_only_waits_for_the_topic_and_does_not_change_it(store: Store
 async def test_drifted_settings_are_restored(store: Store, admin: ConfluentAdmin) -> None:
     await store.create(topic={"config": {"segment.ms": "60000"}})
     await store.reconcile()
-    await admin.alter_topic(store.topic, {"segment.ms": "1000", "cleanup.policy": "delete", "segment.bytes": "1048576"})
+    drifted = {"segment.ms": "1000", "cleanup.policy": "delete", "segment.bytes": "1048576"}
+    await change_settings(admin, store.topic, drifted)
     await store.reconcile()
-    found = await admin.describe_topic(store.topic)
-    assert found is not None
     expected = {"segment.ms": "60000", "cleanup.policy": "compact", "segment.bytes": "1048576"}
-    assert found.config.items() >= expected.items()
+    await await_settings(admin, store.topic, expected)
     assert "TopicReconfigured" in await store.events()
 
 

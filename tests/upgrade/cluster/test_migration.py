@@ -68,6 +68,7 @@ def test_a_store_keeps_its_data_its_settings_and_its_readers(release, cluster):
     store, today = Store(cluster, NAMESPACE, "sessions", brokers=1), cluster.environment.image
     store.apply(replicas=REPLICAS, **OLD_SPEC)
     await_image(store, release.image, replicas=REPLICAS)
+    store.await_service(ANONYMOUS)
     topic_id, connect = store.get()["status"]["topic"]["id"], store.through_service(ANONYMOUS)
     with connect() as client:
         token = client.put(b"colour", b"blue").token

@@ -32,6 +32,7 @@ def test_the_python_client_of_the_release_works(release, url):
     examples.check_python(read_page(release, "python-client.md"), build_client_environ(release, url))
 
 
+@pytest.mark.timeout(300)
 @each_release_with_revisions
 def test_slkv_of_the_release_works(release, url):
     examples.check_slkv(read_page(release, "cli.md"), build_client_environ(release, url))

@@ -25,7 +25,7 @@ def store(release, kafka_cluster, tmp_path):
         old.program = release.replica_program()
         try:
             for replica in (old, new):
-                replica.start(lease_seconds=3, write_seconds=5)  # the defaults of the replica
+                replica.start(lease_seconds=10, write_seconds=10)  # so that a busy machine causes no election
                 replica.await_ready()
                 assert store.leader() is old
             yield store
