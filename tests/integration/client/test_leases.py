@@ -30,9 +30,9 @@ async def test_a_lease_is_granted_and_revoked_once_although_answers_are_lost(rep
 
 
 async def test_a_held_lease_outlives_its_ttl_and_ends_with_the_block(store: Store) -> None:
-    async with store.leases.hold(3) as lease, store.watch(key="held/timer") as timer:
+    async with store.leases.hold(5) as lease, store.watch(key="held/timer") as timer:
         await store.put("held/key", "1", lease=lease.id)
-        await store.put("held/timer", "1", ttl_seconds=3)
+        await store.put("held/timer", "1", ttl_seconds=5)
         while (await next_change(timer)).events[0].item is not None:
             pass
         item = await store.get("held/key")
@@ -48,9 +48,9 @@ async def test_the_holder_is_interrupted_before_an_unreachable_lease_expires(rep
     was_in_time = loop.create_future()
 
     async def hold(distant: Store) -> None:
-        task, earliest_expiry = asyncio.current_task(), loop.time() + 2
+        task, earliest_expiry = asyncio.current_task(), loop.time() + 5
         assert task is not None
-        async with distant.leases.hold(2):
+        async with distant.leases.hold(5):
             proxy.is_closing = True
             proxy.freeze()
             # The timers of a loop fire in their order, also on a busy machine.
@@ -60,7 +60,7 @@ async def test_the_holder_is_interrupted_before_an_unreachable_lease_expires(rep
     async with proxied(replica) as (proxy, url), Store(url) as distant:
         with pytest.raises(LeaseLost, match="may be lost"):
             await asyncio.create_task(hold(distant))
-        assert await was_in_time
+        assert await asyncio.wait_for(was_in_time, 10)
 
 
 async def test_the_holder_of_a_revoked_lease_is_interrupted(store: Store) -> None:

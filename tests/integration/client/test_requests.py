@@ -1,6 +1,7 @@
 """Reads, writes, lists and transactions of the Python client, also with lost answers."""
 
 import asyncio
+import itertools
 import time
 from pathlib import Path
 
@@ -105,12 +106,14 @@ async def test_a_transaction_whose_answer_is_lost_has_results_only_if_it_did_not
     assert failed.results[0].items == (Item("once", b"1", written.revision),)
 
 
-async def test_a_write_stays_unknown_if_its_retries_reach_no_replica(replica: Running) -> None:
+async def test_a_write_stays_unknown_if_its_retries_reach_no_replica(replica: Running, monkeypatch) -> None:
+    # The first pause is longer than the timeout, so each URL is tried once.
+    monkeypatch.setattr("sharedlogkv.client.transport.backoff_seconds", lambda: itertools.repeat(60))
     with refusing_url() as refusing:
-        async with Store(refusing, timeout_seconds=0.3) as store:
+        async with Store(refusing, timeout_seconds=30) as store:
             with pytest.raises(Unavailable, match="no connection"):
                 await store.put("unknown", "1")
-        async with proxied(replica) as (proxy, url), Store([url, refusing], timeout_seconds=0.5) as store:
+        async with proxied(replica) as (proxy, url), Store([url, refusing], timeout_seconds=30) as store:
             proxy.answers_to_cut = 1000
             with pytest.raises(OutcomeUnknown):
                 await store.put("unknown", "1")

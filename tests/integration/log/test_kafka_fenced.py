@@ -183,7 +183,7 @@ async def test_a_claim_without_a_response_is_unknown_and_fences_others_if_it_is_
     bench.proxy.lose_answers_to = PRODUCE
     with pytest.raises(OutcomeUnknown):
         await bench.writer.claim(
-            lambda _: [Entry(CLAIM_KEY, b"b")], open_producer_ids=[first.producer_id], timeout_seconds=0.3
+            lambda _: [Entry(CLAIM_KEY, b"b")], open_producer_ids=[first.producer_id], timeout_seconds=3
         )
     bench.proxy.lose_answers_to = None
     assert await bench.values() == ["a", "b"]

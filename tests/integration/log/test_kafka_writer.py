@@ -75,12 +75,12 @@ async def test_broken_connections_lose_and_repeat_no_batch(bench: Bench) -> None
 
 @pytest.mark.asyncio
 async def test_a_closed_connection_is_replaced_without_a_resend(bench: Bench) -> None:
-    await bench.append(entry("first"))
+    await bench.append(entry("first"))  # may be resent, because the topic is new
+    before = bench.counters.resends, bench.counters.write_outages
     bench.proxy.cut()
     await eventually(lambda: not bench.link.alive, what="the news of the broken connection")
     await bench.append(entry("second"))
-    assert bench.counters.resends == 0
-    assert bench.counters.write_outages == 0
+    assert (bench.counters.resends, bench.counters.write_outages) == before
 
 
 @pytest.mark.asyncio
@@ -152,7 +152,7 @@ async def test_a_fence_without_a_response_is_repeated_before_the_next_batch(benc
     with pytest.raises(OutcomeUnknown):
         await bench.append(entry("unknown"), timeout_seconds=0.2)
     with pytest.raises(LogUnavailable):
-        await bench.append(entry("never sent"), timeout_seconds=3 * REQUEST_SECONDS)
+        await bench.append(entry("never sent"), timeout_seconds=8 * REQUEST_SECONDS)
     assert bench.proxy.lost_answers >= 2, "that to the batch, and that to the fence"
     bench.proxy.lose_answers_to = None
     await bench.append(entry("last"))

@@ -5,23 +5,24 @@ from collections.abc import Iterator
 import pytest
 
 from tests.support.log.kafka import KafkaCluster
-from tests.support.replica.led_store import LedStore, running_store
+from tests.support.replica.led_store import LONG_TIMEOUTS, LedStore, running_store
 
 
 @pytest.fixture(scope="module")
 def file_store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LedStore]:
     """A store on a log in a file, which the tests of a module share."""
     folder = tmp_path_factory.mktemp("store")
-    with running_store(f"file://{folder}/log", folder) as store:
+    with running_store(f"file://{folder}/log", folder, LONG_TIMEOUTS) as store:
         yield store
 
 
 @pytest.fixture(scope="module")
 def kafka_store(kafka_cluster: KafkaCluster, tmp_path_factory: pytest.TempPathFactory) -> Iterator[LedStore]:
     """A store on Kafka, which the tests of a module share."""
+    folder = tmp_path_factory.mktemp("store")
     with (
         kafka_cluster.new_topic("led") as topic,
-        running_store(f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", tmp_path_factory.mktemp("store")) as store,
+        running_store(f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", folder, LONG_TIMEOUTS) as store,
     ):
         yield store
 

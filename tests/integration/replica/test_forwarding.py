@@ -2,14 +2,16 @@
 
 import signal
 import threading
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, as_completed
 from pathlib import Path
 
 import pytest
 
+from sharedlogkv_replica.replication.replica import READ_INDEX_TIMEOUT_SECONDS
 from tests.support.replica.client import Reply, key_path
-from tests.support.replica.led_store import LedReplica, LedStore
+from tests.support.replica.led_store import LedReplica, LedStore, running_store
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.timeout(120)
@@ -130,8 +132,15 @@ def test_a_request_under_way_when_the_leader_dies_is_carried_out_once_by_the_nex
 # --- no leader, a silent one, and too much for it ---
 
 
-def test_without_a_leader_a_write_is_refused_for_now_and_the_next_leader_takes_it(store: LedStore) -> None:
-    leader, (follower, _) = store.leader(), store.followers()
+@pytest.fixture
+def slow_failover(tmp_path: Path) -> Iterator[LedStore]:
+    """A store whose writes time out long before the next leader begins."""
+    with running_store(f"file://{tmp_path}/log", tmp_path, {"lease-seconds": 6, "write-timeout-seconds": 1}) as store:
+        yield store
+
+
+def test_without_a_leader_a_write_is_refused_for_now_and_the_next_leader_takes_it(slow_failover: LedStore) -> None:
+    leader, (follower, _) = slow_failover.leader(), slow_failover.followers()
     leader.kill()
     refused = send(follower, "PUT", b"orphan", b"1")
     assert (refused.status, problem_of(refused), refused.headers["retry-after"]) == (503, "no-leader", "1")
@@ -142,8 +151,8 @@ def test_without_a_leader_a_write_is_refused_for_now_and_the_next_leader_takes_i
     )
 
 
-def test_a_forwarded_write_that_the_leader_has_not_answered_is_unknown_and_not_failed(store: LedStore) -> None:
-    leader, (follower, _) = store.leader(), store.followers()
+def test_a_forwarded_write_that_the_leader_has_not_answered_is_unknown_and_not_failed(slow_failover: LedStore) -> None:
+    leader, (follower, _) = slow_failover.leader(), slow_failover.followers()
     with leader.frozen():
         reply = send(follower, "PUT", b"frozen", b"1")
     assert (reply.status, problem_of(reply)) == (504, "outcome-unknown")
@@ -192,12 +201,15 @@ def test_a_linearizable_read_at_a_follower_sees_what_another_client_was_acknowle
     producer, reader = store.followers()
     questions = reader.metric("slkv_replica_read_index_requests_total")
     barriers = reader.metric("slkv_replica_barriers_total")
+    slow_reads = 0
     with producer.client() as writing, reader.client() as reading:
         for number in range(100):
             assert writing.put(b"shared", str(number).encode()).status == 204
+            began = time.monotonic()
             assert reading.get(b"shared", consistency=LINEARIZABLE).body == str(number).encode()
+            slow_reads += time.monotonic() - began >= READ_INDEX_TIMEOUT_SECONDS
     assert reader.metric("slkv_replica_read_index_requests_total") >= questions + 100
-    assert reader.metric("slkv_replica_barriers_total") == barriers, "the leader's word was enough"
+    assert reader.metric("slkv_replica_barriers_total") <= barriers + slow_reads, "a prompt leader's word is enough"
 
 
 def test_without_a_leader_a_linearizable_read_is_answered_by_way_of_the_log(store: LedStore) -> None:

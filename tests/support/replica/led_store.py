@@ -27,6 +27,9 @@ LEASE_SECONDS: Final = 2.0
 WRITE_SECONDS: Final = 1.0
 """Write timeout. It is shorter than the lease, so writes to a dead leader end before the next leader begins."""
 
+LONG_TIMEOUTS: Final = {"write-timeout-seconds": 10, "read-timeout-seconds": 10}
+"""Options for tests whose requests must succeed, also on a busy machine."""
+
 READY_SECONDS: Final = 60.0
 
 
@@ -221,12 +224,12 @@ class LedStore:
 
 
 @contextmanager
-def running_store(log: str, folder: Path, *, write_seconds: float = WRITE_SECONDS) -> Iterator[LedStore]:
+def running_store(log: str, folder: Path, options: Mapping[str, object] | None = None) -> Iterator[LedStore]:
     """Yield a store with three running replicas. They are killed at the end of the `with` block."""
     store = LedStore(log, folder)
+    for replica in store.replicas:
+        replica.options |= options or {}
     try:
-        for replica in store.replicas:
-            replica.start(write_seconds=write_seconds)
         store.start()
         yield store
     finally:

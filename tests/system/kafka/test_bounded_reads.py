@@ -28,7 +28,8 @@ def topic(kafka_cluster: KafkaCluster) -> Iterator[str]:
 @pytest.fixture
 def store(kafka_cluster: KafkaCluster, topic: str, tmp_path: Path) -> Iterator[LedStore]:
     """A store on this topic."""
-    with running_store(f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", tmp_path, write_seconds=10) as store:
+    log = f"kafka://{kafka_cluster.bootstrap_servers}/{topic}"
+    with running_store(log, tmp_path, {"write-timeout-seconds": 10}) as store:
         yield store
 
 
