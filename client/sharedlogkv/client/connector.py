@@ -44,7 +44,7 @@ class Connector(aiohttp.TCPConnector):
         """Close all connections, including those that are still shutting down."""
         await super().close(**settings)
         for transport in list(self._open_transports):
-            # Python 3.11.2 raises AttributeError if both sides have ended TLS. Such a connection closes by itself.
+            # Python 3.11.2 raises AttributeError if both sides have ended TLS. The socket then closes without help.
             with contextlib.suppress(AttributeError):
                 transport.abort()
         if self._open_transports:

@@ -113,7 +113,7 @@ class FixedToken(AbstractTokenProvider):  # type: ignore[misc] # aiokafka has no
 class _Connection(AIOKafkaConnection):  # type: ignore[misc] # aiokafka has no types
     """aiokafka's connection, with three changes.
 
-    - It closes at once. aiokafka would send what is buffered, and wait for the broker to confirm the end of TLS.
+    - It closes at once. It sends no buffered data, and does not wait for the broker to confirm the end of TLS.
     - It reads the lifetime of a SASL session. After it, the broker hangs up at the next request (KIP-368).
     - It notices the rejection of an access token, which comes without an error code (RFC 7628, section 3.2.2).
     """
