@@ -110,7 +110,8 @@ property: venv ## Run the property tests
 models: venv ## Check the TLA+ models of the election, compacted logs, watches and leases
 	$(BIN)/python -m tests.models
 
-# Three workers, because these tests mostly wait. With one processor use none, or replicas miss their deadlines.
+# Three workers, because these tests mostly wait. On one processor, parallel tests make replicas miss their deadlines.
+# `-n 0` runs the tests one after the other.
 INTEGRATION_WORKERS = $(if $(filter 1,$(shell nproc)),0,3)
 .PHONY: integration
 integration: venv ## Run the tests of the replica's servers, its processes, and its log on a real Kafka
