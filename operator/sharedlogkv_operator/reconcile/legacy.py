@@ -155,10 +155,12 @@ class Migration:
         has_begun = resource.binding is not None and resource.binding.exempt_from_prefixes
         if not has_begun or resource.annotations.get(MIGRATION_ANNOTATION) == FINISHED or replicas is None:
             return outcome
-        new = replicas.deployment
         try:
-            if await self._find_old_deployment(identity) is not None:
+            # One read decides. `replicas.deployment` may show the old Deployment, even if that is gone by now.
+            deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
+            if deployment is None or _has_old_selector(deployment):
                 return outcome
+            new = view_deployment(deployment)
             replica_sets = await self._list_old_replica_sets(identity)
             if replicas.wanted and not new.ready:
                 old = [view_deployment(replica_set) for replica_set in replica_sets]

@@ -119,6 +119,36 @@ async def test_old_replicas_serve_until_a_new_one_is_ready():
     assert (world.take_writes(), world.kube.fresh_reads) == ([], [])
 
 
+async def test_old_replicas_serve_whenever_the_garbage_collector_removes_their_deployment():
+    """An orphaning deletion leaves the Deployment in place for a moment, and its status still counts the old pods."""
+    key = ("Deployment", "demo", "store")
+    for removal_moment in itertools.count():
+        world, moments = await running_old_store(), itertools.count()
+        world.serve()
+        terminating = world.deployment
+        await world.reconcile()
+        assert world.deployment is None
+        world.kube.children[key] = terminating
+
+        async def delete_later(*_, **__):
+            pass
+
+        def collect(_, world=world, moments=moments, removal_moment=removal_moment):
+            if next(moments) == removal_moment:
+                del world.kube.children[key]
+
+        world.kube.delete_child, delete_child = delete_later, world.kube.delete_child
+        world.kube.interfere = collect
+        await world.reconcile()
+        world.kube.delete_child, world.kube.interfere = delete_child, never
+        assert world.body["metadata"]["annotations"][MIGRATION_ANNOTATION] == "Started", removal_moment
+        if next(moments) <= removal_moment:
+            break
+        await start_migration(world)
+        assert count_pods_in_service(world) == 3
+    assert removal_moment > 10
+
+
 async def test_the_store_stays_reachable_as_it_was_until_its_owner_changes_that():
     world = await running_old_store()
     await start_migration(world)
