@@ -75,7 +75,7 @@ async def reconciler(cluster: Cluster, api_server: ApiServer) -> AsyncIterator[R
     """A reconciler with real clients for the API server and Kafka."""
     metrics = Metrics()
     pool = KafkaPool(
-        lambda servers, login: ConfluentAdmin(servers, metrics=metrics, login=login, request_seconds=3),
+        lambda servers, login: ConfluentAdmin(servers, metrics=metrics, login=login),
         borrowers_limit=4,
     )
     replica_client = HttpReplicaClient(request_seconds=0.5)
