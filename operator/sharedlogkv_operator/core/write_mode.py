@@ -5,10 +5,11 @@ checks. So the store first rolls out ReadOnly replicas. Reads continue, and writ
 
 1. If the spec asks for ReadOnly, use it at once.
 2. If a replica of the other writing mode runs or can still start, use ReadOnly. A terminating pod can still write.
-3. Otherwise use the mode of the spec.
+3. If the Deployment's controller has not seen the latest template, use ReadOnly. It may still act on an earlier one.
+4. Otherwise use the mode of the spec.
 
 The rules depend only on the current objects, so a pass may be interrupted anywhere.
-List ReplicaSets first, then pods. Otherwise a pod created in between is missed.
+Read the Deployment first, then ReplicaSets, then pods. Otherwise an object created in between is missed.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,7 +17,7 @@ from dataclasses import dataclass
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.pods import is_ended, read_template_variables, read_variables
+from sharedlogkv_operator.core.pods import is_ended, read_template_variables, read_variables, view_deployment
 from sharedlogkv_operator.core.resource import WriteMode
 
 
@@ -40,7 +41,8 @@ def choose_write_mode(wanted: WriteMode, workload: Workload) -> WriteMode:
     if wanted is WriteMode.READ_ONLY:
         return wanted
     harmless = {None, WriteMode.READ_ONLY.value, wanted.value}
-    return wanted if set(_find_modes(workload)) <= harmless else WriteMode.READ_ONLY
+    is_observed = workload.deployment is None or view_deployment(workload.deployment).is_observed
+    return wanted if is_observed and set(_find_modes(workload)) <= harmless else WriteMode.READ_ONLY
 
 
 def parse_template_mode(owner: JsonObject) -> str | None:

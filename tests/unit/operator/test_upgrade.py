@@ -142,6 +142,7 @@ async def test_the_second_step_of_a_write_mode_change_does_not_wait(world: World
     for mode in ("ReadOnly", "Leader"):
         await reconcile(world)
         assert world.write_mode == mode
+        world.serve()
 
 
 async def test_a_waiting_deployment_that_was_scaled_by_hand_is_repaired(world: World) -> None:

@@ -84,6 +84,13 @@ def test_an_unfinished_change_can_be_reverted(former: WriteMode, wanted: WriteMo
     assert choose(former, live, pods=pods) is former
 
 
+@pytest.mark.parametrize("wanted", [LEADER, LEADERLESS])
+def test_a_controller_that_may_act_on_an_earlier_template_delays_the_change(wanted: WriteMode) -> None:
+    live = deployment(READ_ONLY) | {"metadata": {"generation": 4}}
+    assert choose(wanted, live | {"status": {"observedGeneration": 2}}) is READ_ONLY
+    assert choose(wanted, live | {"status": {"observedGeneration": 4}}) is wanted
+
+
 def test_two_writing_modes_never_run_together() -> None:
     """Try every order of seven steps of the Deployment controller, the kubelet and the operator."""
     for former, wanted in MODE_CHANGES:
