@@ -17,7 +17,8 @@ def cluster(environment, release):
     chart = release.unpack() / "charts/sharedlogkv"
     run_helm(cluster, "install", str(chart), "--create-namespace", *image_settings(release.image))
     yield cluster
-    cluster.kubectl("delete", "slkv", "--all", namespace=NAMESPACE)
+    # The children must be gone first. Without the CRD, the garbage collector would keep them forever.
+    cluster.kubectl("delete", "slkv", "--all", "--cascade=foreground", namespace=NAMESPACE, seconds=150)
     cluster.helm("uninstall", HELM_RELEASE, "--namespace", OPERATOR_NAMESPACE, "--wait", "--cascade=foreground")
     cluster.kubectl("delete", "crd", "sharedlogkvs.sharedlog.dev")
     cluster.kubectl("delete", "leases", "--all", namespace=OPERATOR_NAMESPACE)
