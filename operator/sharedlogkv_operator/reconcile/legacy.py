@@ -9,7 +9,8 @@ Deployment, while the old pods continue to serve reads:
 3. `stop_old_replicas` deletes the old ReplicaSets as soon as one new replica is ready. Old replicas refuse the tokens
    of new replicas, and can't reach a new leader. So the two kinds must serve together as briefly as possible.
 
-The annotation `MIGRATION_ANNOTATION` records the progress, so a pass may be interrupted anywhere.
+The annotation `MIGRATION_ANNOTATION` records the progress, so a pass may be interrupted anywhere. `kubectl replace`
+drops annotations, so `status.topic.exemptFromPrefixes` also shows that a migration has begun.
 """
 
 import json
@@ -81,7 +82,7 @@ def translate(resource: Resource) -> Resource:
     if autoscaling.mode is ScalingMode.EXTERNAL:
         warnings.append("replace spec.autoscaling.mode External with None")
         autoscaling = structs.replace(autoscaling, mode=ScalingMode.NONE)
-    if MIGRATION_ANNOTATION in resource.annotations:
+    if _has_begun(resource):
         template = structs.replace(template, labels={**template.labels, OLD_STORE_LABEL: resource.identity.name})
     spec = structs.replace(spec, reads=reads, autoscaling=autoscaling, pod_template=template)
     return replace(resource, spec=spec, deprecations=tuple(warnings))
@@ -112,7 +113,7 @@ class Migration:
     async def _prepare(self, resource: Resource, *, is_paused: bool) -> bool:
         identity, binding = resource.identity, resource.binding
         # Trust only the status, which tenants can't write. A store id shows that new replicas have run.
-        if binding is None or binding.store_id is not None or MIGRATION_ANNOTATION in resource.annotations:
+        if binding is None or binding.store_id is not None:
             return False
         if await self._find_old_deployment(identity) is None:
             return False
@@ -120,7 +121,7 @@ class Migration:
             topic = structs.replace(binding, exempt_from_prefixes=True).to_json()
             written = await self._kube.write_status(identity, {**resource.status, "topic": topic})
             return get_object(written or {}, "status", "topic") == topic  # an older CRD drops the field
-        if is_paused:
+        if is_paused or MIGRATION_ANNOTATION in resource.annotations:
             return False
         written_sections = set(_find_user_written_sections(resource))
         spec = {name: old for name, old in OLD_BEHAVIOUR.items() if name not in written_sections}
@@ -129,18 +130,22 @@ class Migration:
 
     async def orphan_old_replicas(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
         """Orphan the old ReplicaSets. Until the old Deployment is gone, a problem keeps the children unchanged."""
-        if resource.annotations.get(MIGRATION_ANNOTATION) != STARTED or outcome.problem is not None:
+        if not _is_under_way(resource) or outcome.problem is not None:
             return resource, outcome
         identity = resource.identity
         try:
             if (deployment := await self._find_old_deployment(identity)) is not None:
+                if MIGRATION_ANNOTATION not in resource.annotations:
+                    return resource, outcome  # `prepare` has failed, so the spec lacks the old behaviour
                 if outcome.topic is None or outcome.topic.reason not in TOPIC_USABLE:
                     return resource, replace(outcome, problem=outcome.topic)  # new replicas could not start
+                await self._add_owner(identity, await self._list_old_replica_sets(identity))
                 await self._delete(identity, "Deployment", deployment, orphan=True)
                 waiting = Finding(Reason.ROLLING_OUT, "the Deployment of the release b693092 is being replaced")
                 return resource, replace(outcome, problem=waiting, requeue_seconds=BUSY_SECONDS)
             replica_sets = await self._list_old_replica_sets(identity)
-            await self._adopt(identity, replica_sets)
+            await self._add_owner(identity, replica_sets)
+            await self._add_store_label(identity, replica_sets)
         except (KubeUnavailable, KubeRefused) as error:
             return resource, replace(outcome, problem=_describe_failure(error))
         count = sum(read_replicas(replica_set) or 0 for replica_set in replica_sets)
@@ -151,12 +156,10 @@ class Migration:
     async def stop_old_replicas(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Finish the migration if a new replica is ready. Until then, count the old replicas in the outcome."""
         identity, replicas = resource.identity, outcome.replicas
-        # The status tells of the migration even if `kubectl replace` has dropped the annotation.
-        has_begun = resource.binding is not None and resource.binding.exempt_from_prefixes
-        if not has_begun or resource.annotations.get(MIGRATION_ANNOTATION) == FINISHED or replicas is None:
+        if not _is_under_way(resource) or replicas is None:
             return outcome
         try:
-            # One read decides. `replicas.deployment` may show the old Deployment, even if that is gone by now.
+            # Take the selector and the ready count from one read. `replicas.deployment` may still count the old pods.
             deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
             if deployment is None or _has_old_selector(deployment):
                 return outcome
@@ -173,7 +176,8 @@ class Migration:
         except (KubeUnavailable, KubeRefused) as error:
             return replace(outcome, problem=_describe_failure(error))
         event = Event(False, EventReason.MIGRATED.value, "the replicas of the release b693092 were replaced")
-        return replace(outcome, events=(*outcome.events, event)) if replica_sets else outcome
+        is_news = replica_sets or resource.annotations.get(MIGRATION_ANNOTATION) == STARTED
+        return replace(outcome, events=(*outcome.events, event)) if is_news else outcome
 
     async def _find_old_deployment(self, identity: Identity) -> JsonObject | None:
         key = ("Deployment", identity.namespace, identity.name)
@@ -185,9 +189,8 @@ class Migration:
         listed = await self._kube.list_replica_sets(identity.namespace, _build_old_selector_text(identity))
         return [replica_set for replica_set in listed if _has_old_selector(replica_set)]
 
-    async def _adopt(self, identity: Identity, replica_sets: Sequence[JsonObject]) -> None:
-        """Label the old pods, and make the store the owner of their ReplicaSets, so that they are deleted with it."""
-        labelled = {"metadata": {"labels": {constants.STORE_LABEL: identity.name}}}
+    async def _add_owner(self, identity: Identity, replica_sets: Sequence[JsonObject]) -> None:
+        """Make the store an owner of the ReplicaSets, so that they are deleted with it."""
         owner = {
             "apiVersion": constants.API_VERSION,
             "kind": constants.KIND,
@@ -196,7 +199,16 @@ class Migration:
         }
         for replica_set in replica_sets:
             if not is_owned(replica_set, identity):
-                patch = {"metadata": {"ownerReferences": [owner]}, "spec": {"template": labelled}}
+                owners = [*get_objects(replica_set, "metadata", "ownerReferences"), owner]
+                patch = {"metadata": {"ownerReferences": owners}}
+                await self._kube.merge_patch("ReplicaSet", identity.namespace, _read_name(replica_set), patch)
+
+    async def _add_store_label(self, identity: Identity, replica_sets: Sequence[JsonObject]) -> None:
+        """Label the old pods and their templates. The old Deployment must be gone, or it would replace these pods."""
+        labelled = {"metadata": {"labels": {constants.STORE_LABEL: identity.name}}}
+        for replica_set in replica_sets:
+            if constants.STORE_LABEL not in get_object(replica_set, "spec", "template", "metadata", "labels"):
+                patch = {"spec": {"template": labelled}}
                 await self._kube.merge_patch("ReplicaSet", identity.namespace, _read_name(replica_set), patch)
         for pod in await self._kube.list_pods(identity.namespace, _build_old_selector_text(identity), fresh=True):
             if constants.STORE_LABEL not in get_object(pod, "metadata", "labels"):
@@ -212,6 +224,15 @@ class Migration:
         metadata = {"uid": identity.uid, **precondition, "annotations": {MIGRATION_ANNOTATION: progress}}
         patch = {"metadata": metadata, "spec": spec}
         await self._kube.merge_patch(constants.KIND, identity.namespace, identity.name, patch)
+
+
+def _has_begun(resource: Resource) -> bool:
+    is_exempt = resource.binding is not None and resource.binding.exempt_from_prefixes
+    return is_exempt or MIGRATION_ANNOTATION in resource.annotations
+
+
+def _is_under_way(resource: Resource) -> bool:
+    return _has_begun(resource) and resource.annotations.get(MIGRATION_ANNOTATION) != FINISHED
 
 
 def _find_user_written_sections(resource: Resource) -> Iterator[str]:

@@ -202,7 +202,7 @@ class FakeKube:
                 return
             if child["metadata"]["uid"] != uid:
                 raise KubeUnavailable("the uid in the precondition does not match")
-            self._remove(child, orphan=orphan)
+            self.remove(child, orphan=orphan)
 
     async def merge_patch(self, kind, namespace, name, patch):
         """See `KubeClient`."""
@@ -229,7 +229,7 @@ class FakeKube:
                 return item
         return self.children.get((kind, namespace, name))
 
-    def _remove(self, owner, *, orphan):
+    def remove(self, owner, *, orphan):
         """Remove a child, a ReplicaSet or a pod, and remove or orphan its dependents."""
         self.children = {key: child for key, child in self.children.items() if child is not owner}
         self.secrets = {key: secret for key, secret in self.secrets.items() if secret is not owner}
@@ -237,11 +237,12 @@ class FakeKube:
         self.pods = [item for item in self.pods if item is not owner]
         for item in [*self.replica_sets, *self.pods]:
             owners = get_objects(item, "metadata", "ownerReferences")
-            if any("uid" in each and each["uid"] == owner["metadata"].get("uid") for each in owners):
+            others = [each for each in owners if "uid" not in each or each["uid"] != owner["metadata"].get("uid")]
+            if len(others) < len(owners):
                 if orphan:
-                    item["metadata"]["ownerReferences"] = []
+                    item["metadata"]["ownerReferences"] = others
                 else:
-                    self._remove(item, orphan=False)
+                    self.remove(item, orphan=False)
 
     async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[Manifest]:
         """See `KubeClient`."""

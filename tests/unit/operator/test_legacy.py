@@ -119,34 +119,43 @@ async def test_old_replicas_serve_until_a_new_one_is_ready():
     assert (world.take_writes(), world.kube.fresh_reads) == ([], [])
 
 
+def collect_garbage_late(world, *, moment):
+    """Keep the deleted Deployment until this moment of the requests. Return the counter of the moments."""
+    kube, moments = world.kube, itertools.count()
+    delete_child, deployment = kube.delete_child, world.deployment
+
+    async def delete_unless_deployment(kind, *names, **options):
+        if kind != "Deployment":
+            await delete_child(kind, *names, **options)
+
+    def collect(_):
+        if next(moments) == moment:
+            kube.remove(deployment, orphan=True)
+
+    kube.delete_child, kube.interfere = delete_unless_deployment, collect
+    return moments
+
+
 async def test_old_replicas_serve_whenever_the_garbage_collector_removes_their_deployment():
-    """An orphaning deletion leaves the Deployment in place for a moment, and its status still counts the old pods."""
-    key = ("Deployment", "demo", "store")
-    for removal_moment in itertools.count():
-        world, moments = await running_old_store(), itertools.count()
+    """A deleted Deployment stays for a moment, and its status still counts the old pods as ready."""
+    for moment in itertools.count():
+        world = await running_old_store()
         world.serve()
-        terminating = world.deployment
-        await world.reconcile()
-        assert world.deployment is None
-        world.kube.children[key] = terminating
-
-        async def delete_later(*_, **__):
-            pass
-
-        def collect(_, world=world, moments=moments, removal_moment=removal_moment):
-            if next(moments) == removal_moment:
-                del world.kube.children[key]
-
-        world.kube.delete_child, delete_child = delete_later, world.kube.delete_child
-        world.kube.interfere = collect
-        await world.reconcile()
-        world.kube.delete_child, world.kube.interfere = delete_child, never
-        assert world.body["metadata"]["annotations"][MIGRATION_ANNOTATION] == "Started", removal_moment
-        if next(moments) <= removal_moment:
+        moments = collect_garbage_late(world, moment=moment)
+        for _ in range(2):
+            await world.reconcile()
+            assert count_pods_in_service(world) == 3, moment
+        if next(moments) <= moment:  # all moments of both passes were tried
             break
-        await start_migration(world)
-        assert count_pods_in_service(world) == 3
-    assert removal_moment > 10
+    assert moment > 0
+
+
+async def test_the_store_owns_the_old_replicas_before_their_deployment_is_gone():
+    world = await running_old_store()
+    await world.reconcile()
+    assert world.deployment is None
+    (replica_set,) = world.kube.replica_sets
+    assert [owner["uid"] for owner in replica_set["metadata"]["ownerReferences"]] == [world.body["metadata"]["uid"]]
 
 
 async def test_the_store_stays_reachable_as_it_was_until_its_owner_changes_that():
@@ -191,14 +200,57 @@ async def test_the_old_deployment_stays_while_kafka_is_unavailable():
     assert world.condition("Ready").reason == "KafkaUnavailable"
 
 
-async def test_the_old_replicas_stop_even_if_the_annotation_was_dropped():
-    world = await running_old_store()
-    await start_migration(world)
+def drop_annotations(world):
     world.body["metadata"]["annotations"].clear()
+
+
+def drop_exemption(world):
+    del world.status["topic"]["exemptFromPrefixes"]
+
+
+@pytest.mark.parametrize("passes_before", [1, 2])
+@pytest.mark.parametrize("drop", [drop_annotations, drop_exemption])
+async def test_a_migration_continues_if_one_of_its_two_marks_is_dropped(drop, passes_before):
+    world = await running_old_store(count=7, spec={"autoscaling": {"mode": "BuiltIn"}})
+    world.restart_operator(topic_prefixes=TopicPrefixes([""]))
+    for _ in range(passes_before):
+        await world.reconcile()
+    drop(world)
     await world.reconcile()
+    assert (count_pods_in_service(world), world.deployment["spec"]["replicas"]) == (7, 7)
+    assert OLD_LABELS.items() <= world.deployment["spec"]["template"]["metadata"]["labels"].items()
     world.serve()
     await world.reconcile()
-    assert world.kube.pods == []
+    assert (world.kube.pods, world.event_reasons.count("Migrated")) == ([], 1)
+
+
+async def test_the_exemption_returns_if_the_old_operator_has_rewritten_the_status():
+    world = await running_old_store()
+    set_interference(world, failing("delete_child", KubeUnavailable("down")))
+    await world.reconcile()
+    set_interference(world, never)
+    drop_exemption(world)
+    await start_migration(world)
+    assert world.status["topic"]["exemptFromPrefixes"] is True
+
+
+async def test_the_old_deployment_stays_until_the_spec_has_the_old_behaviour():
+    world = await running_old_store()
+    set_interference(world, failing("merge_patch", KubeUnavailable("down")))
+    await world.reconcile()
+    assert "delete_child" not in world.take_writes()
+
+
+async def test_the_end_is_announced_even_if_it_could_not_be_recorded_at_first():
+    world = await running_old_store()
+    await start_migration(world)
+    world.serve()
+    set_interference(world, failing("merge_patch", KubeUnavailable("down")))
+    await world.reconcile()
+    assert (world.kube.pods, world.event_reasons.count("Migrated")) == ([], 0)
+    set_interference(world, never)
+    await world.reconcile()
+    assert world.event_reasons.count("Migrated") == 1
 
 
 async def test_a_migrated_store_may_accept_the_loss_of_its_topic():
