@@ -120,7 +120,10 @@ async def test_old_replicas_serve_until_a_new_one_is_ready():
 
 
 def collect_garbage_late(world, *, moment):
-    """Keep the deleted Deployment until this moment of the requests. Return the counter of the moments."""
+    """Remove the Deployment at `moment`, instead of when it is deleted. Return the counter of moments.
+
+    Each request has two moments: before and after it.
+    """
     kube, moments = world.kube, itertools.count()
     delete_child, deployment = kube.delete_child, world.deployment
 
