@@ -44,6 +44,18 @@ def read_memory_limit_bytes(root: Path = Path("/")) -> int:
     return node_bytes
 
 
+def read_used_memory_bytes() -> int:
+    """Return the resident memory of this process, without mapped files, which the kernel can drop and read again.
+
+    This includes memory that was freed, but not given back to the kernel. Without `/proc`, as on macOS, it is 0.
+    """
+    try:
+        _, resident, shared, *_ = Path("/proc/self/statm").read_bytes().split()
+    except OSError:
+        return 0
+    return (int(resident) - int(shared)) * os.sysconf("SC_PAGE_SIZE")
+
+
 def _find_directories(root: Path, controller: str) -> Iterator[Path]:
     """Yield the directories that may contain the limit of `controller`.
 

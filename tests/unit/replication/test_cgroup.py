@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.replication.cgroup import read_cpu_limit, read_memory_limit_bytes
+from sharedlogkv_replica.replication.cgroup import read_cpu_limit, read_memory_limit_bytes, read_used_memory_bytes
 
 NODE_BYTES = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
 
@@ -95,3 +95,9 @@ def test_the_memory_limit_is_that_of_the_control_group_or_the_memory_of_the_node
 def test_this_machine_has_limits() -> None:
     assert 0 < read_cpu_limit() <= 1
     assert 0 < read_memory_limit_bytes() <= NODE_BYTES
+
+
+def test_the_used_memory_grows_with_what_the_process_holds():
+    before = read_used_memory_bytes()
+    held = b"x" * (64 << 20)
+    assert read_used_memory_bytes() - before > len(held) // 2
