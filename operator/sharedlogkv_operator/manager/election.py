@@ -9,14 +9,16 @@ Call `acquire`, run `hold` during the work, and call `release` after the work ha
 """
 
 import asyncio
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from typing import Final, Protocol
+from typing import Final, Protocol, TypeVar
 
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, OperatorError
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.logs import log
+
+_T = TypeVar("_T")
 
 DURATION_SECONDS: Final = 15
 """Time after which other operators may take a Lease that was not renewed."""
@@ -26,6 +28,12 @@ RENEW_DEADLINE_SECONDS: Final = 10.0
 
 RENEW_SECONDS: Final = 2.0
 STANDBY_POLL_SECONDS: Final = 4.0
+
+REQUEST_SECONDS: Final = 3.0
+"""A request without an answer is given up after this time. So the deadline leaves room for two more attempts."""
+
+RETRY_SECONDS: Final = 1.0
+"""Least time between the beginnings of two attempts to renew."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,7 +163,7 @@ class LeaseHolder:
                     while not await self._try_to_hold():
                         if self._seen is not None and self._seen.holder not in ("", self._me):
                             raise LeaseLost(f"the Lease is now held by {self._seen.holder}")
-                        await asyncio.sleep(RENEW_SECONDS)
+                        await asyncio.sleep(max(0.0, RETRY_SECONDS - self.tick_age_seconds))
         except TimeoutError:
             raise LeaseLost(f"the Lease could not be renewed within {RENEW_DEADLINE_SECONDS:g} s") from None
         finally:
@@ -166,9 +174,8 @@ class LeaseHolder:
         if self._seen is None or self._seen.holder != self._me:
             return
         try:
-            async with asyncio.timeout(RENEW_SECONDS):
-                await self._write(self._seen, "")
-        except (KubeUnavailable, KubeRefused, TimeoutError) as error:
+            await self._write(self._seen, "", timeout_seconds=RENEW_SECONDS)
+        except (KubeUnavailable, KubeRefused) as error:
             log.warning("the Lease was not released and will expire", error=str(error))
 
     async def _try_to_hold(self, *, reads_first: bool = True) -> bool:
@@ -176,21 +183,30 @@ class LeaseHolder:
         self._ticked_at = began = self._clock()
         try:
             if reads_first:
-                body = await self._client.get_lease(self._namespace, self._name)
+                body = await _limit(self._client.get_lease(self._namespace, self._name), REQUEST_SECONDS)
                 self._observe(None if body is None else parse_lease(body))
             if not may_hold(self._seen, self._me, unchanged_seconds=self._clock() - self._seen_at):
                 return False
-            await self._write(self._seen, self._me)
+            await self._write(self._seen, self._me, timeout_seconds=REQUEST_SECONDS)
         except (KubeUnavailable, KubeRefused) as error:
             log.warning("the Lease was not renewed or taken", error=str(error))
             return False
         self._renewed_at = began  # Other operators see the renewal later, so their deadline is later.
         return True
 
-    async def _write(self, found: LeaseView | None, holder: str) -> None:
+    async def _write(self, found: LeaseView | None, holder: str, *, timeout_seconds: float) -> None:
         manifest = build_lease(found, holder, namespace=self._namespace, name=self._name, now=self._now())
-        self._observe(parse_lease(await self._client.write_lease(manifest)))
+        self._observe(parse_lease(await _limit(self._client.write_lease(manifest), timeout_seconds)))
 
     def _observe(self, found: LeaseView | None) -> None:
         if found != self._seen:
             self._seen, self._seen_at = found, self._clock()
+
+
+async def _limit(request: Awaitable[_T], timeout_seconds: float) -> _T:
+    """Return the answer to a request, or raise `KubeUnavailable` after the timeout."""
+    try:
+        async with asyncio.timeout(timeout_seconds):
+            return await request
+    except TimeoutError:
+        raise KubeUnavailable(f"the API server gave no answer within {timeout_seconds:g} s") from None

@@ -33,6 +33,8 @@ class FakeLeases:
         self.body: Manifest | None = None
         self.is_out_of_reach = False
         self.requests = 0
+        self.requests_to_lose = 0
+        self.answers_to_lose = 0
         self._versions = itertools.count(1)
 
     async def get_lease(self, namespace: str, name: str) -> Manifest | None:
@@ -45,10 +47,16 @@ class FakeLeases:
         if manifest["metadata"].get("resourceVersion") != live:
             raise KubeUnavailable("somebody was faster")
         self.body = {**manifest, "metadata": {**manifest["metadata"], "resourceVersion": str(next(self._versions))}}
+        if self.answers_to_lose:
+            self.answers_to_lose -= 1
+            await asyncio.Event().wait()
         return self.body
 
     async def _answer(self) -> None:
         self.requests += 1
+        if self.requests_to_lose:
+            self.requests_to_lose -= 1
+            await asyncio.Event().wait()
         await asyncio.sleep(0.01)
         if self.is_out_of_reach:
             raise KubeUnavailable("no answer")
@@ -184,6 +192,22 @@ def test_the_leader_survives_a_short_outage() -> None:
             leases.is_out_of_reach = False
             await asyncio.sleep(4)
         assert not holding.done()
+        holding.cancel()
+
+    run_virtual(scenario())
+
+
+@pytest.mark.parametrize(("requests", "answers"), [(1, 0), (2, 0), (0, 1), (1, 1), (0, 2)])
+def test_the_leader_survives_two_requests_without_an_answer(requests: int, answers: int) -> None:
+    async def scenario() -> None:
+        leases = FakeLeases()
+        one = candidate(leases, "one")
+        await one.acquire()
+        leases.requests_to_lose, leases.answers_to_lose = requests, answers
+        holding = asyncio.create_task(one.hold())
+        await asyncio.sleep(60)
+        assert not holding.done()
+        assert leases.requests_to_lose == leases.answers_to_lose == 0
         holding.cancel()
 
     run_virtual(scenario())
