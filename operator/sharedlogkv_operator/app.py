@@ -15,7 +15,8 @@ from kubernetes.aio.client import Configuration
 from sharedlogkv_operator.clients.cache import Cache
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaPool
-from sharedlogkv_operator.clients.kube import ApiServer, load_configuration
+from sharedlogkv_operator.clients.kube import ApiServer
+from sharedlogkv_operator.clients.kube_connection import load_configuration
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable

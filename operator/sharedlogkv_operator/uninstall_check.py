@@ -9,7 +9,8 @@ import asyncio
 import sys
 
 from sharedlogkv_operator.clients.cache import parse_metadata
-from sharedlogkv_operator.clients.kube import ApiServer, load_configuration
+from sharedlogkv_operator.clients.kube import ApiServer
+from sharedlogkv_operator.clients.kube_connection import load_configuration
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.metrics import Metrics
 

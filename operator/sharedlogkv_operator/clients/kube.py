@@ -2,20 +2,16 @@
 
 import contextlib
 import json
-import os
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from http import HTTPStatus
-from pathlib import Path
 from typing import Final, Protocol
 
 import aiohttp
-from kubernetes.aio import config as kubernetes_config
-from kubernetes.aio.client import ApiClient, Configuration
-from kubernetes.aio.config.incluster_config import SERVICE_TOKEN_FILENAME
+from kubernetes.aio.client import Configuration
 from typing_extensions import override
-from yaml import YAMLError
 
 from sharedlogkv_operator.clients.cache import Cache, ObjectKey, parse_metadata
+from sharedlogkv_operator.clients.kube_connection import create_api_client
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access_file import Issuer
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
@@ -204,6 +200,8 @@ class ApiServer(KubeClient):
         self._cache = cache or Cache()
         self._version: tuple[int, int] | None = None
         self._session = _Session(configuration, metrics=metrics, reload=reload)
+        # The Lease has its own connection. So a retry opens a new one, and does not take the next dead one of a pool.
+        self._lease_session = _Session(configuration, metrics=metrics, reload=reload)
 
     @override
     async def get_cluster_name(self) -> str:
@@ -367,13 +365,17 @@ class ApiServer(KubeClient):
 
     async def get_lease(self, namespace: str, name: str) -> JsonObject | None:
         """Return the Lease, or None if it does not exist."""
-        return await self._get(ObjectKey("Lease", namespace, name))
+        try:
+            return await self._lease_session.request("GET", build_path("Lease", namespace, name))
+        except _NotFound:
+            return None
 
     async def write_lease(self, manifest: JsonObject) -> JsonObject:
         """Replace the Lease if the manifest has a resourceVersion, otherwise create it."""
-        if not parse_metadata(manifest).resource_version:
-            return await self._create(manifest)
-        return await self._session.request("PUT", build_path(*_parse_key(manifest)), body=manifest)
+        metadata = parse_metadata(manifest)
+        method, name = ("PUT", metadata.name) if metadata.resource_version else ("POST", None)
+        path, query = build_path("Lease", metadata.namespace, name), {"fieldManager": constants.FIELD_MANAGER}
+        return await self._lease_session.request(method, path, query=query, body=manifest)
 
     async def is_crd_installed(self) -> bool:
         """Return True if the CRD is installed.
@@ -397,6 +399,7 @@ class ApiServer(KubeClient):
     async def close(self) -> None:
         """Close the connections."""
         await self._session.close()
+        await self._lease_session.close()
 
     async def _get(self, key: ObjectKey) -> JsonObject | None:
         try:
@@ -452,7 +455,7 @@ class _Session:
         reload: Callable[[], Awaitable[Configuration]] | None = None,
     ) -> None:
         self._configuration = configuration
-        self._client = ApiClient(configuration)
+        self._client = create_api_client(configuration)
         self._metrics = metrics
         self._reload = reload
 
@@ -501,9 +504,11 @@ class _Session:
             raise _NotFound(message)
         if status == HTTPStatus.UNAUTHORIZED and self._reload is not None:
             try:
-                self._configuration.api_key = (await self._reload()).api_key
+                current = await self._reload()
             except ConfigError as error:  # Another program may be writing the file.
                 raise KubeUnavailable(f"{message}, and for now there is {error}") from error
+            self._configuration.api_key = current.api_key
+            self._configuration.refresh_api_key_hook = current.refresh_api_key_hook  # The old one has the old token.
         # Server-side apply answers an unknown or mistyped field with status 500, although a retry can't help.
         if message.startswith(("failed to create typed patch object", "failed to convert new object")):
             raise KubeRefused(message.partition("): ")[2] or message)
@@ -537,32 +542,3 @@ class _NotFound(KubeRefused):
 
 def _describe(error: BaseException) -> str:
     return str(error) or type(error).__name__
-
-
-def _describe_login_failure(error: BaseException) -> str:
-    """Return the cause with the name of the kubeconfig file. The library reports a missing file as an invalid one."""
-    paths = os.environ.get("KUBECONFIG", "~/.kube/config")
-    if "KUBECONFIG" not in os.environ and Path(SERVICE_TOKEN_FILENAME).exists():
-        return _describe(error)
-    if not any(Path(path).expanduser().is_file() for path in paths.split(os.pathsep)):
-        return f"there is no kubeconfig file {paths}; set KUBECONFIG"
-    return f"{paths}: {_describe(error)}"
-
-
-async def load_configuration() -> Configuration:
-    """Read the credentials from `KUBECONFIG`, or else the pod's service account, or else ~/.kube/config.
-
-    Raises:
-        ConfigError: the credentials can't be read.
-    """
-    configuration = Configuration()
-    try:
-        if "KUBECONFIG" not in os.environ and Path(SERVICE_TOKEN_FILENAME).exists():  # noqa: ASYNC240 -- a local file
-            kubernetes_config.load_incluster_config(configuration)  # type: ignore[no-untyped-call]  # untyped library
-        else:
-            await kubernetes_config.load_kube_config(  # type: ignore[no-untyped-call]  # untyped library
-                client_configuration=configuration
-            )
-    except (kubernetes_config.ConfigException, OSError, LookupError, TypeError, ValueError, YAMLError) as error:
-        raise ConfigError(f"no way to log in to Kubernetes: {_describe_login_failure(error)}") from error
-    return configuration

@@ -16,6 +16,7 @@ from kubernetes.aio.client import Configuration
 
 from sharedlogkv_operator.clients.cache import Cache, ObjectKey, ObjectMeta, parse_metadata
 from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, build_path
+from sharedlogkv_operator.clients.kube_connection import create_watch_session
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import OperatorError, SpecInvalid
 from sharedlogkv_operator.core.json_fields import JsonObject
@@ -174,13 +175,9 @@ class Watcher:
             self._secrets_by_store[store] = secrets
 
     async def _log_in(self, **_: object) -> kopf.AiohttpSession:
-        connection = await _build_connection_info(await self._load_configuration())
-        session = aiohttp.ClientSession(
-            connector=aiohttp.TCPConnector(limit=0, ssl=connection.as_ssl_context()),
-            headers=connection.as_http_headers(),
-            middlewares=(_omit_secret_data, self._track_state, self._count_request),
-        )
-        return kopf.AiohttpSession(server=connection.server, aiohttp_session=session)
+        configuration = await self._load_configuration()
+        session = create_watch_session(configuration, _omit_secret_data, self._track_state, self._count_request)
+        return kopf.AiohttpSession(server=configuration.host, aiohttp_session=session)
 
     async def _track_state(
         self, request: aiohttp.ClientRequest, send: aiohttp.ClientHandlerType
@@ -275,18 +272,3 @@ def _build_settings(kinds: Sequence[str]) -> kopf.OperatorSettings:
     # kopf removes its finalizer where it finds it. The default name may belong to another kopf operator.
     settings.persistence.finalizer = f"{constants.GROUP}/kopf"
     return settings
-
-
-async def _build_connection_info(configuration: Configuration) -> kopf.ConnectionInfo:
-    scheme, _, token = (await configuration.get_api_key_with_prefix("BearerToken") or "").rpartition(" ")
-    return kopf.ConnectionInfo(
-        server=configuration.host,
-        ca_path=configuration.ssl_ca_cert,
-        insecure=not configuration.verify_ssl,
-        username=configuration.username or None,
-        password=configuration.password or None,
-        scheme=(scheme.capitalize() or None) if token else None,
-        token=token or None,
-        certificate_path=configuration.cert_file,
-        private_key_path=configuration.key_file,
-    )

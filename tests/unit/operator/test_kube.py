@@ -7,7 +7,8 @@ import pytest
 from aiohttp import web
 from kubernetes.aio.client import Configuration
 
-from sharedlogkv_operator.clients.kube import ApiServer, load_configuration
+from sharedlogkv_operator.clients.kube import ApiServer
+from sharedlogkv_operator.clients.kube_connection import load_configuration
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.metrics import Metrics
 
