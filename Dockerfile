@@ -36,7 +36,7 @@ RUN [ "$COMPILE" != 0 ] || exit 0; \
     && realpath /app/lib/python3*/site-packages > "$(realpath /build/pip/lib/python3*/site-packages)/app.pth"
 # Compiling takes a minute. This layer stays cached when only the operator or the client changes.
 COPY setup.py ./
-COPY client/sharedlogkv/__init__.py client/sharedlogkv/
+COPY client/sharedlogkv/*.py client/sharedlogkv/
 COPY client/sharedlogkv/inputs client/sharedlogkv/inputs
 COPY replica replica
 RUN mkdir /build/compiled; [ "$COMPILE" != 0 ] || exit 0; \

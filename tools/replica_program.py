@@ -86,7 +86,8 @@ def digest_of_sources() -> str:
 
 def _inputs() -> Iterator[Path]:
     yield from (REPOSITORY / "constraints.txt", REPOSITORY / "setup.py")
-    yield from sorted((REPOSITORY / "client/sharedlogkv/inputs").glob("*.py"))
+    for folder in ("client/sharedlogkv", "client/sharedlogkv/inputs"):
+        yield from sorted((REPOSITORY / folder).glob("*.py"))
     yield from sorted(file for file in _PACKAGE.rglob("*") if file.is_file() and "__pycache__" not in file.parts)
 
 

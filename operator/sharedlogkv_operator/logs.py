@@ -1,10 +1,7 @@
-"""The operator's log: one JSON object per line on stdout, in the same format as the replica's log."""
+"""The operator's logger. `sharedlogkv.json_logs` writes its records."""
 
 import logging
-import sys
 from typing import Final
-
-from pythonjsonlogger.json import JsonFormatter
 
 
 class FieldLogger:
@@ -28,18 +25,5 @@ class FieldLogger:
 
 log: Final = FieldLogger("sharedlogkv_operator")
 
-
-def configure_logs(level: str) -> None:
-    """Write the records of all loggers to stdout as JSON, from `level` on."""
-    handler = logging.StreamHandler(sys.stdout)
-    handler.setFormatter(
-        JsonFormatter(
-            ["levelname", "name", "message"],
-            rename_fields={"levelname": "level", "name": "logger", "exc_info": "exception"},
-            timestamp="time",
-        )
-    )
-    logging.basicConfig(level=level.upper(), handlers=[handler], force=True)
-    # Below WARNING, these libraries log every request and every watch event.
-    for name in ("aiohttp.access", "kopf", "kubernetes"):
-        logging.getLogger(name).setLevel(max(logging.WARNING, logging.root.level))
+CHATTY_LOGGERS: Final = ("aiohttp.access", "kopf", "kubernetes")
+"""Below WARNING, these libraries log every request and every watch event."""

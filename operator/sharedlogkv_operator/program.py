@@ -4,10 +4,11 @@ import asyncio
 import sys
 from collections.abc import Mapping, Sequence
 
+from sharedlogkv.json_logs import configure_logging
 from sharedlogkv_operator import app
 from sharedlogkv_operator.config import find_unknown_variables, parse_config
 from sharedlogkv_operator.core.errors import ConfigError
-from sharedlogkv_operator.logs import configure_logs, log
+from sharedlogkv_operator.logs import CHATTY_LOGGERS, log
 from sharedlogkv_operator.manager.election import LeaseLost
 from sharedlogkv_operator.manager.watch import WatchEnded
 
@@ -16,7 +17,7 @@ def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
     """Run the program. Return the exit status: 0 after SIGTERM, 2 for invalid settings, and 1 for other errors."""
     try:
         config = parse_config(arguments, environment)
-        configure_logs(config.log_level)
+        configure_logging(config.log_level, quiet=CHATTY_LOGGERS)
         if unknown := find_unknown_variables(environment):
             log.warning("unknown environment variables are ignored", variables=unknown)
         asyncio.run(app.run(config))

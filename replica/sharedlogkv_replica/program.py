@@ -9,11 +9,11 @@ from typing import Final
 
 import uvloop
 
+from sharedlogkv.json_logs import configure_logging
 from sharedlogkv_replica import legacy
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import find_unknown_variables, parse_config
 from sharedlogkv_replica.errors import ConfigError
-from sharedlogkv_replica.json_logs import configure_logging
 
 logger = logging.getLogger(__name__)
 

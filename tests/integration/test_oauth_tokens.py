@@ -1,55 +1,52 @@
-"""The token clients of both programs, with a working and with a hostile token endpoint."""
+"""Access tokens from a working and from a faulty token endpoint, and the errors that each program makes of them."""
 
 import asyncio
 import socket
+import ssl
+import threading
 import traceback
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
+from sharedlogkv import oauth
+from sharedlogkv.inputs.files import Content, read_file
+from sharedlogkv.oauth import AccessToken, ClientRefused, EndpointUnavailable, EndpointUntrusted, NoToken, TokenSource
 from sharedlogkv_operator.clients.oauth import TokenCache
 from sharedlogkv_operator.core.errors import TokenRefused, TokenUnavailable
 from sharedlogkv_operator.core.kafka_login import OAuthClient
-from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint, TokenRenewer
+from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
+from tests.support.certificates import create_authority, issue
 from tests.support.log.token_server import CLIENT_ID, SCOPE, TokenServer, build_response, token_server
 
 pytestmark = pytest.mark.asyncio
 
 PRIVATE = "private-text"
-HOSTILE = {
-    "redirect": (build_response(307), TokenRefused, "answers 307"),
-    "unknown error": (build_response(400, f'{{"error": "{PRIVATE}"}}'), TokenRefused, "answers 400"),
-    "overload": (build_response(429, PRIVATE), TokenUnavailable, "answers 429"),
-    "no HTTP": (f"{PRIVATE}\r\n\r\n".encode(), TokenUnavailable, "does not answer"),
-    "no JSON": (build_response(200, PRIVATE), TokenRefused, "without a valid"),
-    "deep JSON": (build_response(200, '{"a":' + "[" * 50_000), TokenRefused, "without a valid"),
-    "SASL separator": (build_response(200, r'{"access_token": "a\u0001b"}'), TokenRefused, "without a valid"),
-    "too large": (build_response(200, f'{{"access_token": "{"a" * 70_000}"}}'), TokenRefused, "without a valid"),
+FAULTY = {
+    "redirect": (build_response(307), ClientRefused, "answers 307"),
+    "unknown error": (build_response(400, f'{{"error": "{PRIVATE}"}}'), ClientRefused, "answers 400"),
+    "overload": (build_response(429, PRIVATE), EndpointUnavailable, "answers 429"),
+    "no HTTP": (f"{PRIVATE}\r\n\r\n".encode(), EndpointUnavailable, "does not answer"),
+    "no JSON": (build_response(200, PRIVATE), NoToken, "without a valid"),
+    "no object": (build_response(200, "[]"), NoToken, "without a valid"),
+    "deep JSON": (build_response(200, '{"a":' + "[" * 50_000), NoToken, "without a valid"),
+    "SASL separator": (build_response(200, r'{"access_token": "a\u0001b"}'), NoToken, "without a valid"),
+    "too large": (build_response(200, f'{{"access_token": "{"a" * 70_000}"}}'), NoToken, "without a valid"),
+    "no lifetime": (build_response(200, '{"access_token": "a", "expires_in": NaN}'), NoToken, "without a valid"),
 }
 
 
 @dataclass
-class Program:
-    """The operator or the replica, with a clock that the test sets."""
+class Clock:
+    """A clock that the test sets."""
 
-    name: str
     now: float = 0.0
 
-    def connect(self, server: TokenServer, *, trusts: bool = True) -> Callable[[], Awaitable[str]]:
-        """Return the function that gets a token."""
-        secret, ca = server.secret, server.ca_file if trusts else None
-        if self.name == "operator":
-            client = OAuthClient(server.url, CLIENT_ID, secret, SCOPE, ca.read_text() if ca else None)
-            return TokenCache(client, request_seconds=10, clock=lambda: self.now).get
-        endpoint = TokenEndpoint(server.url, SCOPE, ca)
-        return TokenRenewer(lambda: endpoint.request_token(CLIENT_ID, secret), clock=lambda: self.now).get
-
-
-@pytest.fixture(params=["operator", "replica"])
-def program(request: pytest.FixtureRequest) -> Program:
-    return Program(request.param)
+    def __call__(self) -> float:
+        return self.now
 
 
 @pytest.fixture
@@ -58,68 +55,160 @@ def server(tmp_path: Path) -> Iterator[TokenServer]:
         yield server
 
 
+def request(server: TokenServer, *, secret: str | None = None, trusts: bool = True) -> AccessToken:
+    authorities = read_file(server.ca_file) if trusts else None
+    return oauth.request_token(
+        server.url,
+        client_id=CLIENT_ID,
+        secret=secret or server.secret,
+        scope=SCOPE,
+        authorities=authorities,
+        timeout_seconds=60,
+    )
+
+
+def build_cache(server: TokenServer, clock: Clock | None = None) -> TokenCache:
+    client = OAuthClient(server.url, CLIENT_ID, server.secret, SCOPE, server.ca_file.read_text())
+    return TokenCache(client, request_seconds=60, clock=clock or Clock())
+
+
 @pytest.mark.parametrize(("lifetime_seconds", "renewal_seconds"), [(100, 50), (86400, 300)])
 async def test_a_token_is_renewed_long_before_it_expires(
-    program: Program, server: TokenServer, lifetime_seconds: int, renewal_seconds: int
+    server: TokenServer, lifetime_seconds: int, renewal_seconds: int
 ) -> None:
-    server.lifetime_seconds = lifetime_seconds
-    get = program.connect(server)
+    server.lifetime_seconds, clock = lifetime_seconds, Clock()
+    get = TokenSource(lambda: request(server), clock=clock).get
     first = await get()
-    program.now = renewal_seconds - 1
+    clock.now = renewal_seconds - 1
     assert [await get()] == [first] == server.tokens
-    program.now = renewal_seconds
-    async with asyncio.timeout(10):
-        while await get() == first:  # noqa: ASYNC110 -- the replica renews in the background
+    clock.now = renewal_seconds
+    async with asyncio.timeout(60):
+        while await get() == first:  # noqa: ASYNC110 -- the renewal runs in the background
             await asyncio.sleep(0.01)
     assert [first, await get()] == server.tokens
 
 
-async def test_a_token_outlasts_a_failed_renewal_until_it_expires(program: Program, server: TokenServer) -> None:
-    get = program.connect(server)
+async def test_a_token_outlasts_a_failed_renewal_until_shortly_before_it_expires(server: TokenServer) -> None:
+    clock = Clock()
+    get = TokenSource(lambda: request(server), clock=clock).get
     first = await get()
-    server.raw_response, program.now = build_response(503), 80
-    async with asyncio.timeout(10):
+    server.raw_response, clock.now = build_response(503), 89
+    async with asyncio.timeout(60):
         while server.requests < 2:
             assert await get() == first
             await asyncio.sleep(0.01)
     assert await get() == first
-    program.now = 100
-    with pytest.raises((TokenUnavailable, ConnectionError), match="answers 503"):
+    clock.now = 90
+    with pytest.raises(EndpointUnavailable, match="answers 503"):
         await get()
 
 
-async def test_a_wrong_secret_is_reported_and_not_tried_again_at_once(program: Program, server: TokenServer) -> None:
-    get = program.connect(server)
-    server.secret = "another"
+async def test_a_wrong_secret_is_reported_and_not_tried_again_at_once(server: TokenServer) -> None:
+    source = TokenSource(lambda: request(server, secret="another"), clock=Clock())
     for _ in range(3):
-        with pytest.raises((TokenRefused, ConnectionError), match="answers 401 invalid_client"):
-            await get()
+        with pytest.raises(ClientRefused, match="answers 401 invalid_client"):
+            await source.get()
+    assert "answers 401" in source.problem
     assert server.requests == 1
 
 
-async def test_an_untrusted_endpoint_gets_no_secret(program: Program, server: TokenServer) -> None:
-    with pytest.raises((TokenRefused, ConnectionError), match="untrusted certificate"):
-        await program.connect(server, trusts=False)()
+async def test_a_token_that_expires_on_its_way_is_a_failure() -> None:
+    clock = Clock()
+
+    def request_slowly() -> AccessToken:
+        clock.now += 2
+        return AccessToken("a", 1)
+
+    with pytest.raises(NoToken, match="expire before they arrive"):
+        await TokenSource(request_slowly, clock=clock).get()
+
+
+async def test_an_untrusted_endpoint_gets_no_secret(server: TokenServer) -> None:
+    with pytest.raises(EndpointUntrusted, match="untrusted certificate"):
+        request(server, trusts=False)
     assert server.requests == 0
 
 
-@pytest.mark.parametrize("case", HOSTILE)
-async def test_a_hostile_response_is_neither_followed_nor_quoted(
-    program: Program, server: TokenServer, case: str
-) -> None:
-    server.raw_response, operator_error, words = HOSTILE[case]
-    with pytest.raises((operator_error, ConnectionError), match=words) as caught:
-        await program.connect(server)()
+@pytest.mark.parametrize("case", FAULTY)
+async def test_a_faulty_response_is_neither_followed_nor_quoted(server: TokenServer, case: str) -> None:
+    server.raw_response, error, words = FAULTY[case]
+    with pytest.raises(error, match=words) as caught:
+        request(server)
     assert PRIVATE not in "".join(traceback.format_exception(caught.value))
     assert server.requests == 1
 
 
+@pytest.mark.parametrize(("field", "seconds"), [("", 60), (', "expires_in": null', 60), (', "expires_in": "90"', 90)])
+async def test_the_lifetime_may_be_missing_or_a_string(server: TokenServer, field: str, seconds: int) -> None:
+    server.raw_response = build_response(200, f'{{"access_token": "a"{field}}}')
+    assert request(server) == ("a", seconds)
+
+
+async def test_an_answer_that_never_ends_is_cut_off() -> None:
+    authority, context, stop = create_authority(), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), threading.Event()
+    issue(authority).load_into(context)
+
+    def answer_slowly() -> None:
+        with suppress(OSError), context.wrap_socket(listener.accept()[0], server_side=True) as connection:
+            connection.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
+            while not stop.wait(0.02):
+                connection.sendall(b" ")
+
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        url, ca = f"https://127.0.0.1:{listener.getsockname()[1]}", Content("ca", authority.pem.encode())
+        thread = threading.Thread(target=answer_slowly)
+        thread.start()
+        try:
+            with pytest.raises(EndpointUnavailable, match="TimeoutError"):
+                oauth.request_token(url, client_id="a", secret="b", scope=None, authorities=ca, timeout_seconds=0.5)
+        finally:
+            stop.set()
+            thread.join()
+
+
+async def test_both_programs_accept_any_comment_in_the_cas_and_ignore_proxies(
+    server: TokenServer, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    server.ca_file.write_text(f"# F\u0151tan\u00fas\u00edtv\u00e1ny\n{server.ca_file.read_text()}", encoding="utf-8")
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        for name in ("HTTPS_PROXY", "https_proxy"):
+            monkeypatch.setenv(name, f"http://127.0.0.1:{closed.getsockname()[1]}")
+        for name in ("NO_PROXY", "no_proxy"):
+            monkeypatch.delenv(name, raising=False)
+        of_operator = await build_cache(server).get()
+        of_replica = TokenEndpoint(server.url, SCOPE, server.ca_file).request_token(CLIENT_ID, server.secret)
+    assert [of_operator, of_replica.text] == server.tokens
+
+
 @pytest.mark.parametrize(
-    ("scheme", "ca", "words"),
-    [("https", None, "TimeoutError"), ("http", None, "does not use https"), ("https", "no PEM", "caSecretRef")],
+    ("status", "error", "words"),
+    [(503, TokenUnavailable, "503$"), (401, TokenRefused, "client secret$"), (200, TokenRefused, "tokenUrl$")],
 )
-async def test_the_operator_gives_up_on_an_unusable_endpoint(scheme: str, ca: str | None, words: str) -> None:
+async def test_the_operator_reports_a_failure_and_recovers_in_the_next_pass(
+    server: TokenServer, status: int, error: type[Exception], words: str
+) -> None:
+    server.raw_response, clock = build_response(status), Clock()
+    cache = build_cache(server, clock)
+    with pytest.raises(error, match=words):
+        await cache.get()
+    server.raw_response, clock.now = None, 15
+    assert [await cache.get()] == server.tokens
+
+
+async def test_the_operator_names_the_setting_for_an_untrusted_endpoint(server: TokenServer) -> None:
+    with pytest.raises(TokenRefused, match=r"untrusted certificate.*caSecretRef"):
+        await TokenCache(OAuthClient(server.url, CLIENT_ID, server.secret), request_seconds=60).get()
+
+
+@pytest.mark.parametrize(
+    ("scheme", "ca", "seconds", "words"),
+    [("https", None, 0.1, "TimeoutError"), ("http", None, 60, "does not use https"), ("https", "x", 60, "caSecretRef")],
+)
+async def test_the_operator_gives_up_on_an_unusable_endpoint(
+    scheme: str, ca: str | None, seconds: float, words: str
+) -> None:
     with socket.create_server(("127.0.0.1", 0)) as silent:
         client = OAuthClient(f"{scheme}://127.0.0.1:{silent.getsockname()[1]}", CLIENT_ID, "secret", ca=ca)
         with pytest.raises((TokenRefused, TokenUnavailable), match=words):
-            await TokenCache(client, request_seconds=0.1).get()
+            await TokenCache(client, request_seconds=seconds).get()
