@@ -23,13 +23,10 @@ data:
     listeners=PLAINTEXT://:9092,CONTROLLER://localhost:9093
     advertised.listeners=PLAINTEXT://kafka.sharedlogkv-kafka.svc:9092
     log.dirs=/data/kafka
-    auto.create.topics.enable=false
     # Kafka keeps its internal topics on three brokers by default.
     offsets.topic.replication.factor=1
     transaction.state.log.replication.factor=1
     transaction.state.log.min.isr=1
-    share.coordinator.state.topic.replication.factor=1
-    share.coordinator.state.topic.min.isr=1
 ---
 apiVersion: v1
 kind: Service

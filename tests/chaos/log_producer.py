@@ -9,6 +9,7 @@ from confluent_kafka import KafkaError, Message, Producer
 
 _POLL_SECONDS: Final = 0.1
 _PROPERTIES: Final = {
+    "allow.auto.create.topics": False,  # A nemesis deletes the topic.
     "enable.idempotence": True,
     "linger.ms": 0,
     "log_level": 0,

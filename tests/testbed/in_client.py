@@ -18,9 +18,11 @@ _QUICK = {"socket.timeout.ms": 2000, "topic.metadata.refresh.interval.ms": 2000,
 
 def settings(user: str | None = None) -> dict[str, str | int | float | bool]:
     """Return a client's configuration, for plaintext or for a user of the SASL_SSL listener."""
+    common = {"allow.auto.create.topics": "false"}
     if user is None:
-        return {"bootstrap.servers": os.environ["SLKV_KAFKA"]}
+        return {**common, "bootstrap.servers": os.environ["SLKV_KAFKA"]}
     return {
+        **common,
         "bootstrap.servers": os.environ["SLKV_KAFKA_SASL"],
         "security.protocol": "SASL_SSL",
         "ssl.ca.location": os.environ["SLKV_KAFKA_CA"],

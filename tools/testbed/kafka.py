@@ -18,6 +18,24 @@ _LOGIN = "org.apache.kafka.common.security"
 STARTED = b"Kafka Server started"
 # The quick compiler alone halves the processor time of a start. For benchmarks set it to an empty string.
 _JAVA_OPTS = os.environ.get("TESTBED_JAVA_OPTS", "-XX:TieredStopAtLevel=1").split()
+_FOR_FAULT_TESTS = """
+# So that a test which lowers producer.id.expiration.ms need not wait for ten minutes.
+producer.id.expiration.check.interval.ms=500
+# The chaos run needs compaction between its faults.
+log.cleaner.backoff.ms=1000
+# A broker must not give up while a test keeps the other controllers down.
+initial.broker.registration.timeout.ms=300000
+# All brokers share a few processors. Each fault would move the 100 default partitions together with the tested one.
+offsets.topic.num.partitions=5
+transaction.state.log.num.partitions=5
+# A short outage after a broker is lost, as docs/sizing.md recommends.
+controller.quorum.fetch.timeout.ms=1000
+controller.quorum.election.timeout.ms=500
+broker.session.timeout.ms=3000
+broker.heartbeat.interval.ms=500
+request.timeout.ms=3000
+replica.lag.time.max.ms=6000
+"""
 
 
 def java(*options: str) -> list[str]:
@@ -33,10 +51,12 @@ def properties(number: int, *, brokers: int, data: Path) -> str:
     plain, sasl, mutual = layout.KAFKA_PORT, layout.KAFKA_SASL_PORT, layout.KAFKA_MUTUAL_PORT
     voters = ",".join(f"{n}@{layout.broker_ip(n)}:9095" for n in range(1, brokers + 1))
     users = " ".join(f'user_{user}="{password}"' for user, password in layout.KAFKA_USERS.items())
-    return f"""{common_properties(number, brokers=brokers, data=data)}
+    return f"""{common_properties(number, brokers=brokers, data=data)}{_FOR_FAULT_TESTS}
+# Tests of zones read from the nearest broker, with the settings of docs/sizing.md.
 broker.rack={layout.zone(number)}
 replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
 replica.fetch.wait.max.ms=50
+# Addresses, logins and rights.
 controller.quorum.voters={voters}
 listeners=PLAINTEXT://{me}:{plain},SASL_SSL://{me}:{sasl},SSL://{me}:{mutual},INTERNAL://{me}:9094,CONTROLLER://{me}:9095
 advertised.listeners=PLAINTEXT://{name}:{plain},SASL_SSL://{name}:{sasl},SSL://{name}:{mutual},INTERNAL://{me}:9094
@@ -57,38 +77,18 @@ super.users={";".join(f"User:{user}" for user in layout.KAFKA_SUPER_USERS)}
 
 
 def common_properties(number: int, *, brokers: int, data: Path) -> str:
-    """Returns the part of a broker's configuration that does not depend on its addresses and users."""
-    copies, in_sync = min(3, brokers), min(2, brokers)
+    """Returns the configuration of every test broker, without its addresses and users.
+
+    A setting that differs from Kafka's default can hide a fault, so each one needs a reason.
+    """
     return f"""process.roles=broker,controller
 node.id={number}
 controller.listener.names=CONTROLLER
 log.dirs={data}
-auto.create.topics.enable=false
-default.replication.factor={copies}
-min.insync.replicas={in_sync}
-offsets.topic.replication.factor={copies}
-offsets.topic.num.partitions=5
-transaction.state.log.replication.factor={copies}
-transaction.state.log.min.isr={in_sync}
-transaction.state.log.num.partitions=5
-share.coordinator.state.topic.replication.factor={copies}
-share.coordinator.state.topic.min.isr={in_sync}
-group.initial.rebalance.delay.ms=0
-num.network.threads=2
-num.io.threads=4
-# So that a test which lowers producer.id.expiration.ms need not wait for ten minutes.
-producer.id.expiration.check.interval.ms=500
-# A topic that is due for compaction need not wait for it.
-log.cleaner.backoff.ms=1000
-# The rest shortens the outage after a broker is lost.
-controller.quorum.fetch.timeout.ms=1000
-controller.quorum.election.timeout.ms=500
-broker.session.timeout.ms=3000
-initial.broker.registration.timeout.ms=300000
-broker.heartbeat.interval.ms=500
-request.timeout.ms=3000
-replica.lag.time.max.ms=6000
-controlled.shutdown.max.retries=1
+# By default, these two internal topics need three brokers.
+offsets.topic.replication.factor={min(3, brokers)}
+transaction.state.log.replication.factor={min(3, brokers)}
+transaction.state.log.min.isr={min(2, brokers)}
 """
 
 

@@ -8,6 +8,8 @@ import pytest
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
+from sharedlogkv_replica.log.kafka.security import PLAINTEXT
+from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
 from tests.support.eventually import eventually
 from tests.support.log.contract import LogContract, TransactionContract
 from tests.support.log.fenced_contract import FencedContract
@@ -101,3 +103,15 @@ async def test_a_deleted_topic_is_refused_by_every_call_and_stays_deleted(
     assert await asyncio.to_thread(kafka_cluster.topic_id, site.topic) is None
     reading.cancel()
     await asyncio.gather(reading, return_exceptions=True)
+
+
+@pytest.mark.asyncio
+async def test_a_query_that_is_repeated_does_not_create_a_missing_topic(
+    site: KafkaSite, kafka_cluster: KafkaCluster
+) -> None:
+    await site.delete()
+    queries = TopicQueries(kafka_cluster.bootstrap_servers, site.topic, security=PLAINTEXT, timeout_seconds=30)
+    answers = iter([False, False, True])  # each repetition refreshes the topic's metadata
+    await queries._ask(lambda client: client.describe_cluster(), right="Describe", is_answer=lambda _: next(answers))
+    queries.close()
+    await site.create()  # fails if the topic exists

@@ -53,11 +53,10 @@ class KafkaCluster:
 
     def __init__(self, bootstrap_servers: str) -> None:
         self.bootstrap_servers = bootstrap_servers
+        self._properties = {"bootstrap.servers": bootstrap_servers, "allow.auto.create.topics": False, "log_level": 0}
         # This short timeout leaves time to ask the other brokers if one of them is frozen.
         timeout_ms = int(_METADATA_SECONDS * 1000)
-        self._admin = AdminClient(
-            {"bootstrap.servers": bootstrap_servers, "log_level": 0, "socket.timeout.ms": timeout_ms}
-        )
+        self._admin = AdminClient({**self._properties, "socket.timeout.ms": timeout_ms})
 
     def create_topic(
         self, topic: str, *, config: Mapping[str, str] = COMPACTED, partitions: int = 1, replication_factor: int = 1
@@ -171,9 +170,7 @@ class KafkaCluster:
 
     def produce(self, topic: str, entries: Sequence[Entry]) -> None:
         """Append the entries as another program with an idempotent producer, and wait for the acknowledgements."""
-        producer = Producer(
-            {"bootstrap.servers": self.bootstrap_servers, "enable.idempotence": True, "linger.ms": 0, "log_level": 0}
-        )
+        producer = Producer({**self._properties, "enable.idempotence": True, "linger.ms": 0})
         self._send(producer, topic, entries)
         assert producer.flush(ANSWER_SECONDS) == 0
 
@@ -185,9 +182,7 @@ class KafkaCluster:
 
     def begin_transaction(self, topic: str, entries: Sequence[Entry]) -> Producer:
         """Write the entries in a transaction of another program, and leave it open. Return its producer."""
-        producer = Producer(
-            {"bootstrap.servers": self.bootstrap_servers, "transactional.id": f"test-{uuid.uuid4()}", "log_level": 0}
-        )
+        producer = Producer({**self._properties, "transactional.id": f"test-{uuid.uuid4()}"})
         producer.init_transactions(ANSWER_SECONDS)
         producer.begin_transaction()
         self._send(producer, topic, entries)
@@ -236,7 +231,7 @@ class KafkaCluster:
         partition = TopicPartition(topic, 0)
         committed = IsolationLevel.READ_COMMITTED
         # `list_offsets` asks the cached leader and does not retry. So use a new client, which has no cache.
-        admin = AdminClient({"bootstrap.servers": self.bootstrap_servers, "log_level": 0})
+        admin = AdminClient(self._properties)
         listed = admin.list_offsets({partition: OffsetSpec.latest()}, isolation_level=committed)
         return int(self._answer(listed[partition]).offset)
 

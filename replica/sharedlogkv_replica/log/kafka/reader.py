@@ -51,6 +51,7 @@ logger = logging.getLogger(__name__)
 
 PROPERTIES: Final = {
     "group.id": "sharedlogkv",  # Required by librdkafka, see above.
+    "allow.auto.create.topics": False,  # A lost log must not come back as an empty one.
     "enable.auto.commit": False,
     "enable.auto.offset.store": False,
     "isolation.level": "read_committed",

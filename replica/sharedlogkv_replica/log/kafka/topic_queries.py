@@ -157,6 +157,8 @@ class TopicQueries:
             raise LogUnavailable(f"the Kafka credentials can't be used: {error}") from error
         properties: dict[str, Any] = {
             "bootstrap.servers": self._bootstrap_servers,
+            # An admin client is a producer. By default, its `list_topics` makes the broker create a missing topic.
+            "allow.auto.create.topics": False,
             "log_level": 0,
             # Close a connection without an answer in time. Otherwise a frozen broker would be asked forever.
             "socket.timeout.ms": int(self._attempt_seconds * 1000),
