@@ -30,6 +30,7 @@ from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.config import Config
 from sharedlogkv_replica.core.access_policy import OPEN_POLICY, parse_access_policy
+from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_api.audit import AuditLog
@@ -83,6 +84,7 @@ class App:
             write_timeout_seconds=config.write_timeout_seconds,
             value_limit_bytes=config.value_limit_bytes,
             owner=config.owner,
+            first_offset=Position(config.first_offset),
             leader=_leader_settings(config),
             connect=None if self._peer_endpoint is None else self._peer_endpoint.connector.connect_to,
             shed_at_lag_seconds=config.shed_at_lag_seconds,

@@ -152,6 +152,11 @@ class Config:
     topic_id: str | None = _setting(
         "", _text, "id of the topic; a topic with another id is not served (default: the id found at the start)"
     )
+    first_offset: int = _setting(
+        "0",
+        _number(parse_integer, minimum=0),
+        "offset at which the log is known to begin; the replica warns if it begins later",
+    )
     owner: str = _setting(
         "", str, "owner of the store, for example <cluster>/<namespace>/<name>; a topic of another owner is not written"
     )

@@ -49,6 +49,7 @@ counter applied_records: Records applied to the map.
 counter skipped_records: Records read from the log that are not data of users, such as barriers.
 gauge revision: Revision of the map: the number of the last change.
 gauge position: The next offset to apply.
+gauge log_beginning: The log's first offset. It rises only if records are deleted, not by compaction.
 gauge log_end: The log's end when it was last seen: the offset of the next record.
 gauge lag_records: Number of offsets between the map's position and the log's end.
 gauge lag_seconds: Upper bound of the age of the oldest record not yet applied.
@@ -112,10 +113,11 @@ counter log_write_outages: Times that writing to the log began to fail.
 counter log_read_batches: Batches read from the log.
 counter log_read_records: Records read from the log.
 counter log_undecodable_records: Records skipped because they could not be decoded.
+counter log_deleted_unread_offsets: Offsets skipped because their records were deleted before the replica read them.
 counter log_read_errors: Temporary errors of the Kafka client that reads the log.
 counter log_read_outages: Times that reading the log began to fail.
-counter log_queries: Requests for the log's end or id.
-counter log_query_failures: Failed requests for the log's end or id.
+counter log_queries: Requests for the log's id, offsets or settings.
+counter log_query_failures: Failed requests for the log's id, offsets or settings.
 gauge tls_certificate_expiry_timestamp_seconds{port}: Unix time at which the port's certificate expires.
 gauge tls_certificate_lifetime_seconds{port}: Time from the start to the end of the certificate's validity.
 counter tls_handshake_failures{port,reason}: Accepted connections that did not complete the TLS handshake.
@@ -181,6 +183,7 @@ def _read_replica(replica: Replica, http: HttpCounters) -> dict[str, Value]:
         "watches": len(replica.watches),
         **_select(http, "watch_deliveries", "watches_behind"),
         "applied_records": follower.records,
+        "log_beginning": replica.log_monitor.beginning,
         "log_end": follower.lag.end,
         "lag_records": follower.lag.lag_records,
         "lag_seconds": follower.lag_seconds(time.time_ns() // 1_000_000),

@@ -6,7 +6,7 @@ import pytest
 from confluent_kafka import TopicCollection
 from confluent_kafka.admin import AdminClient, ConfigResource, ResourceType
 
-from sharedlogkv_replica.log.kafka.log import format_topic_id
+from sharedlogkv_replica.log.kafka.topic_settings import format_topic_id
 from tests.support.cluster.kubectl import condition_of
 from tests.support.cluster.load import FRESH, Load
 from tests.support.cluster.store import Store

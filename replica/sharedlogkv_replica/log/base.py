@@ -23,13 +23,13 @@ If only one replica may write, it appends through a `FencedWriter`. A claim of t
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import AsyncGenerator, AsyncIterator, Sequence
-from contextlib import asynccontextmanager
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
+from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from sharedlogkv_replica.core.records import RECORD_OVERHEAD_BYTES, Batch, Entry, Offset, Position
-from sharedlogkv_replica.errors import LogUnavailable, RecordTooLarge, ReplicaError
+from sharedlogkv_replica.core.records import RECORD_OVERHEAD_BYTES, START, Batch, Entry, Offset, Position
+from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
 
@@ -121,13 +121,23 @@ class SharedLog(ABC):
 
         Raises:
             LogUnavailable: the log can't be reached within the configured time. Call again.
-            LogRefused: the log does not exist, is unsuitable (more than one partition, not compacted), or we lack the
-                rights.
+            LogRefused: the log does not exist, is unsuitable (no id, not compacted, several partitions although no
+                id is expected), or we lack the rights.
             LogReplaced: the log has another id than expected, or than the first log that this handle opened.
         """
         async with self._query():
             description = await self._describe()
             self._continuity.bind(description.log_id)
+        return description
+
+    async def describe(self) -> LogDescription:
+        """Return the current properties of the opened log. Unlike `open`, this keeps all claims valid.
+
+        Raises the errors of `open`.
+        """
+        async with self._query():
+            description = await self._describe()
+            self._continuity.check_id(description.log_id)
         return description
 
     @abstractmethod
@@ -147,6 +157,41 @@ class SharedLog(ABC):
                 does.
             LogUnavailable: reading failed for another reason than an outage. Read again.
         """
+
+    async def read_remaining(self, start: Position, *, may_skip: Callable[[], bool]) -> AsyncGenerator[Batch, None]:
+        """Yield the batches of `read`. If the next records were deleted, continue at the log's new beginning.
+
+        `counters.deleted_unread_offsets` counts the skipped offsets. If `may_skip` returns False, nothing is skipped.
+        Raises the errors of `read` and of `beginning`.
+        """
+        position = after_record = start  # a reader that connects again continues at `after_record`
+        while True:
+            try:
+                async with aclosing(self.read(position)) as batches:
+                    async for batch in batches:
+                        position = batch.position
+                        if batch.records:
+                            after_record = Position(batch.records[-1][0] + 1)
+                        yield batch
+                return
+            except LogTruncated:
+                if not may_skip() or (beginning := await self.beginning()) <= after_record:
+                    raise
+            if beginning > position:
+                self.counters.deleted_unread_offsets += beginning - position
+                position = beginning
+                yield Batch([], position, 0)
+            after_record = position
+
+    async def beginning(self) -> Position:
+        """Return the log's first offset. Compaction does not raise it. Raises the errors of `end`."""
+        async with self._query():
+            self._continuity.check_whole()
+            return await self._find_beginning()
+
+    async def count_other_partitions_in_use(self) -> int:
+        """Return the number of partitions beside the log that have records. Raises the errors of `end`."""
+        return 0
 
     async def end(self) -> Position:
         """Return the end of the log: a position above every record that was acknowledged before the call.
@@ -229,6 +274,10 @@ class SharedLog(ABC):
     @abstractmethod
     async def _find_end(self) -> Position:
         """Return the log's end. Raises the errors of `end`, without `LogTruncated`."""
+
+    async def _find_beginning(self) -> Position:
+        """Return the log's first offset. Raises the errors of `end`, without `LogTruncated`."""
+        return START
 
     async def _find_stable_end(self) -> Position:
         """Return the end of what can be read. A log without transactions can be read to its end."""

@@ -38,13 +38,22 @@ class Continuity:
         Raises:
             LogReplaced: another id was expected, or was bound before.
         """
-        if self._expected_id not in (None, log_id):
-            raise LogReplaced(self._describe_replacement(log_id))
+        self.check_id(log_id)
         self._expected_id = log_id
         self._ends.clear()
         self.acknowledged_end = Position(0)
         self._problem = None
         self.generation += 1
+
+    @property
+    def is_bound(self) -> bool:
+        """True if only one id is accepted."""
+        return self._expected_id is not None
+
+    def check_id(self, log_id: str) -> None:
+        """Raise `LogReplaced` if another id is expected, or was bound."""
+        if self._expected_id not in (None, log_id):
+            raise LogReplaced(self._describe_replacement(log_id))
 
     def check_whole(self) -> None:
         """Check that the log has shown no sign of a replacement or of lost records since the last `bind`.

@@ -52,9 +52,10 @@ class LogCounters:
         read_batches: batches handed to the consumer of `read`.
         read_records: records in those batches.
         undecodable_records: records that were skipped because they could not be decoded.
+        deleted_unread_offsets: offsets that were skipped because their records were deleted before they were read.
         read_errors: errors that the reader's client reported and recovered from.
         read_outages: periods in which the reader could reach no broker. Each period counts once, when it starts.
-        queries: calls of `open`, `end` and `identify`.
+        queries: questions about the log's id, offsets or settings.
         query_failures: queries that failed.
     """
 
@@ -73,6 +74,7 @@ class LogCounters:
     read_batches: int = 0
     read_records: int = 0
     undecodable_records: int = 0
+    deleted_unread_offsets: int = 0
     read_errors: int = 0
     read_outages: int = 0
     queries: int = 0

@@ -229,6 +229,10 @@ class FileLog(SharedLog):
         with open_file(self._path, os.O_RDONLY) as file:
             return read_header(file)[0]
 
+    async def _find_beginning(self) -> Position:
+        with open_file(self._path, os.O_RDONLY) as file:
+            return next((Position(stored.first) for stored in BatchCursor().read(file)), START)
+
     async def _find_end(self) -> Position:
         with open_file(self._path, os.O_RDONLY) as file:
             return self._catch_up(file)

@@ -11,14 +11,14 @@ from typing import Any, Final
 from sharedlogkv import __version__
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
-from sharedlogkv_replica.core.completeness import Moment
+from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS, Moment
 from sharedlogkv_replica.core.control_records import Ownership
 from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView
 from sharedlogkv_replica.core.ownership import OwnershipTracker
 from sharedlogkv_replica.core.readiness import Readiness, Reason
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, Offset, Position, Revision
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, START, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
 from sharedlogkv_replica.core.store import NO_LIMIT, Store
 from sharedlogkv_replica.core.transactions import Transaction
@@ -38,6 +38,7 @@ from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.leader import ConnectLeader
 from sharedlogkv_replica.replication.leader_mode import LeaderMode, LeaderSettings, describe_leader
 from sharedlogkv_replica.replication.load_shedding import LoadShedder
+from sharedlogkv_replica.replication.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.write_queue import SINGLE_RECORD_OVERHEAD_BYTES
 
@@ -85,6 +86,7 @@ class Replica:
         value_limit_bytes: size of the largest accepted value: the configured limit, or less if the log accepts less.
         ownership: owner of the log, and whether this replica may write to it.
         follower: keeps the map up to date with the log.
+        log_monitor: notices deleted records, new partitions and new settings of the log.
         load_shedder: refuses reads while the map is too far behind.
         committer: appends all writes of this replica; None if it is read-only.
         barrier_committer: appends barriers; None if it is read-only. In the write mode `Leader` it is a second
@@ -102,6 +104,7 @@ class Replica:
         write_timeout_seconds: float,
         value_limit_bytes: int,
         owner: str = "",
+        first_offset: Position = START,
         leader: LeaderSettings | None = None,
         connect: ConnectLeader | None = None,
         shed_at_lag_seconds: float = 0.0,
@@ -118,6 +121,7 @@ class Replica:
             write_timeout_seconds: longest time from the arrival of a write to its answer.
             value_limit_bytes: size of the largest accepted value.
             owner: owner of the store; see `OwnershipTracker`.
+            first_offset: offset at which the log is known to begin.
             leader: settings for the election; required in the write mode `Leader`, and only there.
             connect: connects to a leader on another replica; None if there are no peers.
             shed_at_lag_seconds: largest lag that the map should have. Reads are refused before the lag gets larger;
@@ -143,6 +147,7 @@ class Replica:
             on_open=self._log_opened,
             now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
         )
+        self.log_monitor = LogMonitor(log, first_offset=first_offset, on_settings=self._use_log_settings)
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
         self.store: Store = self.follower.store
         self.store.max_bytes = max_bytes
@@ -177,12 +182,21 @@ class Replica:
                 )
 
     def _log_opened(self, description: LogDescription) -> None:
+        self._use_log_settings(description)
+        self.log_monitor.log_opened()
+
+    def _use_log_settings(self, description: LogDescription) -> None:
         """Use the log's own limits, so that this replica refuses a value that the broker would refuse."""
         room = max(0, description.batch_limit_bytes - _VALUE_OVERHEAD_BYTES)
         self.value_limit_bytes = min(self._configured_value_limit_bytes, room)
         self.window.window_ms = max(description.compaction_lag_seconds, MIN_WINDOW_SECONDS) * 1000
         if self.committer is not None:
             self.committer.queue.batch_limit_bytes = description.batch_limit_bytes
+        keeps_every_change = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
+        if keeps_every_change and not self.history.has_every_change and self.follower.has_map:
+            if self.follower.completeness.gapless_from > START:  # the history may have merged revisions
+                self.follower.recorder.restart(self.revision)
+            self.history.has_every_change = True
 
     @property
     def _committers(self) -> set[Committer]:
@@ -235,6 +249,7 @@ class Replica:
         """Run all parts until cancelled. An exception is a bug, and must end the process."""
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self.follower.run(), name="follower")
+            tasks.create_task(self.log_monitor.run(), name="log-monitor")
             tasks.create_task(self.load_shedder.run(), name="load-shedder")
             for committer in self._committers:
                 tasks.create_task(committer.run(), name="committer")
@@ -404,13 +419,20 @@ class Replica:
         """Return the maximum age of the oldest record that the map has not applied; 0 if no such record is known."""
         return round(self.follower.lag_seconds(time.time_ns() // 1_000_000) * 1000)
 
+    def warnings(self) -> dict[str, str]:
+        """Return the problems that need manual action: messages by reason, the gravest first."""
+        warnings = self.log_monitor.warnings()
+        for reason, message in self.follower.warnings().items():
+            warnings[reason] = f"{warnings[reason]}; {message}" if reason in warnings else message
+        if self.leader_mode is not None and self.leader_mode.unreachable_warning:
+            warnings["LeaderUnreachable"] = self.leader_mode.unreachable_warning
+        return warnings
+
     def status(self) -> dict[str, object]:
         """Return the `/status` document. Its fields are a contract with the operator."""
         now, now_ms = time.monotonic(), time.time_ns() // 1_000_000
         follower, replay = self.follower, self.follower.replay
-        readiness, warnings = self.readiness, follower.warnings()
-        if self.leader_mode is not None and self.leader_mode.unreachable_warning:
-            warnings["LeaderUnreachable"] = self.leader_mode.unreachable_warning
+        readiness, warnings = self.readiness, self.warnings()
         driver = None if self.leader_mode is None else self.leader_mode.election_driver
         return {
             "name": self.name,

@@ -10,6 +10,8 @@ from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
+from sharedlogkv_replica.replication.log_monitor import LogMonitor
+from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.contract import LogContract, TransactionContract
 from tests.support.log.fenced_contract import FencedContract
@@ -51,8 +53,28 @@ async def test_a_topic_that_drops_records_by_age_is_refused(site: KafkaSite, pol
 async def test_a_topic_with_more_than_one_partition_is_refused(site: KafkaSite) -> None:
     await site.delete()
     await site.create(partitions=2)
-    with pytest.raises(LogRefused, match="2 partitions"):
+    with pytest.raises(LogRefused, match=r"2 partitions.*--topic-id="):
         await site.handle().open()
+
+
+@pytest.mark.asyncio
+async def test_a_known_topic_that_gains_a_partition_stays_usable_and_its_records_are_reported(site: KafkaSite) -> None:
+    running = site.handle()
+    topic_id = (await running.open()).log_id
+    await append(running, *numbered(1))
+    await running.end()  # now its client remembers a topic with one partition
+    await asyncio.to_thread(site.cluster.add_partition, site.topic)
+    await running.open()
+    log = site.handle(expected_id=topic_id)
+    monitor = LogMonitor(running, first_offset=START, on_settings=lambda _: None)
+    await log.open()
+    assert await append(log, *numbered(1)) == 1
+    await asyncio.to_thread(site.cluster.produce, site.topic, numbered(5), partition=1)
+    monitor.log_opened()
+    async with in_background(monitor.run):
+        await eventually(monitor.warnings, timeout_seconds=DEADLINE_SECONDS)
+    assert list(monitor.warnings()) == ["RecordsLeftOut"]
+    assert len(await read_to(log, await log.end())) == 2
 
 
 @pytest.mark.asyncio

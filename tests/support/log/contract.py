@@ -309,6 +309,20 @@ class LogContract:
             await read_to(log, Position(first + 10), start=Position(first + 2))
 
     @pytest.mark.asyncio
+    async def test_a_reader_that_may_skip_deleted_records_continues_at_the_new_beginning(self, site: LogSite) -> None:
+        log = await opened(site)
+        first = await append(log, *numbered(10))
+        assert await log.beginning() == START
+        await site.delete_before(Position(first + 5))
+        assert await log.beginning() == first + 5
+        async with aclosing(log.read_remaining(Position(first + 2), may_skip=lambda: True)) as reading:
+            assert (await anext(reading)).position == first + 5
+            assert (await anext(reading)).records[0] == as_records(first, numbered(10))[5]
+        assert log.counters.deleted_unread_offsets == 3
+        with pytest.raises(LogTruncated):  # the log ends before this position
+            await anext(log.read_remaining(Position(first + 11), may_skip=lambda: True))
+
+    @pytest.mark.asyncio
     async def test_reading_from_the_start_begins_at_the_first_record_that_is_left(self, site: LogSite) -> None:
         log = await opened(site)
         first = await append(log, *numbered(10))

@@ -24,6 +24,7 @@ from confluent_kafka.admin import (
     AlterConfigOpType,
     ConfigEntry,
     ConfigResource,
+    NewPartitions,
     NewTopic,
     OffsetSpec,
     ResourceType,
@@ -31,7 +32,8 @@ from confluent_kafka.admin import (
 
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.log.base import REV_HEADER
-from sharedlogkv_replica.log.kafka.log import KafkaLog, format_topic_id, parse_location
+from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
+from sharedlogkv_replica.log.kafka.topic_settings import format_topic_id
 from tests.support.eventually import eventually
 from tests.support.waiting import wait_until
 
@@ -137,6 +139,11 @@ class KafkaCluster:
         resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=entries)
         self._answer(self._admin.incremental_alter_configs([resource])[resource])
 
+    def add_partition(self, topic: str) -> None:
+        """Give a topic with one partition a second one."""
+        self._answer(self._admin.create_partitions([NewPartitions(topic, 2)])[topic])
+        self._wait(lambda: len(self._admin.list_topics(topic).topics[topic].partitions) == 2, "the new partition")
+
     def configure_broker(self, broker: int, config: Mapping[str, str | None]) -> None:
         """Change settings of a broker. None restores the setting in the broker's own configuration."""
         entries = [
@@ -168,10 +175,10 @@ class KafkaCluster:
         self._wait(deleted, f"the deletion of records of {topic}")
         self.configure_topic(topic, {"cleanup.policy": "compact"})
 
-    def produce(self, topic: str, entries: Sequence[Entry]) -> None:
+    def produce(self, topic: str, entries: Sequence[Entry], *, partition: int = 0) -> None:
         """Append the entries as another program with an idempotent producer, and wait for the acknowledgements."""
         producer = Producer({**self._properties, "enable.idempotence": True, "linger.ms": 0})
-        self._send(producer, topic, entries)
+        self._send(producer, topic, entries, partition)
         assert producer.flush(ANSWER_SECONDS) == 0
 
     def transact(self, topic: str, entries: Sequence[Entry], *, commit: bool) -> None:
@@ -236,12 +243,12 @@ class KafkaCluster:
         return int(self._answer(listed[partition]).offset)
 
     @staticmethod
-    def _send(producer: Producer, topic: str, entries: Sequence[Entry]) -> None:
+    def _send(producer: Producer, topic: str, entries: Sequence[Entry], partition: int = 0) -> None:
         for entry in entries:
             headers: list[tuple[str, str | bytes | None]] = [] if entry.rev is None else [(REV_HEADER, entry.rev)]
             while True:
                 try:
-                    producer.produce(topic, value=entry.value, key=entry.key, partition=0, headers=headers)
+                    producer.produce(topic, value=entry.value, key=entry.key, partition=partition, headers=headers)
                     break
                 except BufferError:  # the producer's queue is full
                     producer.poll(0.1)

@@ -188,6 +188,10 @@ class FaultyLog(MemoryLog):
         self._broker.check_exists()
         return await super()._find_end()
 
+    async def _find_beginning(self) -> Position:
+        self._broker.check_exists()
+        return self._broker.begin
+
     async def _find_stable_end(self) -> Position:
         self._broker.check_exists()
         return self._broker.stable_end

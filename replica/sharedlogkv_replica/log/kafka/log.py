@@ -1,4 +1,4 @@
-"""A shared log in a Kafka topic with one partition; implements `SharedLog`.
+"""A shared log in partition 0 of a Kafka topic; implements `SharedLog`.
 
 It uses three clients, each for the task that it does best:
 
@@ -25,10 +25,9 @@ from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from confluent_kafka import IsolationLevel, Uuid
+from confluent_kafka import IsolationLevel
 
 from sharedlogkv.inputs.addresses import parse_brokers
-from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
 from sharedlogkv_replica.errors import ConfigError, LogRefused, ReplicaError
@@ -36,10 +35,17 @@ from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import Address, BrokerConnection, connect
+from sharedlogkv_replica.log.kafka.protocol import PARTITION, Address, BrokerConnection, connect
 from sharedlogkv_replica.log.kafka.reader import KafkaReader
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries, is_topic_missing
+from sharedlogkv_replica.log.kafka.topic_settings import (
+    check_claimable,
+    check_compacted,
+    format_topic_id,
+    parse_settings,
+    parse_topic_id,
+)
 from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
 
 REQUEST_TIMEOUT_SECONDS: Final = 3.0
@@ -53,7 +59,6 @@ PRODUCE_VERSION_OF_KAFKA_3_7: Final = 10
 """Newest version of the request Produce that Kafka 3.7 supports (KIP-951)."""
 
 _LOCATION: Final = re.compile(r"kafka://(?P<brokers>(?:[^/]|://)+)/(?P<topic>[A-Za-z0-9._-]{1,249})", re.ASCII)
-_URL_ALPHABET: Final = str.maketrans("+/", "-_")
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,14 +105,6 @@ def parse_location(url: str) -> KafkaLocation:
     return KafkaLocation(tuple(Address(broker.host, broker.port) for broker in brokers), match["topic"], protocols)
 
 
-def format_topic_id(topic_id: Uuid | str) -> str:
-    """Return the topic id as Kafka's own tools write it, in base64 for URLs.
-
-    librdkafka writes it with `+` and `/`, which a token must not contain.
-    """
-    return str(topic_id).translate(_URL_ALPHABET)
-
-
 class KafkaLog(SharedLog):
     """One replica's handle on a topic. Create and use it within one event loop.
 
@@ -139,6 +136,7 @@ class KafkaLog(SharedLog):
         self._zone = zone
         self._last_end = Position(0)  # the last answer of the partition's leader
         self._in_sync_brokers: Sequence[Address] = ()  # at the last check of the topic's id
+        self._other_partitions: Sequence[int] = ()
         self._queries = TopicQueries(
             location.bootstrap_servers, location.topic, security=security, timeout_seconds=query_timeout_seconds
         )
@@ -179,24 +177,29 @@ class KafkaLog(SharedLog):
 
     async def _describe(self) -> LogDescription:
         topic = await self._queries.describe()
+        log_id = parse_topic_id(self._topic, topic.topic_id)
+        self._other_partitions = [partition.id for partition in topic.partitions if partition.id != PARTITION]
+        # A store that knows the topic's id has used it with one partition. Adding partitions moves no record.
+        if self._other_partitions and not self._continuity.is_bound:
+            raise LogRefused(
+                f"the topic {self._topic} has {len(topic.partitions)} partitions; a log must have exactly one, since "
+                f"there is no order between partitions; if they were added to the topic of a store, start the replica "
+                f"with --topic-id={log_id} to use only partition 0"
+            )
         config = await self._queries.describe_config()
-        if len(topic.partitions) != 1:
-            raise LogRefused(
-                f"the topic {self._topic} has {len(topic.partitions)} partitions; a log must have exactly one, "
-                "since there is no order between partitions"
-            )
-        if config["cleanup.policy"].strip() != "compact":
-            raise LogRefused(
-                f"the topic {self._topic} has cleanup.policy={config['cleanup.policy']}; it must be `compact` only, "
-                "or Kafka deletes current values of keys"
-            )
-        return LogDescription(
-            format_topic_id(topic.topic_id),
-            int(config["max.message.bytes"]),
-            tombstone_seconds=int(config["delete.retention.ms"]) / 1000,
-            compaction_lag_seconds=int(config["min.compaction.lag.ms"]) / 1000,
-            has_clock=config["message.timestamp.type"] == "LogAppendTime",
-        )
+        check_compacted(self._topic, config)
+        return parse_settings(self._topic, log_id, config)
+
+    async def count_other_partitions_in_use(self) -> int:
+        """See `SharedLog`. Only the partitions that the last `open` or `describe` has found count."""
+        count = 0
+        for partition in self._other_partitions:
+            async with self._query():
+                count += await self._queries.has_records(partition)
+        return count
+
+    async def _find_beginning(self) -> Position:
+        return await self._queries.find_beginning()
 
     async def _find_end(self) -> Position:
         self._last_end = await self._queries.find_end(IsolationLevel.READ_UNCOMMITTED)
@@ -212,11 +215,11 @@ class KafkaLog(SharedLog):
             if is_topic_missing(error):
                 return None
             raise
-        nodes = [node for partition in topic.partitions for node in partition.isr]
+        nodes = [node for partition in topic.partitions if partition.id == PARTITION for node in partition.isr]
         self._in_sync_brokers = [Address(node.host, node.port) for node in nodes if node.host]
         if self._reader is not None:
             self._reader.note_contact()
-        return format_topic_id(topic.topic_id)
+        return parse_topic_id(self._topic, topic.topic_id)
 
     def _explain_timeout(self) -> ReplicaError:
         return self._queries.explain_timeout()
@@ -253,28 +256,13 @@ class KafkaLog(SharedLog):
         )
 
     async def _check_claimable(self, deadline: float) -> None:
-        """Check that the topic is still the opened one, and has the settings that a leader needs.
-
-        - The broker must set the timestamps of batches. It forgets an epoch after a time that it counts by these
-          timestamps. If leaders set them, a leader with a slow clock would remove its own fence.
-        - Compaction must keep batch headers for a while. From a missing header, replicas conclude that a batch was not
-          written.
-        """
+        """Check that the topic is still the opened one, and has the settings that a leader needs."""
         async with self._query(), asyncio.timeout_at(deadline):
             topic = await self._queries.describe()
             config = await self._queries.describe_config()
-        self._continuity.check_writable(format_topic_id(topic.topic_id))
-        if config["message.timestamp.type"] != "LogAppendTime":
-            raise LogRefused(
-                f"the topic {self._topic} has message.timestamp.type={config['message.timestamp.type']}; "
-                "with a leader it must be LogAppendTime, or a leader with a slow clock could not fence earlier leaders"
-            )
-        lag_ms, least_ms = config["min.compaction.lag.ms"], round(MIN_COMPACTION_LAG_SECONDS * 1000)
-        if int(lag_ms) < least_ms:
-            raise LogRefused(
-                f"the topic {self._topic} has min.compaction.lag.ms={lag_ms}; with a leader it must be at least "
-                f"{least_ms}, or replicas could miss the leader's writes"
-            )
+        log_id = parse_topic_id(self._topic, topic.topic_id)
+        self._continuity.check_writable(log_id)
+        check_claimable(self._topic, parse_settings(self._topic, log_id, config))
 
     async def close(self) -> None:
         """See `SharedLog.close`."""

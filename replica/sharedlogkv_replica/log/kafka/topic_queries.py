@@ -65,7 +65,7 @@ class TopicQueries:
             right="Describe",
         )
 
-    async def describe_config(self) -> Mapping[str, str]:
+    async def describe_config(self) -> Mapping[str, str | None]:
         """Return the topic's configuration."""
         resource = ConfigResource(ResourceType.TOPIC, self._topic)
         config = await self._ask(
@@ -80,12 +80,24 @@ class TopicQueries:
         With READ_UNCOMMITTED it is the high watermark, which is above every acknowledged record. With READ_COMMITTED it
         is the last stable offset.
         """
-        partition = TopicPartition(self._topic, PARTITION)
+        return await self._find_offset(PARTITION, OffsetSpec.latest(), isolation_level)
+
+    async def find_beginning(self) -> Position:
+        """Return the first offset of the partition."""
+        return await self._find_offset(PARTITION, OffsetSpec.earliest())
+
+    async def has_records(self, partition: int) -> bool:
+        """Return whether another partition of the topic has records."""
+        end = await self._find_offset(partition, OffsetSpec.latest())
+        return end > 0 and end > await self._find_offset(partition, OffsetSpec.earliest())
+
+    async def _find_offset(
+        self, number: int, spec: OffsetSpec, isolation_level: IsolationLevel = IsolationLevel.READ_UNCOMMITTED
+    ) -> Position:
+        partition = TopicPartition(self._topic, number)
         answer = await self._ask(
             lambda client: client.list_offsets(
-                {partition: OffsetSpec.latest()},
-                isolation_level=isolation_level,
-                request_timeout=self._attempt_seconds,
+                {partition: spec}, isolation_level=isolation_level, request_timeout=self._attempt_seconds
             )[partition],
             right="Describe",
             # If the partition's leader does not answer, librdkafka returns OFFSET_INVALID instead of an error.

@@ -1,35 +1,94 @@
-"""What a Kafka topic's configuration means for its readers."""
+"""What a Kafka topic's id and configuration mean for its readers."""
 
-from collections.abc import Mapping
+from collections.abc import AsyncIterator, Mapping
 from types import SimpleNamespace
 
 import pytest
+import pytest_asyncio
 from confluent_kafka import Uuid
 
+from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.kafka.log import KafkaLocation, KafkaLog
 from sharedlogkv_replica.log.kafka.protocol import Address
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
 
+pytestmark = pytest.mark.asyncio
 
-@pytest.mark.parametrize(("timestamp_type", "has_clock"), [("LogAppendTime", True), ("CreateTime", False)])
-@pytest.mark.asyncio
-async def test_the_timestamps_of_the_log_are_a_clock_only_if_the_brokers_set_them(
-    monkeypatch: pytest.MonkeyPatch, timestamp_type: str, has_clock: bool
-) -> None:
+CONFIG = {
+    "cleanup.policy": "compact",
+    "delete.retention.ms": "86400000",
+    "max.message.bytes": "1048588",
+    "message.timestamp.type": "LogAppendTime",
+    "min.compaction.lag.ms": "600000",
+}
+
+
+@pytest.fixture
+def topic(monkeypatch: pytest.MonkeyPatch) -> SimpleNamespace:
+    """Return the topic as the broker reports it."""
+    topic = SimpleNamespace(topic_id=Uuid(1, 2), partitions=[SimpleNamespace(id=0, isr=[])], config=dict(CONFIG))
+
     async def describe(_: TopicQueries) -> SimpleNamespace:
-        return SimpleNamespace(topic_id=Uuid(1, 2), partitions=[0])
+        return topic
 
     async def describe_config(_: TopicQueries) -> Mapping[str, str]:
-        return {
-            "cleanup.policy": "compact",
-            "delete.retention.ms": "86400000",
-            "max.message.bytes": "1048588",
-            "message.timestamp.type": timestamp_type,
-            "min.compaction.lag.ms": "600000",
-        }
+        return topic.config
 
     monkeypatch.setattr(TopicQueries, "describe", describe)
     monkeypatch.setattr(TopicQueries, "describe_config", describe_config)
+    return topic
+
+
+@pytest_asyncio.fixture
+async def log() -> AsyncIterator[KafkaLog]:
     log = KafkaLog(KafkaLocation([Address("127.0.0.1", 1)], "t"))
-    assert (await log.open()).has_clock == has_clock
+    yield log
     await log.close()
+
+
+async def claim(log: KafkaLog) -> None:
+    await log.fenced_writer().claim(lambda _: [], open_producer_ids=(), timeout_seconds=5)
+
+
+@pytest.mark.parametrize(("timestamp_type", "has_clock"), [("LogAppendTime", True), ("CreateTime", False)])
+async def test_the_timestamps_of_the_log_are_a_clock_only_if_the_brokers_set_them(
+    topic: SimpleNamespace, log: KafkaLog, timestamp_type: str, has_clock: bool
+) -> None:
+    topic.config["message.timestamp.type"] = timestamp_type
+    assert (await log.open()).has_clock == has_clock
+
+
+async def test_a_broker_without_topic_ids_is_refused(topic: SimpleNamespace, log: KafkaLog) -> None:
+    topic.topic_id = Uuid(0, 0)
+    for call in (log.open, log.identify, lambda: claim(log)):
+        with pytest.raises(LogRefused, match="reports no topic id for t"):
+            await call()
+
+
+@pytest.mark.parametrize("value", ["missing", None, "", "-1", "1.5", "ten", "\u00b2"])
+@pytest.mark.parametrize("name", CONFIG)
+async def test_a_setting_that_is_missing_or_unreadable_is_refused_by_name(
+    topic: SimpleNamespace, log: KafkaLog, name: str, value: str | None
+) -> None:
+    await log.open()
+    topic.config[name] = value
+    if value == "missing":
+        del topic.config[name]
+    with pytest.raises(LogRefused, match=name):
+        await log.open()
+    if name != "cleanup.policy":  # a running store keeps its leader
+        with pytest.raises(LogRefused, match=name):
+            await claim(log)
+
+
+async def test_an_empty_partition_beside_the_log_is_not_in_use(
+    monkeypatch: pytest.MonkeyPatch, topic: SimpleNamespace, log: KafkaLog
+) -> None:
+    async def find_offset(*_: object) -> int:
+        return 7  # both the beginning and the end
+
+    monkeypatch.setattr(TopicQueries, "_find_offset", find_offset)
+    await log.open()
+    topic.partitions.append(SimpleNamespace(id=1, isr=[]))
+    await log.describe()
+    assert await log.count_other_partitions_in_use() == 0
