@@ -7,7 +7,7 @@ from typing import Any, Final, NoReturn, TypeVar
 
 from sharedlogkv import __version__
 from sharedlogkv.cli import completion, serve
-from sharedlogkv.cli.text import escape_text
+from sharedlogkv.cli.text import escape_text, unescape_bytes
 from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_word
 
 _T = TypeVar("_T")
@@ -60,10 +60,21 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
     has_common_options = any(getattr(arguments, name) != value for name, value in defaults.items())
     if arguments.command == "serve" and has_common_options:
         parser.error("`serve` takes only --port and --log; the other options are for commands that connect to a store")
+    if getattr(arguments, "escaped", False):
+        _unescape_keys(parser, arguments)
     if arguments.timeout_seconds is None:
         is_probe = arguments.command == "status" and not is_plugin
         arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS
     return arguments
+
+
+def _unescape_keys(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
+    for name in ("key", "prefix", "start", "end"):
+        if isinstance(text := getattr(arguments, name, None), bytes):
+            try:
+                setattr(arguments, name, unescape_bytes(text))
+            except ValueError as error:
+                parser.error(f"--escaped: {error}")
 
 
 def _parse_without_store(words: Sequence[str], defaults: Mapping[str, object]) -> argparse.Namespace | None:
@@ -177,6 +188,12 @@ def _build_common_options(*, is_plugin: bool) -> _Parser:
 
 def _add_key(command: argparse.ArgumentParser) -> None:
     command.add_argument("key", metavar="KEY", type=_parse_key)
+    _add_escaped(command)
+
+
+def _add_escaped(command: argparse.ArgumentParser) -> None:
+    summary = r"keys have the escapes that `ls` prints, such as \x00 for a zero byte"
+    command.add_argument("--escaped", action="store_true", help=summary)
 
 
 def _add_revision(command: argparse.ArgumentParser) -> None:
@@ -191,7 +208,7 @@ def _add_consistency(command: argparse.ArgumentParser) -> None:
 def _add_put(command: argparse.ArgumentParser) -> None:
     command.add_argument("value", metavar="VALUE", nargs="?", type=os.fsencode, help="default: standard input")
     add = command.add_mutually_exclusive_group().add_argument
-    add("--if-version", metavar="VERSION", type=_parse_positive, help="write only if the key has this version")
+    add("--if-version", metavar="VERSION", type=_parse_version, help="write only if the key has this version")
     add("--if-absent", dest="if_version", action="store_const", const=0, help="write only if the key does not exist")
     add = command.add_mutually_exclusive_group().add_argument
     add("--ttl", dest="ttl_seconds", metavar="TTL", type=_parse_ttl, help="delete the key after this time: 90, 1h30m")
@@ -201,7 +218,7 @@ def _add_put(command: argparse.ArgumentParser) -> None:
 def _add_del(command: argparse.ArgumentParser) -> None:
     add = command.add_mutually_exclusive_group().add_argument
     add("--prefix", action="store_true", help="delete all keys that begin with KEY, at one revision")
-    add("--if-version", metavar="VERSION", type=_parse_positive, help="delete only if the key has this version")
+    add("--if-version", metavar="VERSION", type=_parse_version, help="delete only if the key has this version")
 
 
 def _add_ls(command: argparse.ArgumentParser) -> None:
@@ -211,6 +228,7 @@ def _add_ls(command: argparse.ArgumentParser) -> None:
     add("--end", metavar="KEY", type=_parse_key, help="only keys below this key")
     add("--limit", metavar="N", type=_parse_positive, help="at most N keys")
     add("--keys-only", action="store_true", help="leave out the values")
+    _add_escaped(command)
 
 
 def _add_txn(command: argparse.ArgumentParser) -> None:
@@ -223,6 +241,7 @@ def _add_changes(command: argparse.ArgumentParser) -> None:
     add("key", metavar="KEY", nargs="?", type=_parse_key, help="default: all keys")
     add("--prefix", action="store_true", help="all keys that begin with KEY")
     add("--from", dest="after", metavar="REVISION", type=_parse_number, help="begin after this revision")
+    _add_escaped(command)
 
 
 def _add_watch(command: argparse.ArgumentParser) -> None:
@@ -257,6 +276,14 @@ def _parse_number(text: str, *, minimum: int = 0) -> int:
 
 def _parse_positive(text: str) -> int:
     return _parse_number(text, minimum=1)
+
+
+def _parse_version(text: str) -> int:
+    if text.isdecimal() and not int(text):
+        raise argparse.ArgumentTypeError(
+            "the version 0 never matches: read the key again, or use `put --if-absent` for a key that does not exist"
+        )
+    return _parse_positive(text)
 
 
 def _parse_port(text: str) -> int:

@@ -1,6 +1,7 @@
 """Formats text for a terminal: escapes, tables, sizes and durations."""
 
 import itertools
+import re
 import unicodedata
 from collections.abc import Sequence
 from typing import Final
@@ -10,11 +11,27 @@ MISSING: Final = "-"
 
 _GAP: Final = "   "
 _UNDECODABLE: Final = range(0xDC80, 0xDD00)  # `surrogateescape` maps the bytes 0x80 to 0xff here (PEP 383)
+_ESCAPE: Final = re.compile(rb"\\(x[0-9a-fA-F]{2}|u[0-9a-fA-F]{4}|U00(?:0[0-9a-fA-F]|10)[0-9a-fA-F]{4}|[\\nrt])?")
 
 
 def escape_bytes(data: bytes) -> str:
     """Return a key or a value as one line of printable text. Different bytes give different text."""
     return escape_text(data.replace(b"\\", b"\\\\").decode("utf-8", "surrogateescape"))
+
+
+def unescape_bytes(text: bytes) -> bytes:
+    """Return the bytes that `escape_bytes` shows as `text`.
+
+    Raises:
+        ValueError: a backslash begins no escape.
+    """
+
+    def replace(found: re.Match[bytes]) -> bytes:
+        if found[1] is None:
+            raise ValueError(rf"the backslash at position {found.start() + 1} begins no escape; write \\ or \xHH")
+        return found[0].decode("unicode_escape").encode("latin-1" if found[1].startswith(b"x") else "utf-8")
+
+    return _ESCAPE.sub(replace, text)
 
 
 def escape_text(text: str) -> str:

@@ -67,6 +67,8 @@ def _parse_condition(document: object) -> Compare:
     members = _parse_object(document, types)
     if "key" not in members or len(members) < 2:
         raise ValueError("a condition needs key, and at least one of version, exists, value and lease")
+    if members.get("version") == 0:
+        raise ValueError('the version 0 never matches; for a key that does not exist, use "exists": false')
     return Compare(**members)
 
 

@@ -18,12 +18,13 @@ from sharedlogkv.client.errors import (
 )
 from sharedlogkv.client.leases import HeldLease, Lease, Leases, LeaseStatus
 from sharedlogkv.client.mirror import Mirror
-from sharedlogkv.client.model import Change, Consistency, Event, Item, Snapshot, Written
+from sharedlogkv.client.model import NO_VERSION, Change, Consistency, Event, Item, Snapshot, Written
 from sharedlogkv.client.store import Store
 from sharedlogkv.client.transactions import Compare, Delete, Get, Operation, OperationResult, Put, TransactionResult
 from sharedlogkv.client.watch import Watch
 
 __all__ = [
+    "NO_VERSION",
     "Change",
     "Compare",
     "ConditionFailed",

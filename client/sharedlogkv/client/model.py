@@ -7,15 +7,32 @@ Arguments accept both types.
 import base64
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from typing import Any, Literal, TypeAlias
+from typing import Any, Final, Literal, TypeAlias
 
 Consistency: TypeAlias = Literal["eventual", "bounded", "linearizable"]
 Json: TypeAlias = Mapping[str, Any]
 
 
+class _NoVersion(int):
+    """The type of `NO_VERSION`. Copies and pickles are the same object."""
+
+    def __reduce__(self) -> str:
+        return "NO_VERSION"
+
+
+NO_VERSION: Final[int] = _NoVersion(0)
+"""The version of a foreign record that has no revision yet. A condition with this version never holds.
+
+It equals 0, as in the HTTP API. A plain 0 in a condition means that the key does not exist, so compare with `is`.
+"""
+
+
 @dataclass(frozen=True, slots=True)
 class Item:
-    """A key with its value. `version` is the revision that last wrote the key; `lease` is the id of its lease."""
+    """A key with its value.
+
+    `version` is the revision that last wrote the key, or `NO_VERSION`. `lease` is the id of the key's lease.
+    """
 
     key: str
     value: bytes
@@ -103,7 +120,8 @@ def parse_key(document: Json) -> str:
 
 def parse_item(document: Json) -> Item:
     """Parse an item of a list or a transaction, or the event of a put."""
-    return Item(parse_key(document), parse_member(document, "value"), document["version"], document.get("lease"))
+    version = document["version"] or NO_VERSION
+    return Item(parse_key(document), parse_member(document, "value"), version, document.get("lease"))
 
 
 def parse_event(document: Json) -> Event:
@@ -112,7 +130,7 @@ def parse_event(document: Json) -> Event:
     return Event(
         key,
         parse_item(document) if document["type"] == "put" else None,
-        Item(key, parse_member(previous, "value"), previous["version"]) if previous else None,
+        Item(key, parse_member(previous, "value"), previous["version"] or NO_VERSION) if previous else None,
     )
 
 

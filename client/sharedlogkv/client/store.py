@@ -10,7 +10,7 @@ from typing import Final, Self, TypeAlias
 from sharedlogkv.client.errors import HistoryGone, Refused, Unavailable, Unsupported
 from sharedlogkv.client.leases import Leases
 from sharedlogkv.client.mirror import Mirror
-from sharedlogkv.client.model import Consistency, Item, Snapshot, Written, parse_item, to_bytes, to_key
+from sharedlogkv.client.model import NO_VERSION, Consistency, Item, Snapshot, Written, parse_item, to_bytes, to_key
 from sharedlogkv.client.transactions import (
     Compare,
     Operation,
@@ -335,7 +335,7 @@ def _key_path(key: str | bytes) -> str:
 def _build_condition_headers(version: int | None) -> dict[str, str]:
     if version is None:
         return {}
-    return {"If-None-Match": "*"} if version == 0 else {"If-Match": f'"{version}"'}
+    return {"If-None-Match": "*"} if version == 0 and version is not NO_VERSION else {"If-Match": f'"{version}"'}
 
 
 def _build_read_query(consistency: Consistency | None, max_lag_seconds: float | None) -> dict[str, str | int | None]:

@@ -5,12 +5,15 @@ from dataclasses import KW_ONLY, dataclass
 from typing import Any, TypeAlias
 
 from sharedlogkv.client.errors import ResultsLost
-from sharedlogkv.client.model import Item, Json, build_member, parse_item
+from sharedlogkv.client.model import NO_VERSION, Item, Json, build_member, parse_item
 
 
 @dataclass(frozen=True, slots=True)
 class Compare:
-    """A condition on a key. All given fields must match. `version=0` means that the key does not exist."""
+    """A condition on a key. All given fields must match.
+
+    `version=0` means that the key does not exist. With `NO_VERSION`, the condition never holds.
+    """
 
     key: str | bytes
     _: KW_ONLY
@@ -20,7 +23,7 @@ class Compare:
     lease: str | None = None
 
     def __post_init__(self) -> None:
-        if self.version == 0 and self.exists:
+        if self.version == 0 and self.version is not NO_VERSION and self.exists:
             raise ValueError("version=0 means that the key does not exist, which contradicts exists=True")
 
 
@@ -120,6 +123,8 @@ def _build_compare(compare: Compare) -> Json:
         "exists": False if compare.version == 0 else compare.exists,
         "lease": compare.lease,
     }
+    if compare.version is NO_VERSION:
+        members |= {"version": 1, "exists": False}  # A contradiction, because the store refuses the version 0.
     if compare.value is not None:
         members |= build_member("value", compare.value)
     return build_member("key", compare.key) | _without_none(members)

@@ -28,7 +28,7 @@ from sharedlogkv.client.errors import (
     Unavailable,
     build_error,
 )
-from sharedlogkv.client.model import Json, parse_token, to_bytes
+from sharedlogkv.client.model import NO_VERSION, Json, parse_token, to_bytes
 from sharedlogkv.inputs.saved import to_utf8
 
 logger: Final = logging.getLogger("sharedlogkv.client")
@@ -92,8 +92,9 @@ class Answer:
 
     @property
     def version(self) -> int:
-        """The number in the ETag."""
-        return int(self.headers["ETag"].removeprefix("W/").strip('"'))
+        """The version in the ETag. The number in a weak ETag is an offset, which a later revision may equal."""
+        tag = self.headers["ETag"]
+        return NO_VERSION if tag.startswith("W/") else int(tag.strip('"'))
 
     def json(self) -> Json:
         """Parse the body."""

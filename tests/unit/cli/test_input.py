@@ -10,6 +10,7 @@ from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.text import escape_bytes
 from sharedlogkv.cli.transaction_input import Transaction, parse_transaction
 from sharedlogkv.client import Compare, Delete, Get, Put
 from tests.support.replica.cli import DOCUMENT
@@ -49,6 +50,7 @@ def test_an_option_overrides_its_variable_and_the_plugin_ignores_variables() -> 
         ["put", "a", "b", "--ttl", "soon"],
         ["ls", "--timeout", "nan"],
         ["lease"],
+        ["get", "--escaped", r"a\q"],
     ],
 )
 def test_wrong_arguments_end_with_status_2(words: list[str]) -> None:
@@ -113,6 +115,15 @@ def test_endless_input_is_refused(capsys) -> None:
     assert "/dev/zero is larger than 65 MiB" in capsys.readouterr().err
 
 
+@pytest.mark.parametrize("key", [bytes(range(256)), rb"\x00", "\0é\x9b\u202e\U000e0001".encode()])
+def test_a_key_that_is_printed_can_be_passed_with_escaped(key: bytes) -> None:
+    printed = escape_bytes(key)
+    for command in ("get", "put", "del", "watch", "history"):
+        assert parse_arguments([command, "--escaped", printed], URL, is_plugin=False).key == key
+    listing = parse_arguments(["ls", printed, "--start", printed, "--end", printed, "--escaped"], URL, is_plugin=False)
+    assert listing.prefix == listing.start == listing.end == key
+
+
 def test_help_does_not_load_the_client() -> None:
     command = [sys.executable, "-X", "importtime", "-m", "sharedlogkv.cli", "--help"]
     imports = subprocess.run(command, capture_output=True, text=True, check=True).stderr
@@ -145,6 +156,7 @@ def test_a_transaction_has_the_form_of_the_http_api() -> None:
         (b'{"if": [{"key": "a", "exists": true}], "if": []}', "repeats"),
         (b'{"if": [{"key": "a"}]}', r"if\[0\]: a condition needs"),
         (b'{"if": [{"key": "a", "version": true}]}', "version must be a whole number"),
+        (b'{"if": [{"key": "a", "version": 0}]}', "version 0 never matches"),
         (b'{"then": [{"put": "a"}]}', "a put needs a value"),
         (b'{"then": [{"delete": "a", "prefix": "no"}]}', "prefix must be true or false"),
         (b'{"then": [{"delete": "a", "get": "b"}]}', "'get' is not expected"),
