@@ -5,7 +5,8 @@ import itertools
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RESERVED_PREFIX, LogRecord, Offset
+from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LogRecord, Offset
 from sharedlogkv_replica.core.store import Store, Versioned, entry_size, prefix_end
 
 KEYS = st.one_of(
@@ -22,7 +23,7 @@ RECORDS = st.lists(st.tuples(KEYS, VALUES, REVS)).map(
 
 
 def is_user_key(key: bytes | None) -> bool:
-    return key is not None and 0 < len(key) <= KEY_LIMIT_BYTES and not key.startswith(RESERVED_PREFIX)
+    return key is not None and 0 < len(key) <= KEY_LIMIT_BYTES and not is_reserved(key)
 
 
 def is_counted(rev: bytes | None) -> bool:

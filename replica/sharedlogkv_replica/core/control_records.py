@@ -47,6 +47,10 @@ NUMBERING_KEY: Final = b"\x00N"
 OWNERSHIP_KEY: Final = b"\x00S"
 UNREACHABLE_KEY: Final = b"\x00U"
 
+LEADER_VERSION: Final = 2
+"""Version of the rules that a leader follows. A claim without a version has version 1. Such a leader does not know the
+keys of users that begin with a zero byte."""
+
 Term = NewType("Term", int)
 """Number of a leader's term: the offset of its claim. Terms increase along the log, and no two leaders share one."""
 
@@ -71,12 +75,14 @@ class Claim:
         replica: the leader's name.
         address: `host:port` at which peers reach the leader; empty if it has none.
         lease_ms: length of the leader's lease. Each acknowledged batch renews the lease.
+        version: see `LEADER_VERSION`.
     """
 
     producer: ProducerIdentity
     replica: str
     address: str
     lease_ms: int
+    version: int = LEADER_VERSION
 
 
 @dataclass(frozen=True, slots=True)
@@ -310,6 +316,7 @@ def _claim_fields(claim: Claim) -> dict[str, object]:
         "replica": claim.replica,
         "address": claim.address,
         "leaseMs": claim.lease_ms,
+        "version": claim.version,
     }
 
 
@@ -319,6 +326,7 @@ def _decode_claim(fields: Mapping[str, object]) -> Claim:
         replica=str(fields["replica"]),
         address=str(fields["address"]),
         lease_ms=_integer(fields["leaseMs"]),
+        version=_integer(fields.get("version", 1)),
     )
 
 

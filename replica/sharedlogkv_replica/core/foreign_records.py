@@ -17,7 +17,8 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from sharedlogkv_replica.core.control_records import BatchHeader, ControlRecord
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LogRecord, Offset, Revision
+from sharedlogkv_replica.core.keys import is_user_key
+from sharedlogkv_replica.core.records import LogRecord, Offset, Revision
 from sharedlogkv_replica.core.revisions import is_rev
 
 NO_VERSION: Final = Revision(0)
@@ -29,7 +30,7 @@ def find_foreign(records: Iterable[LogRecord], *, leader_offset: Offset) -> list
     return [
         offset > leader_offset and (rev is None or not is_rev(rev))
         for offset, key, _, rev in records
-        if key and key[0] and len(key) <= KEY_LIMIT_BYTES
+        if key is not None and is_user_key(key)
     ]
 
 
@@ -64,7 +65,7 @@ class ForeignRecords:
         for offset, key, value, rev in records:
             if offset <= leader_offset:
                 self.clear()
-            elif not key or not key[0] or len(key) > KEY_LIMIT_BYTES:
+            elif key is None or not is_user_key(key):
                 header = control.get(offset)
                 if isinstance(header, BatchHeader):
                     self._batch_end = offset + 1 + header.records

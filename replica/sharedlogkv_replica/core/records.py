@@ -1,4 +1,4 @@
-"""Records of the log, and the keys that are reserved.
+"""Records of the log.
 
 All layers use these types, so this module imports none of them. The topic stays plain, so that any Kafka tool can read
 it:
@@ -9,7 +9,7 @@ it:
 | value | The user's value, which may be empty. |
 | null value | Deletes the key. |
 | header `slkv-rev` | The number of the change, if a leader wrote the record (`core/revisions.py`). |
-| key that begins with byte 0x00 | Reserved for control records, leases and barriers. |
+| reserved key (`core/keys.py`) | A control record, a lease or a barrier. |
 """
 
 from bisect import bisect_left
@@ -37,6 +37,7 @@ millions of them."""
 
 START: Final = Position(0)
 RESERVED_PREFIX: Final = b"\x00"
+"""The first byte of all reserved keys. Keys of users may begin with it too: see `core/keys.py`."""
 BARRIER_KEY: Final = b"\x00B"
 KEY_LIMIT_BYTES: Final = 4096
 NO_LEASE: Final = LeaseId("")

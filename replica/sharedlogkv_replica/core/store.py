@@ -10,8 +10,9 @@ from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.foreign_records import ForeignRecords
 from sharedlogkv_replica.core.key_index import KeyIndex
+from sharedlogkv_replica.core.keys import LeftOutRecords, is_own_record, is_user_key
 from sharedlogkv_replica.core.leases import LEASE_KEY_PREFIX, Leases
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LogRecord
+from sharedlogkv_replica.core.records import LogRecord
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, lease_of
 
 Versioned: TypeAlias = tuple[bytes, bytes]
@@ -40,6 +41,7 @@ class Store:
             Records of the log are always applied.
         skipped_records: number of applied records without a valid user key. These are barriers, control records, and
             records of other programs with an invalid key.
+        left_out: those of other programs among them, since the map was cleared.
         records_without_rev: number of applied records with a user key and without a valid header `slkv-rev`.
         foreign: the records of other programs that wait for a revision. The follower updates it.
         leases: the leases of clients.
@@ -53,6 +55,7 @@ class Store:
         "foreign",
         "get",
         "leases",
+        "left_out",
         "max_bytes",
         "records_without_rev",
         "skipped_records",
@@ -65,6 +68,7 @@ class Store:
         self.data_bytes = 0
         self.max_bytes = NO_LIMIT
         self.skipped_records = 0
+        self.left_out = LeftOutRecords()
         self.records_without_rev = 0
         self.foreign = ForeignRecords()
         self.leases = Leases()
@@ -84,22 +88,23 @@ class Store:
         return (FOREIGN_REV, found[1]) if found is not None and key in self.foreign.pending else found
 
     def apply(self, records: Iterable[LogRecord], events: list[Event] | None = None) -> list[LogRecord]:
-        """Apply records in log order, and return the records with a reserved key, except for leases.
+        """Apply records in log order, and return the store's own records, except for leases.
 
-        A value puts the key, and a null value deletes it. A record without a valid user key (null, empty, longer than
-        `KEY_LIMIT_BYTES`, or reserved) is only counted. Each other record adds one event to `events`.
-        This is the hot loop of a replay.
+        A value puts the key, and a null value deletes it. A record without a user key (`core/keys.py`) is only counted.
+        Each other record adds one event to `events`. This is the hot loop of a replay.
         """
         data, index, leases = self._map, self._index, self.leases
         grown = skipped = uncounted = 0
         reserved: list[LogRecord] = []
         for record in records:
             offset, key, value, rev = record
-            if not key or not key[0] or len(key) > KEY_LIMIT_BYTES:
+            if key is None or not is_user_key(key):
                 skipped += 1
-                if key and key.startswith(LEASE_KEY_PREFIX):
+                if key is None or not is_own_record(key, value):
+                    self.left_out.add(key)
+                elif key.startswith(LEASE_KEY_PREFIX):
                     leases.apply(key, value)
-                elif key and not key[0]:
+                else:
                     reserved.append(record)
                 continue
             if rev is None or not is_rev(rev):
@@ -159,6 +164,7 @@ class Store:
         self._index = None
         self._is_indexed = False
         self.data_bytes = 0
+        self.left_out = LeftOutRecords()
         self.foreign.clear()
         self.leases.clear()
 

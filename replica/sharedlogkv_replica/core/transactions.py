@@ -184,6 +184,12 @@ def is_read_only(transaction: Transaction) -> bool:
     return all(isinstance(operation, (Get, KeepLeaseAlive, DescribeLease)) for operation in operations)
 
 
+def has_zero_byte_key(transaction: Transaction) -> bool:
+    """Return whether a key or a prefix of `transaction` begins with a zero byte."""
+    parts = (*transaction.conditions, *transaction.then, *transaction.otherwise)
+    return any(isinstance(part, (Condition, Put, Delete, Get)) and part.key.startswith(b"\x00") for part in parts)
+
+
 def check_transaction(transaction: Transaction) -> None:
     """Check the rules that do not depend on the content of the store.
 

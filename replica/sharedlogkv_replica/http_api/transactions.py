@@ -29,7 +29,7 @@ from sharedlogkv_replica.http_api.lease_options import create_lease_id, parse_le
 from sharedlogkv_replica.http_api.messages import NO_STORE, Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.http_api.problems import RequestRefused, problem, refuse_fields
 from sharedlogkv_replica.http_api.transaction_schema import ConditionJson, OperationJson, TransactionJson
-from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, check_key, parse_query
+from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, check_key, check_prefix, parse_query
 from sharedlogkv_replica.http_api.writes import Writes
 
 PATH: Final = "/v1/txn"
@@ -137,7 +137,7 @@ def _parse_operation(document: OperationJson, place: str, request: Request) -> O
     keys = [key for key in (put, delete, get) if key is not None]
     if len(keys) != 1:
         raise _invalid(place, 'an operation needs exactly one of "put", "delete" and "get"')
-    key = keys[0] if document.prefix and not keys[0] else check_key(keys[0])
+    key = check_prefix(keys[0]) if document.prefix else check_key(keys[0])
     value = _parse_bytes(document.value, document.value_base64, place)
     lease, ttl = document.lease, document.ttl
     if put is None:

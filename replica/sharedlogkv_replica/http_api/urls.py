@@ -9,7 +9,8 @@ from typing import Final
 from urllib.parse import unquote_to_bytes
 
 from sharedlogkv.inputs.typed import parse_seconds, parse_word
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RESERVED_PREFIX
+from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
 from sharedlogkv_replica.http_api.problems import RequestRefused
 
 NO_PARAMETERS: Final[frozenset[str]] = frozenset()
@@ -38,9 +39,20 @@ def check_key(key: bytes) -> bytes:
         raise RequestRefused("key-invalid", "the key is empty")
     if len(key) > KEY_LIMIT_BYTES:
         raise RequestRefused("key-invalid", f"the key has {len(key)} bytes; at most {KEY_LIMIT_BYTES} are possible")
-    if key.startswith(RESERVED_PREFIX):
-        raise RequestRefused("key-reserved", "keys that begin with byte 0x00 are the store's own")
+    if is_reserved(key):
+        raise RequestRefused(
+            "key-reserved", "keys of a zero byte, a capital letter and text are the store's own; choose another key"
+        )
     return key
+
+
+def check_prefix(prefix: bytes) -> bytes:
+    """Return `prefix`, which may be empty or reserved. Raises `RequestRefused` if it is longer than every key."""
+    if len(prefix) > KEY_LIMIT_BYTES:
+        raise RequestRefused(
+            "key-invalid", f"the prefix has {len(prefix)} bytes; at most {KEY_LIMIT_BYTES} are possible"
+        )
+    return prefix
 
 
 def split_target(target: bytes) -> tuple[bytes, bytes]:

@@ -59,8 +59,9 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.election import Election
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.ownership import first_revision_after_take_over
-from sharedlogkv_replica.core.records import BARRIER, RESERVED_PREFIX, Entry, Offset, Revision
+from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.errors import (
     Fenced,
@@ -522,7 +523,7 @@ class Committer:
                 self.in_doubt.fail_all("the log was replaced")
                 raise OutcomeUnknown("the log was replaced while the batch was on its way")
         except _APPEND_ERRORS as error:
-            records = sum(not entry.key.startswith(RESERVED_PREFIX) for entry in entries)
+            records = sum(not is_reserved(entry.key) for entry in entries)
             self._process_failure(batch, error, records=records)
             raise
         else:

@@ -35,7 +35,7 @@ from collections.abc import AsyncGenerator, Callable, Sequence
 from typing import Final, Literal
 
 from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness, Moment
-from sharedlogkv_replica.core.control_records import ControlRecord, OffsetNumbering, Ownership
+from sharedlogkv_replica.core.control_records import LEADER_VERSION, Claim, ControlRecord, OffsetNumbering, Ownership
 from sharedlogkv_replica.core.foreign_records import find_foreign
 from sharedlogkv_replica.core.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.ownership import OwnershipTracker
@@ -43,11 +43,13 @@ from sharedlogkv_replica.core.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, records_from
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.store import Event, Store
+from sharedlogkv_replica.core.transactions import Transaction, has_zero_byte_key
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogReplaced,
     LogTruncated,
     LogUnavailable,
+    NoLeader,
     ReplicaError,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
@@ -144,6 +146,7 @@ class Follower:
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None
         self._pinned_id: str | None = None
+        self._leader_version = LEADER_VERSION  # of the newest claim
         self.store = Store()
         self.recorder = HistoryRecorder(self.store)
         self.revisions = RevisionTracker()
@@ -222,8 +225,22 @@ class Follower:
             "DeletionsMayBeMissing": self._replay_time_check.problem,
             "ForeignTransaction": self.open_transaction.reason,
             Reason.COPY_INCOMPLETE.value: self.copy_problem,
+            "RecordsLeftOut": self.store.left_out.problem,
         }
         return {reason: message for reason, message in problems.items() if message}
+
+    def find_leader_problem(self, transaction: Transaction) -> ReplicaError | None:
+        """Return why the newest leader must not get `transaction`; None if it may.
+
+        An earlier release lacks the keys that begin with a zero byte. It would check their conditions wrongly, and
+        confirm deletions without a record.
+        """
+        if self._leader_version >= LEADER_VERSION or not has_zero_byte_key(transaction):
+            return None
+        return NoLeader(
+            "the leader runs an earlier release, which has no keys that begin with a zero byte; nothing was written; "
+            "retry after the rollout"
+        )
 
     def staleness_ms(self) -> int | None:
         """Return the maximum age in milliseconds of an acknowledged write that the map may lack. None if unknown."""
@@ -516,6 +533,8 @@ class Follower:
                 self.ownership.apply(record)
                 if self.has_map:
                     self._check_owner()
+            elif isinstance(record, Claim):
+                self._leader_version = record.version
         self.records += len(batch.records)
         self.lag.observe_applied(batch.position, batch.timestamp_ms)
         self.freshness.observe_applied(batch.position)

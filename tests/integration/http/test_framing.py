@@ -231,7 +231,7 @@ async def test_a_body_is_invited_before_it_is_sent() -> None:
 @pytest.mark.parametrize(
     ("head", "problem"),
     [
-        ("PUT /v1/kv/%00a HTTP/1.1\r\nHost: t\r\nContent-Length: 3", "key-reserved"),
+        ("PUT /v1/kv/%00A HTTP/1.1\r\nHost: t\r\nContent-Length: 3", "key-reserved"),
         ("PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 30000000", "value-too-large"),
         ("PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 3\r\nIf-Match: *", "conditions-unsupported"),
         ("PUT /other HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked", "no-such-path"),

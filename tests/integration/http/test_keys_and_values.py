@@ -65,7 +65,7 @@ async def test_keys_are_bytes_percent_decoded_once(spelled: str, key: bytes) -> 
         ("/v1/kv/", "key-invalid"),
         ("/v1/kv/a%2", "key-invalid"),
         ("/v1/kv/%zz", "key-invalid"),
-        ("/v1/kv/%00", "key-reserved"),
+        ("/v1/kv/%00P12", "key-reserved"),
         ("/v1/kv/%00L", "key-reserved"),
         ("/v1/kv/" + "a" * 4097, "uri-too-long"),
         ("/v1/kv/a#b", "bad-request"),

@@ -135,7 +135,7 @@ CASES: Final = [
     Case("key-invalid", target="/v1/kv/%zz"),
     Case("key-not-found", target="/v1/kv/missing"),
     Case("key-not-found", target="/v1/kv/missing?consistency=linearizable"),
-    Case("key-reserved", "PUT", "/v1/kv/%00a", body=b"1"),
+    Case("key-reserved", "PUT", "/v1/kv/%00A", body=b"1"),
     Case("lease-not-found", "DELETE", "/v1/leases/694d2f0c8a1b3e57", mode=LEADER),
     Case("log-unavailable", "PUT", body=b"1", breaks=failing(Fault.WRITE_REFUSED)),
     Case("log-unavailable", "DELETE", breaks=failing(Fault.WRITE_REFUSED)),

@@ -23,7 +23,7 @@ async def test_every_data_request_gets_503_while_the_replica_is_not_ready() -> N
             assert (reply.problem, reply.header("retry-after")) == ("not-ready", "1")
             assert service.replica.readiness.message in str(reply.json["detail"])
         assert (await service.ask("GET", "/v1/openapi.yaml")).status == 200
-        assert (await service.ask("GET", "/v1/kv/%00")).problem == "key-reserved"
+        assert (await service.ask("GET", "/v1/kv/%00A")).problem == "key-reserved"
 
 
 async def test_a_map_that_is_not_complete_is_not_read() -> None:

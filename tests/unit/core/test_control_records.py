@@ -26,7 +26,8 @@ from sharedlogkv_replica.core.control_records import (
     records_of_claim,
     rules_out_batches,
 )
-from sharedlogkv_replica.core.records import RESERVED_PREFIX, Offset, Revision
+from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import Offset, Revision
 
 CLAIM = Claim(ProducerIdentity(7, 3), "store-abc", "198.18.1.2:8081", 3000)
 
@@ -58,7 +59,7 @@ def test_a_record_comes_back_as_it_was_written(record: ControlRecord) -> None:
 
 
 def test_every_record_has_a_key_that_no_user_can_have() -> None:
-    assert {key[:1] for key in (CLAIM_KEY, BATCH_HEADER_KEY, PRODUCER_KEY_PREFIX, OWNERSHIP_KEY)} == {RESERVED_PREFIX}
+    assert all(map(is_reserved, (CLAIM_KEY, BATCH_HEADER_KEY, PRODUCER_KEY_PREFIX, OWNERSHIP_KEY)))
 
 
 def test_a_claim_can_be_read_by_any_tool() -> None:
@@ -69,6 +70,7 @@ def test_a_claim_can_be_read_by_any_tool() -> None:
         "replica": "store-abc",
         "address": "198.18.1.2:8081",
         "leaseMs": 3000,
+        "version": 2,
     }
 
 

@@ -6,13 +6,15 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from sharedlogkv_replica.core.control_records import CLAIM_KEY
 from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
-from sharedlogkv_replica.errors import LogRefused, LogReplaced
+from sharedlogkv_replica.errors import LogRefused, LogReplaced, NoLeader
 from sharedlogkv_replica.replication import follower
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
+from tests.support.replica.transactions import put
 
 
 @pytest.fixture(autouse=True)
@@ -216,3 +218,18 @@ async def test_a_replaced_log_is_not_served_while_its_reader_closes() -> None:
     closed.set()
     task.cancel()
     await asyncio.wait([task])
+
+
+@pytest.mark.asyncio
+async def test_a_leader_of_an_earlier_release_gets_no_key_that_begins_with_a_zero_byte() -> None:
+    broker, claim = (
+        MemoryBroker(),
+        b'{"kind":"claim","producerId":1,"epoch":1,"replica":"a","address":"","leaseMs":1%b}',
+    )
+    broker.append([Entry(CLAIM_KEY, claim % b"")])
+    async with following(broker) as follower:
+        await ready(follower)
+        assert isinstance(follower.find_leader_problem(put(bytes(8), b"")), NoLeader)
+        assert follower.find_leader_problem(put(b"key", b"")) is None
+        broker.append([Entry(CLAIM_KEY, claim % b',"version":2')])
+        await eventually(lambda: follower.find_leader_problem(put(bytes(8), b"")) is None)

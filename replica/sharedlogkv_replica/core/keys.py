@@ -1,0 +1,84 @@
+r"""The keys that users may have, and the keys that are reserved for the store's own records.
+
+A key is *reserved* if it has a zero byte, a capital letter, and then only ASCII text. All other keys that begin with a
+zero byte belong to users, because common serializers make them:
+
+| serializer | reserved keys |
+|---|---|
+| with a schema registry: a zero byte, and a schema id of four bytes | none, if the schema id is below 2^30 |
+| Long | none below 2^54 |
+| Integer | 324 numbers from 5,245,193 to 5,257,529 |
+
+For Integer, keys of four bytes are not reserved. The exception is `\0P` with a number, which names a producer id.
+Earlier releases accept signs and white space in this number.
+
+A new kind of record must have a key that begins with `EXTENSION_PREFIX`. Replicas that don't know the kind ignore it.
+"""
+
+import re
+from typing import Final
+
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LEASE_ID_DIGITS
+
+EXTENSION_PREFIX: Final = b"\x00Slkv/"
+
+_RESERVED: Final = re.compile(rb"\x00(?:[A-Z](?:[\s!-~]?|[\s!-~]{3,})|P[-+\s0-9]{2})")
+_OWN_KEY: Final = re.compile(rb"\x00(?:[BLNSTU]|E[0-9a-f]{%d})" % LEASE_ID_DIGITS)
+_PRODUCER_KEY: Final = re.compile(rb"\x00P[0-9]+")
+
+
+def is_reserved(key: bytes) -> bool:
+    """Return whether only the store's own records may have this key."""
+    return bool(key) and not key[0] and (_is_letter_key(key) or _RESERVED.fullmatch(key) is not None)
+
+
+def _is_letter_key(key: bytes) -> bool:
+    """Return whether a capital letter ends a key of two bytes. Each batch has such a key, and this check is quick."""
+    return len(key) == 2 and 0x41 <= key[1] <= 0x5A
+
+
+def is_user_key(key: bytes) -> bool:
+    """Return whether the map may have this key. This runs for every record."""
+    return 0 < len(key) <= KEY_LIMIT_BYTES and (key[0] != 0 or not is_reserved(key))
+
+
+def is_own_record(key: bytes, value: bytes | None) -> bool:
+    """Return whether a record with a reserved key has a form that replicas of any release write."""
+    if _OWN_KEY.fullmatch(key):
+        return not value or value.startswith(b"{")
+    if _PRODUCER_KEY.fullmatch(key):
+        return value is None or value.startswith(b'{"producerId":')
+    return key.startswith(EXTENSION_PREFIX)
+
+
+class LeftOutRecords:
+    """Counts the records of other programs that the map leaves out because of their keys."""
+
+    def __init__(self) -> None:
+        self._counts: dict[str, int] = {}  # by kind
+
+    def __len__(self) -> int:
+        return sum(self._counts.values())
+
+    def add(self, key: bytes | None) -> None:
+        """Count a record that has no user key, and is not one of the store's own."""
+        if key is None:
+            kind = "without a key"
+        elif not key:
+            kind = "with an empty key"
+        elif len(key) > KEY_LIMIT_BYTES:
+            kind = f"with a key of more than {KEY_LIMIT_BYTES} bytes"
+        else:
+            kind = "with a reserved key (a zero byte, a capital letter, and text)"
+        self._counts[kind] = self._counts.get(kind, 0) + 1
+
+    @property
+    def problem(self) -> str:
+        """The numbers by kind, and the remedy; empty if no record was left out."""
+        if not self._counts:
+            return ""
+        kinds = ", ".join(f"{count} {kind}" for kind, count in sorted(self._counts.items()))
+        return (
+            f"the store does not serve {len(self)} of the topic's records: {kinds}; have their producer write them "
+            "with other keys"
+        )
