@@ -1,5 +1,6 @@
 """The response to a `GET` of one key: its value as bytes or as JSON, 304, or 404."""
 
+import hashlib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final
@@ -24,6 +25,10 @@ VALUE_TYPE: Final = b"Content-Type: application/octet-stream\r\n"
 
 MISSING_VERSION: Final = Revision(0)
 """Entity tag of a key that does not exist. With it, a long poll waits until the key is created."""
+
+FIRST_WEAK_VERSION: Final = 9 * 10**17
+"""The numbers in weak entity tags begin here, and no revision gets this high. So a client that drops the `W/` still has
+no version that a later write could take."""
 
 _BYTES_TYPES: Final = frozenset({b"*/*", b"application/*", b"application/octet-stream"})
 
@@ -54,18 +59,35 @@ def parse_formats(request: Request, parameters: Mapping[str, bytes]) -> Formats:
     return Formats(json=True, raw=bool(types & _BYTES_TYPES)) if b"application/json" in types else Formats()
 
 
+def weak_version(value: bytes) -> Revision:
+    """Return the number in the weak entity tag of a foreign record: a hash of its value, with 18 digits."""
+    return Revision(FIRST_WEAK_VERSION + int.from_bytes(hashlib.blake2b(value, digest_size=7).digest(), "big"))
+
+
 def is_known_version(request: Request, found: Versioned | None) -> bool:
-    """Return whether `If-None-Match` names the version of a key, by the weak comparison (RFC 9110 section 13.1.2)."""
-    tags = [tag.removeprefix(b"W/") for tag in _known_tags(request)]
+    """Return whether `If-None-Match` names the version of a key, or the weak tag of its value."""
     if found is None:
-        return b'"%d"' % MISSING_VERSION in tags
-    return b"*" in tags or b'"%d"' % revision_of(found[0]) in tags
+        return MISSING_VERSION in _known_versions(request)
+    if _names_version(request, revision_of(found[0])):
+        return True
+    weak_versions = [version for version in _known_versions(request) if version >= FIRST_WEAK_VERSION]
+    return bool(weak_versions) and weak_version(found[1]) in weak_versions
 
 
 def newest_known_version(request: Request) -> Revision:
     """Return the highest version in `If-None-Match`. Weak tags are left out, because they are not revisions."""
     versions = [parse_version(tag) for tag in _known_tags(request)]
-    return max([version for version in versions if version is not None], default=MISSING_VERSION)
+    return max([each for each in versions if each is not None and each < FIRST_WEAK_VERSION], default=MISSING_VERSION)
+
+
+def _names_version(request: Request, version: Revision) -> bool:
+    """Return whether `If-None-Match` matches `version` by the weak comparison (RFC 9110 section 13.1.2)."""
+    return b"*" in _known_tags(request) or version in _known_versions(request)
+
+
+def _known_versions(request: Request) -> list[Revision]:
+    versions = [parse_version(tag.removeprefix(b"W/")) for tag in _known_tags(request)]
+    return [version for version in versions if version is not None]
 
 
 def _known_tags(request: Request) -> list[bytes]:
@@ -76,8 +98,9 @@ def _known_tags(request: Request) -> list[bytes]:
 def render_value(request: Request, found: Versioned, formats: Formats, *, is_foreign: bool, state: bytes) -> Response:
     """Return the response for a key that exists. `state` has the token and the lag."""
     rev, value = found
-    headers = state + etag_header(revision_of(rev), is_weak=is_foreign) + lease_header(lease_of(rev))
-    if request.headers and is_known_version(request, found):
+    version = weak_version(value) if is_foreign else revision_of(rev)
+    headers = state + etag_header(version, is_weak=is_foreign) + lease_header(lease_of(rev))
+    if request.headers and _names_version(request, version):
         return Response(304, FRESHNESS + headers)
     if formats.json:
         document = value if formats.raw else to_utf8(value)  # a client that accepts bytes gets them unchanged

@@ -6,8 +6,10 @@ import pytest
 
 from sharedlogkv_replica.core.access_policy import AccessPolicy
 from sharedlogkv_replica.core.control_records import Resignation, decode_control_record
-from sharedlogkv_replica.core.records import RESERVED_PREFIX, START, Entry, LogRecord, Position
+from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import START, Entry, LogRecord, Position
 from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.http_api.values import weak_version
 from sharedlogkv_replica.replication.leader import PeerReport
 from tests.support.eventually import eventually
 from tests.support.replica.access import OPEN_WITH_ADMIN, bearer
@@ -41,7 +43,7 @@ def records(service: Service) -> Sequence[LogRecord]:
 
 def has_written(service: Service) -> bool:
     """Whether the log has a record of a user's."""
-    return any(key and not key.startswith(RESERVED_PREFIX) for _, key, _, _ in records(service))
+    return any(key and not is_reserved(key) for _, key, _, _ in records(service))
 
 
 def resignations(service: Service) -> list[Resignation]:
@@ -68,7 +70,7 @@ async def test_a_foreign_record_has_a_weak_etag_until_the_key_is_written_again()
         service.replica.committer.queue.batch_limit_bytes = 2_000  # too small for a rewrite
         offset = service.broker.append([Entry(b"a", bytes(2_000))])
         await eventually(lambda: service.replica.position > offset)
-        weak = f'W/"{offset + 1}"'
+        weak = f'W/"{weak_version(bytes(2_000))}"'
         for _ in range(3):  # a repeated GET could take the fast path
             assert version_of(await client.ask("GET", "/v1/kv/a")) == weak
         assert (await client.ask("GET", "/v1/kv")).body.endswith(b'"version":0}]}')

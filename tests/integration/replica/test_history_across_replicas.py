@@ -9,6 +9,7 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.http_api.values import weak_version
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.support.log.kafka import KafkaCluster
 from tests.support.replica.http import Client
@@ -100,7 +101,7 @@ async def test_a_foreign_record_gets_one_event_when_the_leader_rewrites_it(
     event = {"type": "put", "key": "foreign", "value": "1", "version": revision, "previous": None}
     assert await watch.transactions(until=revision) == [{"revision": revision, "events": [event]}]
     past = await (await connect(follower)).ask("GET", f"/v1/kv/foreign?revision={revision - 1}")
-    assert (past.body, past.header("etag")) == (b"1", 'W/"0"')
+    assert (past.body, past.header("etag")) == (b"1", f'W/"{weak_version(b"1")}"')
 
 
 async def test_watches_and_leases_outlast_the_leader(store: LedStore, connect: Connect) -> None:
