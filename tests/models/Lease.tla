@@ -4,24 +4,33 @@ Leases of keys: grant, keepalive, revocation and expiry, while the leader change
 
 In this model, "lease" means a lease of keys. The lease of Election.tla is called "leader lease".
 
-TLC tries every order of events, and checks two promises:
+TLC tries every order of events, and checks three promises:
 
 - A lease never expires early. It lasts for its TTL from the time at which a confirmed grant or keepalive was sent.
 - The transaction that ends a lease deletes the keys that the lease has at this time, and no other keys.
+- A new leader continues from the checkpoint of a lease, unless an old leader may have led since then.
 
 Grants and the ends of leases are in the log. Keepalives are not: they move a deadline in the leader's memory. The leader
 plans all operations in the order of its write queue, and only while no batch is in flight. A *round* is the operations
 that it plans and answers together, with one batch or with none.
 
-Six rules keep the promises:
+A *checkpoint* records the remaining time of a lease in the log. An *old* leader runs an earlier release, which ignores
+checkpoints. Each checkpoint has the *checkpoint epoch* of its leader, and each batch header of a leader that is not old
+names this epoch. Compaction keeps the newest header, but may remove the claims after it.
+
+Ten rules keep the promises:
 
 1. "second-check": a timer only queues an expiry. The planner checks the deadline again.
 2. "late-lookup": the planner looks up the keys of a lease when it plans the expiry, because keys move between leases.
 3. "overlay": a keepalive fails if the same round has ended the lease.
 4. "leader-lease": a round without a batch is confirmed only if the leader lease holds after the planning. Otherwise the
    answers wait for the acknowledgement of a batch.
-5. "full-ttl": a new leader gives each lease its full TTL.
+5. "full-ttl": a new leader gives each lease its full TTL, unless the lease has a checkpoint of its epoch.
 6. "wait": a new leader counts this TTL from when it leads, which is after the end of all earlier leader leases.
+7. "resume": a new leader continues the epoch of the newest header, and uses the checkpoints of this epoch.
+8. "removal": a keepalive removes the checkpoint of its lease, so its answer waits for a batch.
+9. "old-claim": a new leader begins a new epoch if an old leader has claimed since the newest header.
+10. "gap": it also begins a new epoch if compaction may have hidden such a claim.
 
 The constant `Without` switches off the rule with this name. TLC must then find a broken promise.
 
@@ -29,11 +38,12 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 | action                 | code |
 |------------------------|------|
-| Claim, BecomeLeader, StepDown | core/election.py, core/leases.py `restart_timers` |
-| PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry | core/batch_planner.py |
+| Claim, BecomeLeader, StepDown | core/election.py, core/lease_timers.py, core/checkpoint_epoch.py |
+| PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry, PlanCheckpoint | core/batch_planner.py |
 | QueueExpiry            | replication/lease_expiry.py |
 | ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/write_queue.py `_plan`, replication/committer.py `_send` |
 | ReachLog               | Kafka appends a batch |
+| Compact                | Kafka compacts the topic |
 
 Left out:
 
@@ -52,15 +62,17 @@ CONSTANTS
     TTL,          \* of every lease, in ticks
     LeaderLease,  \* length of a leader lease, in ticks
     MaxClaims,    \* number of claims in a run
+    Releases,     \* of the leaders: a subset of {"old", "new"}
     Without       \* name of the rule that is switched off, or "nothing"
 
 VARIABLES
     store,        \* the state after all batches in the log
     epoch,        \* producer epoch of the newest claim
+    header,       \* the newest checkpoint epoch in a batch header, and what has followed this header
     replicas,     \* state of each replica
     promised      \* for each lease, the ticks for which its client may still rely on it
 
-variables == <<store, epoch, replicas, promised>>
+variables == <<store, epoch, header, replicas, promised>>
 
 Max(a, b) == IF a > b THEN a ELSE b
 Has(rule) == Without # rule
@@ -69,18 +81,25 @@ Has(rule) == Without # rule
 NoTimes == [l \in Leases |-> 0]
 CountDown(times) == [l \in Leases |-> Max(0, times[l] - 1)]
 
+NoCheckpoint == [left |-> 0, epoch |-> 0]
+NoHeader == [epoch |-> 0, next |-> "nothing"]  \* or "old claim", or "gap"
+
 EmptyStore == [
+    checkpoints |-> [l \in Leases |-> NoCheckpoint],
     leases  |-> [l \in Leases |-> "unused"],  \* then "live", and at last "expired" or "revoked"
     keys    |-> {},                           \* the keys that exist
     leaseOf |-> [k \in Keys |-> {}]           \* the lease of the key's last put, as a set; kept after a deletion
 ]
 IsLive(state, l) == state.leases[l] = "live"
 KeysOf(state, l) == {k \in state.keys : state.leaseOf[k] = {l}}
-EndLease(state, l, reason, keys) == [state EXCEPT !.leases[l] = reason, !.keys = @ \ keys]
+EndLease(state, l, reason, keys) ==
+    [state EXCEPT !.leases[l] = reason, !.keys = @ \ keys, !.checkpoints[l] = NoCheckpoint]
 
 Follower == [
     state       |-> "FOLLOWING",  \* then "CLAIMED" and "LEADING"; a deposed leader is "LEADING" until it notices
     epoch       |-> 0,            \* producer epoch of its claim
+    isOld       |-> FALSE,
+    checkpointEpoch |-> 0,
     leaderLease |-> 0,
     map         |-> EmptyStore,   \* the state after its last acknowledged batch
     deadlines   |-> NoTimes,      \* of the leases
@@ -94,11 +113,12 @@ Follower == [
 Init ==
     /\ store = EmptyStore
     /\ epoch = 0
+    /\ header = NoHeader
     /\ replicas = [r \in Replicas |-> Follower]
     /\ promised = NoTimes
 
 Become(r, next) == replicas' = [replicas EXCEPT ![r] = next]
-ChangeOnly(r, next) == Become(r, next) /\ UNCHANGED <<store, epoch, promised>>
+ChangeOnly(r, next) == Become(r, next) /\ UNCHANGED <<store, epoch, header, promised>>
 
 -----------------------------------------------------------------------------
 (* The election *)
@@ -107,20 +127,41 @@ Claim(r) ==
     /\ replicas[r].state = "FOLLOWING"
     /\ epoch < MaxClaims
     /\ epoch' = epoch + 1
-    /\ Become(r, [Follower EXCEPT !.state = "CLAIMED", !.epoch = epoch'])
+    /\ \E release \in Releases :
+           /\ Become(r, [Follower EXCEPT !.state = "CLAIMED", !.epoch = epoch', !.isOld = (release = "old")])
+           /\ header' = IF release = "old" /\ header # NoHeader THEN [header EXCEPT !.next = "old claim"] ELSE header
     /\ UNCHANGED <<store, promised>>
 
 MayUseLeaderLease(other) == other.leaderLease > 0 \/ (other.batch = "in log" /\ other.batchLease > 0)
 
+(* A later claim replaces the old one. A gap without an old claim in it only makes leases end later. *)
+Compact ==
+    /\ header.next = "old claim"
+    /\ header' = [header EXCEPT !.next = "gap"]
+    /\ UNCHANGED <<store, epoch, replicas, promised>>
+
+ContinuesEpoch ==
+    /\ header # NoHeader /\ Has("resume")           \* rule 7
+    /\ Has("old-claim") => header.next # "old claim"  \* rule 9
+    /\ Has("gap") => header.next # "gap"              \* rule 10
+
+FirstDeadline(l, checkpointEpoch) ==
+    LET checkpoint == store.checkpoints[l] IN
+    IF checkpoint # NoCheckpoint /\ checkpoint.epoch = checkpointEpoch THEN checkpoint.left
+    ELSE IF IsLive(store, l) /\ Has("full-ttl") THEN TTL ELSE 0  \* rule 5
+
 BecomeLeader(r) ==
-    LET me == replicas[r] IN
+    LET me == replicas[r]
+        checkpointEpoch == IF me.isOld THEN 0 ELSE IF ContinuesEpoch THEN header.epoch ELSE me.epoch
+    IN
     /\ me.state = "CLAIMED" /\ me.epoch = epoch
     /\ Has("wait") => \A other \in Replicas : ~MayUseLeaderLease(replicas[other])  \* rule 6
     /\ ChangeOnly(r, [me EXCEPT
            !.state = "LEADING",
            !.map = store,
            !.planned = store,
-           !.deadlines = [l \in Leases |-> IF IsLive(store, l) /\ Has("full-ttl") THEN TTL ELSE 0]])  \* rule 5
+           !.checkpointEpoch = checkpointEpoch,
+           !.deadlines = [l \in Leases |-> FirstDeadline(l, checkpointEpoch)]])
 
 (* The replica crashes, resigns, notices a newer claim, or loses the answer to a batch that may be in the log. *)
 StepDown(r) == replicas[r].state # "FOLLOWING" /\ ChangeOnly(r, Follower)
@@ -129,7 +170,10 @@ StepDown(r) == replicas[r].state # "FOLLOWING" /\ ChangeOnly(r, Follower)
 (* The planner. Time may pass between its steps, because the process may be suspended. *)
 
 MayPlan(me) == me.state = "LEADING" /\ me.batch = "none"
-Renew(me, l) == [me EXCEPT !.deadlines[l] = TTL, !.answers[l] = TTL]
+Renew(me, l) == [me EXCEPT
+    !.deadlines[l] = TTL,
+    !.answers[l] = TTL,
+    !.planned.checkpoints[l] = IF me.isOld \/ ~Has("removal") THEN @ ELSE NoCheckpoint]  \* rule 8
 
 PlanGrant(r, l) ==
     LET me == replicas[r] IN
@@ -151,6 +195,12 @@ PlanRevocation(r, l) ==
     LET me == replicas[r] IN
     /\ MayPlan(me) /\ IsLive(me.planned, l)
     /\ ChangeOnly(r, [me EXCEPT !.planned = EndLease(@, l, "revoked", KeysOf(@, l))])
+
+(* The code decides by timers when a checkpoint is due. Here it may be at any time. *)
+PlanCheckpoint(r, l) ==
+    LET me == replicas[r] IN
+    /\ MayPlan(me) /\ ~me.isOld /\ IsLive(me.planned, l) /\ me.deadlines[l] \in 1..(TTL - 1)
+    /\ ChangeOnly(r, [me EXCEPT !.planned.checkpoints[l] = [left |-> me.deadlines[l], epoch |-> me.checkpointEpoch]])
 
 (* The timer also runs while a batch is in flight. *)
 QueueExpiry(r, l) ==
@@ -179,7 +229,7 @@ EndRound(me) == [me EXCEPT !.planned = me.map, !.answers = NoTimes, !.batch = "n
 Confirm(r, next) ==
     /\ promised' = [l \in Leases |-> Max(promised[l], next.answers[l])]
     /\ Become(r, EndRound(next))
-    /\ UNCHANGED <<store, epoch>>
+    /\ UNCHANGED <<store, epoch, header>>
 
 ConfirmAtOnce(r) ==
     LET me == replicas[r] IN
@@ -187,7 +237,7 @@ ConfirmAtOnce(r) ==
     /\ Has("leader-lease") => me.leaderLease > 0  \* rule 4
     /\ Confirm(r, me)
 
-(* A batch without changes is a heartbeat. *)
+(* A batch without changes is a heartbeat. Its header names the checkpoint epoch if there is any checkpoint. *)
 SendBatch(r) ==
     LET me == replicas[r] IN
     MayPlan(me) /\ ChangeOnly(r, [me EXCEPT !.batch = "sent", !.batchLease = LeaderLease])
@@ -196,6 +246,8 @@ ReachLog(r) ==
     LET me == replicas[r] IN
     /\ me.batch = "sent" /\ me.epoch = epoch
     /\ store' = me.planned
+    /\ header' = IF me.isOld \/ \A l \in Leases : store'.checkpoints[l] = NoCheckpoint THEN header
+                 ELSE [epoch |-> me.checkpointEpoch, next |-> "nothing"]
     /\ Become(r, [me EXCEPT !.batch = "in log"])
     /\ UNCHANGED <<epoch, promised>>
 
@@ -215,14 +267,15 @@ Tick ==
            !.deadlines = CountDown(@),
            !.answers = CountDown(@)]]
     /\ promised' = CountDown(promised)
-    /\ UNCHANGED <<store, epoch>>
+    /\ UNCHANGED <<store, epoch, header>>
 
 Next ==
-    \/ Tick
+    \/ Tick \/ Compact
     \/ \E r \in Replicas :
            \/ Claim(r) \/ BecomeLeader(r) \/ StepDown(r)
            \/ \E l \in Leases :
-                  PlanGrant(r, l) \/ PlanKeepalive(r, l) \/ PlanPut(r, l) \/ PlanRevocation(r, l) \/ QueueExpiry(r, l)
+                  \/ PlanGrant(r, l) \/ PlanKeepalive(r, l) \/ PlanPut(r, l) \/ PlanRevocation(r, l)
+                  \/ QueueExpiry(r, l) \/ PlanCheckpoint(r, l)
            \/ \E expiry \in replicas[r].expiries : PlanExpiry(r, expiry)
            \/ ConfirmAtOnce(r) \/ SendBatch(r) \/ ReachLog(r) \/ Acknowledge(r) \/ FailBatch(r)
 
@@ -237,4 +290,12 @@ Symmetry == Permutations(Replicas) \cup Permutations(Leases)
 NoLeaseExpiresEarly == \A l \in Leases : promised[l] > 0 => store.leases[l] \in {"live", "revoked"}
 
 KeysGoWithTheirLease == \A k \in Keys : k \in store.keys <=> \E l \in store.leaseOf[k] : IsLive(store, l)
+
+(* Without old leaders, no change of the leader gives a lease more time than its checkpoint has left. *)
+LeasesOutlastNoCheckpoint == [][
+    \A r \in Replicas, l \in Leases :
+        (/\ replicas[r].state = "CLAIMED" /\ replicas'[r].state = "LEADING"
+         /\ Releases = {"new"} /\ store.checkpoints[l] # NoCheckpoint)
+        => replicas'[r].deadlines[l] <= store.checkpoints[l].left
+]_variables
 =============================================================================
