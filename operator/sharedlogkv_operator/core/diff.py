@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.adoption import is_owned, names_store
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.manifests import Manifest, add_metadata, compute_digest
 from sharedlogkv_operator.core.resource import Identity
@@ -78,18 +79,9 @@ def find_foreign_child(identity: Identity, children: Sequence[Child]) -> Foreign
         if child.wanted is None or child.live is None or is_owned(child.live, identity):
             continue
         metadata = get_object(child.live, "metadata")
-        is_leftover = any(
-            (owner.get("apiVersion"), owner.get("kind"), owner.get("name"))
-            == (constants.API_VERSION, constants.KIND, identity.name)
-            for owner in get_objects(metadata, "ownerReferences")
-        )
+        is_leftover = any(names_store(owner, identity) for owner in get_objects(metadata, "ownerReferences"))
         return ForeignChild(child.kind, str(metadata["name"]), _describe_owner(metadata), is_leftover)
     return None
-
-
-def is_owned(live: JsonObject, identity: Identity) -> bool:
-    """Return True if the object has an owner reference to this store."""
-    return any(owner.get("uid") == identity.uid for owner in get_objects(live, "metadata", "ownerReferences"))
 
 
 def is_outdated(identity: Identity, child: Child) -> bool:
@@ -151,5 +143,5 @@ def _describe_owner(metadata: JsonObject) -> str:
             return f"{owner.get('kind')} {owner.get('name')}"
     manager = get_object(metadata, "labels").get("app.kubernetes.io/managed-by")
     if manager == constants.FIELD_MANAGER:  # the store was deleted with --cascade=orphan
-        return "a SharedLogKV that no longer exists"
+        return "a former SharedLogKV"
     return str(manager) if manager else "somebody else"

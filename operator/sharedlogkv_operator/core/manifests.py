@@ -179,6 +179,18 @@ def build_labels(identity: Identity) -> dict[str, str]:
     }
 
 
+def build_owner_reference(identity: Identity) -> Manifest:
+    """Return the reference that makes the store the controller of a child."""
+    return {
+        "apiVersion": constants.API_VERSION,
+        "kind": constants.KIND,
+        "name": identity.name,
+        "uid": identity.uid,
+        "controller": True,
+        "blockOwnerDeletion": True,
+    }
+
+
 def build_selector(identity: Identity) -> dict[str, str]:
     """Return the labels that select the store's pods. Never change them: a Deployment's selector is immutable."""
     return {COMPONENT_LABEL: "replica", constants.STORE_LABEL: identity.name}
@@ -227,16 +239,7 @@ def _build_object(identity: Identity, *, api_version: str, kind: str, name: str,
             "name": name,
             "namespace": identity.namespace,
             "labels": build_labels(identity),
-            "ownerReferences": [
-                {
-                    "apiVersion": constants.API_VERSION,
-                    "kind": constants.KIND,
-                    "name": identity.name,
-                    "uid": identity.uid,
-                    "controller": True,
-                    "blockOwnerDeletion": True,
-                }
-            ],
+            "ownerReferences": [build_owner_reference(identity)],
         },
         **content,
     }

@@ -28,6 +28,7 @@ from sharedlogkv_operator.core.access_file import (
     parse_issuer,
     parse_token,
 )
+from sharedlogkv_operator.core.adoption import build_adoption_patch, is_orphan, is_owned
 from sharedlogkv_operator.core.conditions import format_time
 from sharedlogkv_operator.core.constants import (
     ACCESS_ENTRY,
@@ -37,7 +38,6 @@ from sharedlogkv_operator.core.constants import (
     MONITOR_TOKEN_ENTRY,
     PEER_SECRET_ENTRY,
 )
-from sharedlogkv_operator.core.diff import is_owned
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import Manifest, build_endpoint, build_labels, build_secret, compute_digest
 from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole, User
@@ -86,6 +86,18 @@ class StoreSecrets:
     def obsolete_names(self) -> list[str]:
         """The names of the users' Secrets that the store still owns, although no user gets them any more."""
         return sorted(self._find_user_secrets().difference(self._select_users()))
+
+    def is_foreign(self, name: str) -> bool:
+        """Return True if the Secret exists, and the store neither owns nor adopts it."""
+        secret = self.live.get(name)
+        return secret is not None and not is_owned(secret, self.resource.identity) and not self._may_adopt(name)
+
+    def plan_adoption(self, name: str) -> JsonObject | None:
+        """Return the merge patch that adopts a restored Secret, or None."""
+        secret = self.live.get(name)
+        if secret is None or not self._may_adopt(name):
+            return None
+        return build_adoption_patch("Secret", secret, self.resource.identity)
 
     def plan_write(self, name: str) -> Manifest | None:
         """Return the next version of a Secret in `names`, or None if it is up to date."""
@@ -169,11 +181,11 @@ class StoreSecrets:
         """Return True if the Secret already belongs to the user, or if nothing else uses its name."""
         if self._read_owned(name).get(USER_ENTRY) == user.name.encode():
             return True
-        identity, spec, live = self.resource.identity, self.resource.spec, self.live[name]
+        identity, spec = self.resource.identity, self.resource.spec
         reserved = {*identity.secret_names, *spec.tls.secret_names, *spec.kafka.secret_names}
         reserved |= {source.name for each in spec.access.users for source in each.token_secret_refs}
         reserved |= {other.secret_name for other in spec.access.users if other is not user and other.secret_name}
-        return name not in reserved and (live is None or is_owned(live, identity))
+        return name not in reserved and not self.is_foreign(name)
 
     def _find_token(self, user: User) -> bytes | None:
         """Return the stored token in a user's Secret. A token never passes from one user to another."""
@@ -267,7 +279,18 @@ class StoreSecrets:
         return self._read_owned(self.resource.identity.name_secret(role))
 
     def _read_owned(self, name: str) -> Entries:
-        return _parse_own_entries(self.live.get(name), self.resource.identity)
+        return {} if self.is_foreign(name) else parse_entries(self.live.get(name))
+
+    def _may_adopt(self, name: str) -> bool:
+        """Return True for a restored Secret. A user's copy of a Secret has the same labels, but another name."""
+        identity, secret = self.resource.identity, self.live.get(name)
+        if secret is None or not is_orphan(secret, identity):
+            return False
+        if name in identity.secret_names:
+            return True
+        recorded = list_user_secrets(identity, self.live.get(identity.name_secret(SecretRole.OPERATOR)) or {})
+        is_wanted = any(user.secret_name == name for user in self.resource.spec.access.users)
+        return USER_ENTRY in get_object(secret, "data") and (is_wanted or name in recorded)
 
 
 def list_user_secrets(identity: Identity, operator_secret: JsonObject) -> list[str]:
@@ -309,7 +332,8 @@ def parse_entries(secret: JsonObject | None) -> Entries:
 
 
 def _parse_own_entries(secret: JsonObject | None, identity: Identity) -> Entries:
-    return parse_entries(secret) if secret is not None and is_owned(secret, identity) else {}
+    is_own = secret is not None and (is_owned(secret, identity) or is_orphan(secret, identity))
+    return parse_entries(secret) if is_own else {}
 
 
 def _list_dns_names(resource: Resource) -> list[str]:

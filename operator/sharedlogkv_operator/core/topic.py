@@ -21,6 +21,7 @@ from typing import Final
 from msgspec import structs
 
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.adoption import is_own_deployment, names_topic
 from sharedlogkv_operator.core.json_fields import JsonObject, get_objects
 from sharedlogkv_operator.core.pods import read_template_variables
 from sharedlogkv_operator.core.reasons import Reason
@@ -142,14 +143,14 @@ class Difference:
 def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding | None:
     """Return the binding in the Deployment of a resource that has lost its status; None if it has no binding.
 
-    A Deployment without an owner counts too, because restore tools drop owner references. The Deployment does not
-    record the topic's origin, so the topic counts as adopted and is never deleted.
+    A restored Deployment counts too. The Deployment does not record the topic's origin, so the topic counts as adopted
+    and is never deleted.
     """
-    owners, variables = get_objects(deployment, "metadata", "ownerReferences"), read_template_variables(deployment)
-    if owners and all(owner["uid"] != resource.identity.uid for owner in owners):
+    name, topic_id = resource.spec.topic.name, read_template_variables(deployment).get(constants.ENV_TOPIC_ID)
+    is_ownerless = not get_objects(deployment, "metadata", "ownerReferences")
+    if topic_id is None or not names_topic(deployment, name):
         return None
-    name, topic_id = resource.spec.topic.name, variables.get(constants.ENV_TOPIC_ID)
-    if topic_id is None or not variables.get(constants.ENV_LOG, "").endswith(f"/{name}"):
+    if not is_ownerless and not is_own_deployment(deployment, resource):
         return None
     return TopicBinding(name, topic_id, TopicOrigin.ADOPTED)
 

@@ -17,12 +17,12 @@ from typing import Final
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.adoption import is_owned
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Rule
 from sharedlogkv_operator.core.autoscaler.observation import Observation, PodObservation
 from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS, decide
 from sharedlogkv_operator.core.autoscaler.state import State, load_state
 from sharedlogkv_operator.core.conditions import Event
-from sharedlogkv_operator.core.diff import is_owned
 from sharedlogkv_operator.core.errors import KubeRefused, OperatorError, ReplicaUnreachable
 from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.json_fields import JsonObject

@@ -25,7 +25,7 @@ from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole
 from sharedlogkv_operator.core.store_secrets import StoreSecrets, list_user_secrets
 from sharedlogkv_operator.logs import log
-from sharedlogkv_operator.reconcile.children import describe_conflict
+from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 
 TOKEN_BYTES: Final = 32
@@ -79,10 +79,8 @@ class AccessStep:
                 # A stale cache could bring back a revoked token, so no write may depend on it.
                 secrets, problem = await self._write(await self._read(resource, fresh=True))
             is_delivering = await self._annotate_pods(resource.identity, secrets.mounted_version)
-        except KubeRefused as error:
-            return AccessResult(Finding(Reason.CHILD_REFUSED, str(error)))
-        except KubeUnavailable as error:
-            return AccessResult(Finding(Reason.KUBE_UNAVAILABLE, str(error)))
+        except (KubeRefused, KubeUnavailable) as error:
+            return AccessResult(describe_failure(error))
         return AccessResult(problem, _describe_unusable(secrets), is_waiting=is_delivering or secrets.is_rotating)
 
     async def plan(self, resource: Resource) -> tuple[list[str], Finding | None]:
@@ -95,6 +93,8 @@ class AccessStep:
         for name in secrets.names:
             if conflict := _find_conflict(secrets, name):
                 lines.append(conflict.message)
+            elif secrets.plan_adoption(name):
+                lines.append(f"adopt Secret {name}")
             elif secrets.plan_write(name):
                 lines.append(f"{'change' if secrets.live[name] else 'create'} Secret {name}")
         lines += (f"delete Secret {name}" for name in secrets.obsolete_names)
@@ -106,7 +106,7 @@ class AccessStep:
         uid = secrets.resource.identity.uid
         if self._up_to_date.get(uid) == secrets.input_version and not secrets.is_rotating:
             return False
-        if secrets.obsolete_names or any(map(secrets.plan_write, secrets.names)):
+        if secrets.obsolete_names or any(_is_outdated(secrets, name) for name in secrets.names):
             return True
         self._up_to_date[uid] = secrets.input_version
         return False
@@ -153,32 +153,45 @@ class AccessStep:
         return self._issuer
 
     async def _write(self, secrets: StoreSecrets) -> tuple[StoreSecrets, Finding | None]:
-        """Return the stored Secrets and the first problem. A foreign or refused Secret does not stop the others."""
-        identity, problem = secrets.resource.identity, None
+        """Return the stored Secrets and the first problem. A problem with one Secret does not stop the others."""
+        problems: list[Finding] = []
         for name in secrets.names:
             if conflict := _find_conflict(secrets, name):
-                problem = problem or conflict
-            elif manifest := secrets.plan_write(name):
+                problems.append(conflict)
+                continue
+            for write in (self._adopt, self._write_entries):
                 try:
-                    written = await self._kube.write_secret(manifest, replaces=secrets.live[name])
-                except KubeRefused as error:
-                    problem = problem or Finding(Reason.CHILD_REFUSED, f"the Secret {name} can't be written: {error}")
-                else:
-                    log.info("a Secret was written", resource=identity.key, secret=name)
-                    secrets = replace(secrets, live={**secrets.live, name: written})
-        return secrets, await self._delete_obsolete(secrets) or problem
-
-    async def _delete_obsolete(self, secrets: StoreSecrets) -> Finding | None:
-        """Delete the Secrets of former users."""
-        identity = secrets.resource.identity
+                    secrets = await write(secrets, name)
+                except (KubeRefused, KubeUnavailable) as error:
+                    problems.append(describe_failure(error, f"the Secret {name} can't be written: "))
         for name in secrets.obsolete_names:
-            uid = str(get_object(secrets.live[name] or {}, "metadata")["uid"])
             try:
-                await self._kube.delete_child("Secret", identity.namespace, name, uid=uid)
-            except KubeRefused as error:
-                return Finding(Reason.CHILD_REFUSED, f"the Secret {name} can't be deleted: {error}")
-            log.info("a Secret was deleted", resource=identity.key, secret=name)
-        return None
+                await self._delete(secrets, name)
+            except (KubeRefused, KubeUnavailable) as error:
+                problems.append(describe_failure(error, f"the Secret {name} can't be deleted: "))
+        return secrets, next(iter(problems), None)
+
+    async def _adopt(self, secrets: StoreSecrets, name: str) -> StoreSecrets:
+        if (patch := secrets.plan_adoption(name)) is None:
+            return secrets
+        identity = secrets.resource.identity
+        await self._kube.merge_patch("Secret", identity.namespace, name, patch)
+        log.info("a Secret was adopted", resource=identity.key, secret=name)
+        stored = await self._kube.get_secret(identity.namespace, name, fresh=True)
+        return replace(secrets, live={**secrets.live, name: stored})
+
+    async def _write_entries(self, secrets: StoreSecrets, name: str) -> StoreSecrets:
+        if (manifest := secrets.plan_write(name)) is None:
+            return secrets
+        stored = await self._kube.write_secret(manifest, replaces=secrets.live[name])
+        log.info("a Secret was written", resource=secrets.resource.identity.key, secret=name)
+        return replace(secrets, live={**secrets.live, name: stored})
+
+    async def _delete(self, secrets: StoreSecrets, name: str) -> None:
+        """Delete the Secret of a former user."""
+        identity, uid = secrets.resource.identity, str(get_object(secrets.live[name] or {}, "metadata")["uid"])
+        await self._kube.delete_child("Secret", identity.namespace, name, uid=uid)
+        log.info("a Secret was deleted", resource=identity.key, secret=name)
 
     async def _annotate_pods(self, identity: Identity, version: str) -> bool:
         """Annotate the running pods. Return True if a pod needs another annotation later.
@@ -198,7 +211,13 @@ class AccessStep:
         return any(value != version for value in values.values())
 
 
+def _is_outdated(secrets: StoreSecrets, name: str) -> bool:
+    return bool(secrets.plan_adoption(name) or secrets.plan_write(name))
+
+
 def _find_conflict(secrets: StoreSecrets, name: str) -> Finding | None:
+    if not secrets.is_foreign(name):
+        return None
     foreign = find_foreign_child(secrets.resource.identity, [Child("Secret", {}, secrets.live[name])])
     return None if foreign is None else describe_conflict(foreign)
 

@@ -1,17 +1,18 @@
 """The step of a pass that applies a store's children, except for its Secrets."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Final
+from typing import Final, Protocol
 
 from msgspec import structs
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.adoption import build_adoption_patch, may_adopt
 from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Finding, Outcome
 from sharedlogkv_operator.core.diff import (
     Change,
@@ -39,17 +40,27 @@ from sharedlogkv_operator.core.resource import Identity, Resource, Spec, WriteMo
 from sharedlogkv_operator.core.scaling import add_initial_replicas, autoscaler_owns_replicas, count_replicas
 from sharedlogkv_operator.core.upgrade import add_upgrade_labels, has_current_generation, is_upgrade
 from sharedlogkv_operator.core.write_mode import Workload, choose_write_mode, parse_template_mode
+from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
 UPGRADE_PENDING: Final = Finding(
     Reason.UPGRADE_PENDING, "the replicas serve, and wait for their turn in the operator's upgrade"
 )
+KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget")
 USER_FIELDS: Final = {
     "Deployment": "spec.podTemplate",
     "Service": "spec.service",
     "NetworkPolicy": "spec.networkPolicy",
 }
 """The part of the spec that is copied into each kind of child, and so may make it invalid."""
+
+
+class ReadChildren(Protocol):
+    """Reads some children of one store."""
+
+    def __call__(self, *, fresh: bool) -> Awaitable[Sequence[Child]]:
+        """Return the children. Without `fresh`, they may come from the cache."""
+        ...
 
 
 class Children:
@@ -63,29 +74,56 @@ class Children:
         self._upgrades = UpgradeGate(kube, config=config, now=now)
 
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
-        """Apply the children of a bound resource, unless its Secrets could not be written."""
-        if outcome.binding is None or outcome.problem is not None:
+        """Apply the children of a bound resource. After a problem, only the NetworkPolicy follows the spec."""
+        if outcome.binding is None:
             return outcome
         is_topic_seen = outcome.topic is not None and outcome.topic.reason in TOPIC_USABLE
-        try:
-            finding = await self._apply(resource, topic_id=outcome.binding.id, keeps_brokers=not is_topic_seen)
-        except KubeRefused as error:
-            finding = Finding(Reason.CHILD_REFUSED, str(error))
-        except KubeUnavailable as error:
-            finding = Finding(Reason.KUBE_UNAVAILABLE, str(error))
-        return (
-            replace(outcome, pending_upgrade=finding)
-            if finding is UPGRADE_PENDING
-            else replace(outcome, problem=finding)
+        finding = outcome.problem or await _catch_failure(self._adopt(resource))
+        finding = finding or await _catch_failure(
+            self._apply(resource, topic_id=outcome.binding.id, keeps_brokers=not is_topic_seen)
         )
+        if finding is None or finding is UPGRADE_PENDING:
+            return replace(outcome, pending_upgrade=finding)
+        await _catch_failure(self._update_network_policy(resource))  # the status has room for one problem
+        return replace(outcome, problem=finding)
 
-    async def plan(self, resource: Resource, *, topic_id: str, keeps_brokers: bool) -> Sequence[Change] | Finding:
-        """Return the pending changes, or the conflict that forbids all changes. See `_apply` for details."""
+    async def plan(self, resource: Resource, *, topic_id: str, keeps_brokers: bool) -> list[str]:
+        """Return a line for each pending change, or for the conflict that forbids all changes. See `_apply`."""
+        if orphans := await self._find_orphans(resource, fresh=False):
+            return [f"adopt {kind} {resource.identity.name}" for kind in orphans]
         read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=keeps_brokers)
         needs_write = partial(is_outdated, resource.identity)
         if not any(map(needs_write, await read(fresh=False))):
-            return ()
-        return await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
+            return []
+        changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
+        return [changes.message] if isinstance(changes, Finding) else [change.description for change in changes]
+
+    async def _adopt(self, resource: Resource) -> None:
+        """Make the store the owner of its restored children. This changes no pod."""
+        if not await self._find_orphans(resource, fresh=False):
+            return
+        identity = resource.identity
+        for kind, live in (await self._find_orphans(resource, fresh=True)).items():
+            patch = build_adoption_patch(kind, live, identity)
+            await self._kube.merge_patch(kind, identity.namespace, identity.name, patch)
+            log.info("a child was adopted", resource=identity.key, kind=kind)
+
+    async def _find_orphans(self, resource: Resource, *, fresh: bool) -> dict[str, JsonObject]:
+        """Return the children to adopt, by kind."""
+        kinds = KINDS if self._config.pod_monitor is None else (*KINDS, "PodMonitor")
+        children = [await self._read_child(resource.identity, kind, None, fresh=fresh) for kind in kinds]
+        return {each.kind: each.live for each in children if each.live and may_adopt(each.kind, each.live, resource)}
+
+    async def _update_network_policy(self, resource: Resource) -> Finding | None:
+        """Apply an existing NetworkPolicy by itself, so that no other child keeps a removed client admitted."""
+        identity, wanted = resource.identity, self._build_network_policy(resource)
+        if wanted is None or await self._kube.get_child("NetworkPolicy", identity.namespace, identity.name) is None:
+            return None
+
+        async def read(*, fresh: bool) -> list[Child]:
+            return [await self._read_child(identity, "NetworkPolicy", wanted, fresh=fresh)]
+
+        return await self._write_outdated(resource, await read(fresh=False), read, partial(is_outdated, identity))
 
     async def _apply(self, resource: Resource, *, topic_id: str, keeps_brokers: bool) -> Finding | None:
         """Write the outdated children. Return None, or the reason why some were left: a conflict or `UPGRADE_PENDING`.
@@ -103,14 +141,22 @@ class Children:
         asks = needs_turn and not keeps_brokers  # new replicas could not start without the topic
         async with self._upgrades.request_turn(resource.identity) if asks else nullcontext(not needs_turn) as may_roll:
             needs_write = partial(_needs_write, resource, may_roll=may_roll)
-            if any(map(needs_write, cached)):
-                # The cache lacks foreign objects and recent changes, so no write may depend on it.
-                changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
-                if isinstance(changes, Finding):
-                    return changes
-                for change in changes:
-                    await self._write(resource, change)
-        return None if may_roll else UPGRADE_PENDING
+            conflict = await self._write_outdated(resource, cached, read, needs_write)
+        return conflict or (None if may_roll else UPGRADE_PENDING)
+
+    async def _write_outdated(
+        self, resource: Resource, cached: Sequence[Child], read: ReadChildren, needs_write: Callable[[Child], bool]
+    ) -> Finding | None:
+        """Write the children that need it. Return the conflict that prevents this, if there is one."""
+        if not any(map(needs_write, cached)):
+            return None
+        # The cache lacks foreign objects and recent changes, so no write may depend on it.
+        changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
+        if isinstance(changes, Finding):
+            return changes
+        for change in changes:
+            await self._write(resource, change)
+        return None
 
     async def _choose_spec(self, resource: Resource, deployment: JsonObject | None, *, keeps_brokers: bool) -> Spec:
         """Return the spec with the write mode, replica count and brokers that the Deployment should have now."""
@@ -139,16 +185,11 @@ class Children:
         spec = await self._choose_spec(resource, deployment, keeps_brokers=keeps_brokers)
         resource = replace(resource, spec=spec)
 
-        async def read(kind: str, wanted: Manifest | None) -> Child:
-            return Child(kind, wanted, await self._kube.get_child(kind, identity.namespace, identity.name, fresh=fresh))
-
-        policy = None
-        if config.network_policies and spec.network_policy.enabled:
-            policy = build_network_policy(resource, admin_clients=config.admin_clients)
+        read = partial(self._read_child, identity, fresh=fresh)
         owner = await name_owner(self._kube, identity)
         manifest = build_deployment(resource, topic_id=topic_id, owner=owner, default_image=config.replica_image)
         children = [
-            await read("NetworkPolicy", policy),
+            await read("NetworkPolicy", self._build_network_policy(resource)),
             Child("Deployment", manifest, deployment),
             await read("Service", build_service(resource, kubernetes_version=await self._kube.get_version())),
             await read("PodDisruptionBudget", build_pod_disruption_budget(resource)),
@@ -156,6 +197,14 @@ class Children:
         if config.pod_monitor is not None:
             children.append(await read("PodMonitor", build_pod_monitor(identity, config.pod_monitor)))
         return children
+
+    async def _read_child(self, identity: Identity, kind: str, wanted: Manifest | None, *, fresh: bool) -> Child:
+        return Child(kind, wanted, await self._kube.get_child(kind, identity.namespace, identity.name, fresh=fresh))
+
+    def _build_network_policy(self, resource: Resource) -> Manifest | None:
+        if not (self._config.network_policies and resource.spec.network_policy.enabled):
+            return None
+        return build_network_policy(resource, admin_clients=self._config.admin_clients)
 
     async def _plan_changes(
         self, identity: Identity, children: Sequence[Child], needs_write: Callable[[Child], bool]
@@ -209,6 +258,20 @@ def _needs_write(resource: Resource, child: Child, *, may_roll: bool) -> bool:
         # Every generation is recorded. Otherwise the next upgrade would look like a change of the spec.
         return may_roll and (is_outdated(resource.identity, child) or not has_current_generation(resource, child.live))
     return is_outdated(resource.identity, child)
+
+
+async def _catch_failure(step: Awaitable[Finding | None]) -> Finding | None:
+    try:
+        return await step
+    except (KubeRefused, KubeUnavailable) as error:
+        return describe_failure(error)
+
+
+def describe_failure(error: KubeRefused | KubeUnavailable, prefix: str = "") -> Finding:
+    """Return the problem that a failed request about a child causes."""
+    return Finding(
+        Reason.CHILD_REFUSED if isinstance(error, KubeRefused) else Reason.KUBE_UNAVAILABLE, f"{prefix}{error}"
+    )
 
 
 def describe_conflict(foreign: ForeignChild) -> Finding:

@@ -5,6 +5,7 @@ names this resource as its owner. In doubt the topic stays. Kubernetes deletes t
 """
 
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
@@ -12,6 +13,7 @@ from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.adoption import is_owned
 from sharedlogkv_operator.core.conditions import Event, Finding, Outcome
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
@@ -22,7 +24,7 @@ from sharedlogkv_operator.core.errors import (
     ReplicaUnreachable,
 )
 from sharedlogkv_operator.core.events import EventReason
-from sharedlogkv_operator.core.json_fields import JsonObject
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Identity, Resource, TopicBinding
 from sharedlogkv_operator.core.topic_conflicts import find_sharer, parse_valid_resources
@@ -104,7 +106,19 @@ class Deletion:
             if reason is not None:
                 return Event(True, EventReason.TOPIC_KEPT.value, f"topic {binding.name} stays: {reason}")
             await admin.delete_topic(binding.name)
+        await self._delete_deployment(resource.identity)
         return Event(False, EventReason.TOPIC_DELETED.value, f"deleted topic {binding.name}, id {binding.id}")
+
+    async def _delete_deployment(self, identity: Identity) -> None:
+        """Delete the Deployment before the garbage collector does.
+
+        Otherwise the next store of this name could adopt it, and would be bound to the deleted topic.
+        """
+        with suppress(KubeUnavailable, KubeRefused):
+            deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
+            if deployment is not None and is_owned(deployment, identity):
+                uid = str(get_object(deployment, "metadata")["uid"])
+                await self._kube.delete_child("Deployment", identity.namespace, identity.name, uid=uid)
 
     async def _check_binding(self, admin: KafkaAdmin, resource: Resource, binding: TopicBinding) -> str | None:
         """Return a reason to keep the topic if it is shared, adopted, missing or replaced; otherwise None."""

@@ -75,10 +75,9 @@ class DryRun:
         self, resource: Resource, topic_id: str, *, keeps_brokers: bool
     ) -> tuple[Replicas | None, list[str]]:
         try:
-            changes = await self._children.plan(resource, topic_id=topic_id, keeps_brokers=keeps_brokers)
+            lines = await self._children.plan(resource, topic_id=topic_id, keeps_brokers=keeps_brokers)
         except KubeRefused as error:
-            changes = Finding(Reason.CHILD_REFUSED, str(error))
-        lines = [changes.message] if isinstance(changes, Finding) else [change.description for change in changes]
+            lines = [str(error)]
         return await self._observer.observe(resource), lines
 
 

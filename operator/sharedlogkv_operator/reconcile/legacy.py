@@ -23,8 +23,8 @@ from msgspec import structs
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.adoption import is_owned
 from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Event, Finding, Outcome
-from sharedlogkv_operator.core.diff import is_owned
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
@@ -34,6 +34,7 @@ from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Consistency, Identity, Resource, ScalingMode
 from sharedlogkv_operator.core.scaling import read_replicas
 from sharedlogkv_operator.logs import log
+from sharedlogkv_operator.reconcile.children import describe_failure
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS
 
 OLD_STORE_LABEL: Final = f"{constants.GROUP}/cluster"
@@ -258,5 +259,4 @@ def _read_name(live: JsonObject) -> str:
 
 
 def _describe_failure(error: KubeUnavailable | KubeRefused) -> Finding:
-    reason = Reason.CHILD_REFUSED if isinstance(error, KubeRefused) else Reason.KUBE_UNAVAILABLE
-    return Finding(reason, f"the replicas of the release b693092 can't be replaced: {error}")
+    return describe_failure(error, "the replicas of the release b693092 can't be replaced: ")

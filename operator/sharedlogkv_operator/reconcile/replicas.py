@@ -9,10 +9,8 @@ from msgspec import structs
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
+from sharedlogkv_operator.core.adoption import is_own_deployment
 from sharedlogkv_operator.core.conditions import Finding, Outcome, Replicas
-from sharedlogkv_operator.core.diff import (
-    is_owned,
-)
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.leader import Leader, find_deletion_costs, find_leader
 from sharedlogkv_operator.core.manifests import (
@@ -67,7 +65,7 @@ class ReplicaObserver:
         """
         identity = resource.identity
         deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
-        if deployment is None or not is_owned(deployment, identity):
+        if deployment is None or not is_own_deployment(deployment, resource):
             return None
         modes = {mode.value: mode for mode in WriteMode}
         write_mode = modes.get(parse_template_mode(deployment) or "", resource.spec.write_mode)

@@ -47,8 +47,16 @@ def _merge(target, patch):
     for key, value in patch.items():
         if isinstance(value, Mapping):
             _merge(target.setdefault(key, {}), value)
+        elif value is None:
+            target.pop(key, None)
         else:
             target[key] = copy.deepcopy(value)
+
+
+def _refuse_second_controller(live, manifest):
+    owners = [*get_objects(live, "metadata", "ownerReferences"), *get_objects(manifest, "metadata", "ownerReferences")]
+    if len({owner["uid"] for owner in owners if owner.get("controller")}) > 1:
+        raise KubeRefused("Only one reference can have Controller set to true")
 
 
 class FakeKube:
@@ -153,6 +161,7 @@ class FakeKube:
                 new["metadata"]["resourceVersion"] = kept["resourceVersion"]
                 if "status" in old:
                     new["status"] = old["status"]
+                _refuse_second_controller(old, new)
             if new["kind"] == "Deployment" and "replicas" not in new["spec"]:
                 fields = old["metadata"].get("managedFields") if old else None
                 if fields:
@@ -190,6 +199,7 @@ class FakeKube:
                 raise KubeUnavailable("the object has been modified")
             if replaces is not None and replaces.get("immutable"):
                 raise KubeRefused("field is immutable when `immutable` is set")
+            _refuse_second_controller(replaces or {}, manifest)
             uid = replaces["metadata"].get("uid") if replaces else str(uuid.uuid4())
             self.put_secret({**manifest, "metadata": {**manifest["metadata"], "uid": uid}})
             return copy.deepcopy(self.secrets[key])

@@ -40,7 +40,9 @@ async def test_a_foreign_child_is_not_taken_over() -> None:
 
 async def test_a_recreated_store_waits_until_the_old_children_are_deleted() -> None:
     world = await settled()
-    world.kube.resources.clear()  # deleted, and its children not collected yet
+    world.kube.resources.clear()
+    for child in (*world.kube.children.values(), *world.kube.secrets.values()):
+        child["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     world.create(metadata={"uid": "the-next"})
     result = await world.reconcile()
     assert world.condition("Ready").reason == "ChildTerminating"

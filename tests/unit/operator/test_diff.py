@@ -86,7 +86,7 @@ def test_an_unwanted_child_is_deleted_only_if_the_store_owns_it() -> None:
 @pytest.mark.parametrize(
     ("metadata", "owner"),
     [
-        ({"ownerReferences": []}, "a SharedLogKV that no longer exists"),
+        ({"ownerReferences": []}, "a former SharedLogKV"),
         ({"ownerReferences": [], "labels": {"app.kubernetes.io/managed-by": "Helm"}}, "Helm"),
         ({"ownerReferences": [], "labels": {}}, "somebody else"),
         ({"ownerReferences": [{"uid": "x", "kind": "Rollout", "name": "r", "controller": True}]}, "Rollout r"),

@@ -319,7 +319,8 @@ async def test_a_store_without_status_still_detects_a_lost_or_replaced_topic(rea
     await world.confirm_loss()
     assert world.condition("TopicReady").reason == reason
     assert world.status["topic"]["id"] == "id-1"
-    assert set(world.take_writes()) == {"write_status", "post_event"}
+    assert {"create_topic", "alter_topic"}.isdisjoint(world.take_writes())
+    assert world.deployment["metadata"]["generation"] == 1
 
 
 async def test_a_store_without_status_keeps_its_topic_under_adoption_policy_never() -> None:
@@ -341,6 +342,7 @@ async def test_a_store_without_status_yields_to_a_store_that_was_bound_meanwhile
 async def test_a_new_store_ignores_the_deployment_of_its_deleted_predecessor() -> None:
     world = await settled()
     del world.kafka.topics["demo.store"]
+    world.deployment["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
     world.create(metadata={"uid": "successor"})
     await world.reconcile()
     assert world.status["topic"] == {"name": "demo.store", "id": "id-2", "origin": "Created"}
