@@ -2260,7 +2260,7 @@ spec:
                   rule: has(self.name) == has(oldSelf.name) && (!has(self.name) ||
                     self.name == oldSelf.name)
                 - message: topic.minInSyncReplicas may not exceed topic.replicationFactor,
-                    because all writes would fail
+                    which is the number of copies
                   rule: self.minInSyncReplicas <= self.replicationFactor
                 - message: topic.reclaimPolicy Delete needs topic.allowDataLoss true,
                     because deleting the resource then deletes the data
@@ -2460,10 +2460,19 @@ spec:
                 description: The topic that this resource is bound to. Replicas refuse
                   a topic with another id.
                 properties:
+                  beginningLost:
+                    description: True if Kafka has deleted the oldest records, until
+                      a person accepts the loss.
+                    type: boolean
                   exemptFromPrefixes:
                     description: True if the store had this topic before namespaces
                       had topic prefixes, and keeps it.
                     type: boolean
+                  firstOffset:
+                    description: Offset at which the topic began at the binding, or
+                      after the last accepted loss.
+                    format: int64
+                    type: integer
                   id:
                     description: Id that Kafka assigned to the topic. A recreated
                       topic has a new id.

@@ -14,13 +14,14 @@ from concurrent.futures import Future
 from enum import Enum
 from typing import Any, Final, Protocol, TypeVar
 
-from confluent_kafka import KafkaError, KafkaException, Node, TopicCollection
+from confluent_kafka import KafkaError, KafkaException, Node, TopicCollection, TopicPartition
 from confluent_kafka.admin import (
     AdminClient,
     AlterConfigOpType,
     ConfigEntry,
     ConfigResource,
     NewTopic,
+    OffsetSpec,
     ResourceType,
     TopicDescription,
 )
@@ -30,7 +31,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout, KafkaUnavailable
 from sharedlogkv_operator.core.kafka_login import NO_LOGIN, Login, describe_missing_acls
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.topic import CreateTopic, ObservedTopic
+from sharedlogkv_operator.core.topic import NO_TOPIC_ID, CreateTopic, ObservedTopic
 from sharedlogkv_operator.metrics import Metrics
 
 T = TypeVar("T")
@@ -38,6 +39,9 @@ T = TypeVar("T")
 REQUEST_SECONDS: Final = 5.0
 GRACE_SECONDS: Final = 1.0
 """Added to the client's own timeout, so that the client's more precise error normally comes first."""
+
+OFFSET_SECONDS: Final = 2.0
+"""Only the leader of a partition knows its offsets. A pass does not wait long for a leader that has failed."""
 
 POLL_SECONDS: Final = 0.05
 
@@ -97,7 +101,11 @@ class KafkaAdmin(Protocol):
     """The topic operations of a Kafka cluster. A failed call raises `KafkaUnavailable` or `KafkaRefused`."""
 
     async def describe_topic(self, name: str) -> ObservedTopic | None:
-        """Returns the topic, or None if it does not exist."""
+        """Returns the topic, or None if it does not exist. Refuses a broker without topic ids."""
+        ...
+
+    async def read_first_offset(self, name: str) -> int | None:
+        """Returns the offset at which partition 0 begins, or None if no leader of the partition tells it."""
         ...
 
     async def count_brokers(self) -> int:
@@ -174,13 +182,34 @@ class ConfluentAdmin:
             return None
         if description is None:  # the topic was created between the two requests
             return None
+        topic_id = str(description.topic_id).translate(URL_ALPHABET)
+        if topic_id == NO_TOPIC_ID:
+            raise KafkaRefused(
+                f"{self._bootstrap_servers} has no topic ids, so a store could not notice that topic {name} was "
+                "replaced. Use Apache Kafka, or a service that has topic ids (KIP-516).",
+                reason=Reason.KAFKA_UNSUPPORTED,
+            )
         return ObservedTopic(
-            id=str(description.topic_id).translate(URL_ALPHABET),
+            id=topic_id,
             partitions=len(description.partitions),
-            replication_factor=min((len(partition.replicas) for partition in description.partitions), default=0),
+            replication_factor=next((len(each.replicas) for each in description.partitions if each.id == 0), 0),
             config=config,
             acls=_acl_names(description.authorized_operations),
         )
+
+    async def read_first_offset(self, name: str) -> int | None:
+        """See `KafkaAdmin`."""
+        partition = TopicPartition(name, 0)
+        request = {partition: OffsetSpec.earliest()}
+        try:
+            answer = await self._call(
+                "list_offsets",
+                lambda client: client.list_offsets(request, request_timeout=OFFSET_SECONDS)[partition],
+                topic=name,
+            )
+        except (KafkaRefused, KafkaUnavailable):
+            return None
+        return int(answer.offset) if answer.offset >= 0 else None
 
     async def count_brokers(self) -> int:
         """See `KafkaAdmin`."""
@@ -192,7 +221,7 @@ class ConfluentAdmin:
         for node in (await self._list_brokers())[:1]:
             with contextlib.suppress(KafkaRefused, KafkaUnavailable):
                 values = await self._describe_config(ConfigResource(ResourceType.BROKER, str(node.id)))
-                return {key: values[name] for key, name in BROKER_SETTINGS.items() if name in values}
+                return {key: values[name] for key, name in BROKER_SETTINGS.items() if values.get(name)}
         return {}
 
     async def create_topic(self, wanted: CreateTopic) -> bool:
@@ -262,7 +291,7 @@ class ConfluentAdmin:
             lambda client: client.describe_configs([resource], request_timeout=self._request_seconds)[resource],
             topic=resource.name,
         )
-        return {key: entry.value for key, entry in entries.items() if entry.value is not None}
+        return {key: entry.value or "" for key, entry in entries.items()}
 
     async def _call(self, operation: str, start: Callable[[AdminClient], "Future[T]"], *, topic: str = "") -> T:
         """Sends one request and returns the response. `topic` is used in error messages.
@@ -335,6 +364,7 @@ class ConfluentAdmin:
                 "bootstrap.servers": self._bootstrap_servers,
                 "client.id": constants.FIELD_MANAGER,
                 "socket.connection.setup.timeout.ms": int(self._request_seconds * 1000),
+                "allow.auto.create.topics": False,  # An admin client is a producer, which has this on by default.
                 "reconnect.backoff.ms": 250,
                 "reconnect.backoff.max.ms": 2000,
                 **login,

@@ -105,10 +105,15 @@ class _Leader(msgspec.Struct, rename="camel"):
     name: str | None
     term: int | None
     refusal: str | None
+    claim_failure: str | None = None
 
     def to_report(self) -> LeaderReport:
         return LeaderReport(
-            self.role == "leader" and self.lease_holds, self.name or None, self.term, self.refusal or ""
+            self.role == "leader" and self.lease_holds,
+            self.name or None,
+            self.term,
+            self.refusal or "",
+            self.claim_failure or "",
         )
 
 

@@ -32,7 +32,15 @@ CONDITION_TYPES: Final = (
 """The conditions that the operator writes. All other conditions belong to other programs."""
 
 TOPIC_USABLE: Final = frozenset(
-    {Reason.TOPIC_BOUND, Reason.REPLICATION_FACTOR_LOW, Reason.TOPIC_DRIFTED, Reason.FOREIGN_RECORDS, *LOG_WARNINGS}
+    {
+        Reason.TOPIC_BOUND,
+        Reason.REPLICATION_FACTOR_LOW,
+        Reason.TOPIC_DRIFTED,
+        Reason.SETTINGS_REVERTED,
+        Reason.PARTITIONS_ADDED,
+        Reason.FOREIGN_RECORDS,
+        *LOG_WARNINGS,
+    }
 )
 """The reasons with which `TopicReady` is True."""
 
@@ -120,6 +128,7 @@ class Outcome:
     Attributes:
         topic: the result of the topic step; None if the step did not run.
         binding: the topic that the resource is bound to.
+        first_offset: the offset at which the topic begins now; None if it was not read.
         problem: the problem that ended the pass early, such as an invalid spec or a refused child.
         replicas: None if the replicas were not observed. Then `topic`, `problem` or `pause` has the cause.
         wants_leader: True if the spec has the write mode Leader.
@@ -144,6 +153,12 @@ class Outcome:
     events: tuple[Event, ...] = ()
     finished_annotations: tuple[str, ...] = ()
     requeue_seconds: float | None = None
+    first_offset: int | None = None
+
+    @property
+    def is_beginning_lost(self) -> bool:
+        """True if the running replicas may have the only copy of some keys. The operator must not end them."""
+        return self.binding is not None and self.binding.beginning_lost
 
 
 def list_raw_conditions(body: JsonObject) -> list[JsonObject]:

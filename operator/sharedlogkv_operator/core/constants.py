@@ -21,6 +21,9 @@ STORE_LABEL: Final = f"{GROUP}/store"
 DIGEST_LABEL: Final = f"{GROUP}/applied-digest"
 """On children except Secrets; see `core.diff`. An annotation would raise a Deployment's generation."""
 
+PAUSE_LABEL: Final = f"{GROUP}/applied-pause"
+"""On a Deployment that the operator has paused, because its topic has lost its beginning."""
+
 PAUSED_ANNOTATION: Final = f"{GROUP}/paused"
 """Set by a user to "true": the operator updates the status and changes nothing else."""
 
@@ -28,7 +31,7 @@ PLAN_ANNOTATION: Final = f"{GROUP}/plan"
 """Like `PAUSED_ANNOTATION`, and `status.plan` lists the pending changes."""
 
 ACCEPT_LOSS_ANNOTATION: Final = f"{GROUP}/accept-topic-loss"
-"""Set by a user to the id of a lost topic, to accept the loss. Removed once the resource has a usable topic."""
+"""Set by a user to accept the loss of a topic (`ID`) or of its beginning (`ID@OFFSET`). Removed afterwards."""
 
 TRANSFER_ANNOTATION: Final = f"{GROUP}/transfer-leader"
 """Set by a user to the pod that should lead. Removed when the transfer succeeds or fails."""
@@ -57,6 +60,7 @@ MONITOR_TOKEN_ENTRY: Final = "monitor-token"
 
 ENV_LOG: Final = "SLKV_REPLICA_LOG"
 ENV_TOPIC_ID: Final = "SLKV_REPLICA_TOPIC_ID"
+ENV_FIRST_OFFSET: Final = "SLKV_REPLICA_FIRST_OFFSET"
 ENV_OWNER: Final = "SLKV_REPLICA_OWNER"
 ENV_WRITE_MODE: Final = "SLKV_REPLICA_WRITE_MODE"
 ENV_NAME: Final = "SLKV_REPLICA_NAME"

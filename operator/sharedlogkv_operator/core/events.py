@@ -24,6 +24,7 @@ class EventReason(Enum):
     TOPIC_RECONFIGURED = "TopicReconfigured"
     TOPIC_DELETED = "TopicDeleted"
     TOPIC_LOSS_ACCEPTED = "TopicLossAccepted"
+    FIRST_OFFSET_RECORDED = "FirstOffsetRecorded"
     TOPIC_KEPT = "TopicKept"
     SCALED = "Scaled"
     LEADER_TRANSFERRED = "LeaderTransferred"

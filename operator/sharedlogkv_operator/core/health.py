@@ -24,6 +24,7 @@ from sharedlogkv_operator.core.conditions import (
     Replicas,
     parse_conditions,
 )
+from sharedlogkv_operator.core.first_offset import describe_lost_beginning
 from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS
@@ -93,7 +94,7 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
     previous = _Previous(parse_conditions(resource.raw), resource.identity.generation, now)
     if _is_unconfirmed_loss(outcome.topic, previous):
         outcome = replace(outcome, topic=Finding(Reason.KAFKA_UNAVAILABLE, "a broker does not show the topic"))
-    topic = _describe_topic(outcome)
+    topic = _add_lost_beginning(outcome, _describe_topic(outcome))
     ready = _ready(outcome, topic, previous)
     observed = [ready, _available(outcome, topic, previous)]
     if outcome.wants_leader:
@@ -152,6 +153,9 @@ def _is_brief_api_failure(outcome: Outcome, ready: Condition, previous: _Previou
 
 def _ready(outcome: Outcome, topic: Finding, previous: _Previous) -> Condition:
     replicas = outcome.replicas
+    if topic.reason is Reason.BEGINNING_LOST:
+        problems = [finding.message for finding in (outcome.problem, outcome.access) if finding is not None]
+        return Finding(topic.reason, ". Also: ".join([topic.message, *problems])).to_condition("Ready", FALSE)
     for finding in (outcome.problem, topic, outcome.access):
         if finding is not None and finding.reason not in TOPIC_USABLE | NOT_OBSERVED:
             return finding.to_condition("Ready", FALSE)
@@ -230,7 +234,9 @@ def _leader_elected(replicas: Replicas | None) -> Condition:
         return condition(UNKNOWN, Reason.LEADER_UNKNOWN, "the operator could not ask any replica for the leader")
     if leadership.refusal:
         return condition(FALSE, Reason.LEADERSHIP_REFUSED, leadership.refusal)
-    return condition(FALSE, Reason.NO_LEADER, "no replica leads: writes wait for a leader, and reads continue")
+    message = "no replica leads: writes wait for a leader, and reads continue"
+    failure = f"; the last claim failed: {leadership.claim_failure}" if leadership.claim_failure else ""
+    return condition(FALSE, Reason.NO_LEADER, message + failure)
 
 
 def _topic_ready(topic: Finding) -> Condition:
@@ -273,6 +279,17 @@ def _describe_topic(outcome: Outcome) -> Finding:
     reason = warnings[0].reason if warnings and topic.reason in TOPIC_USABLE else topic.reason
     # The warnings come first, because the topic's message may end with a command.
     return Finding(reason, "; ".join([*map(str, warnings), topic.message]))
+
+
+def _add_lost_beginning(outcome: Outcome, topic: Finding) -> Finding:
+    """Put a lost beginning before all other problems of the topic, unless the whole topic is lost."""
+    is_gone = topic.reason in (Reason.TOPIC_LOST, Reason.TOPIC_REPLACED)
+    if outcome.binding is None or not outcome.is_beginning_lost or is_gone:
+        return topic
+    loss = describe_lost_beginning(outcome.binding, outcome.first_offset)
+    return (
+        loss if topic.reason is Reason.TOPIC_BOUND else Finding(loss.reason, f"{loss.message}. Also: {topic.message}")
+    )
 
 
 def _find_rollout(replicas: Replicas) -> Finding | None:

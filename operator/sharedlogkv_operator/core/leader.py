@@ -26,12 +26,14 @@ class LeaderReport:
         name: name of the leader; None if the replica knows no leader.
         term: term of the leader; None if the replica knows no leader.
         refusal: the error with which Kafka refused this replica as a leader; empty if there is none.
+        claim_failure: the error of this replica's last failed claim; empty if there is none.
     """
 
     is_leader: bool
     name: str | None
     term: int | None
     refusal: str
+    claim_failure: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +52,13 @@ class Leadership:
         leader: None if no replica leads, or if no replica has answered.
         is_reported: True if at least one replica has answered.
         refusal: the error with which Kafka refused a replica as a leader; empty if there is none.
+        claim_failure: the error of a replica's last failed claim; empty if there is none.
     """
 
     leader: Leader | None
     is_reported: bool
     refusal: str
+    claim_failure: str = ""
 
 
 def find_leader(reports: Mapping[str, LeaderReport]) -> Leadership:
@@ -72,6 +76,7 @@ def find_leader(reports: Mapping[str, LeaderReport]) -> Leadership:
         leader=max(claims, key=lambda leader: leader.term, default=None),
         is_reported=bool(reports),
         refusal=next((report.refusal for report in reports.values() if report.refusal), ""),
+        claim_failure=next((report.claim_failure for report in reports.values() if report.claim_failure), ""),
     )
 
 

@@ -166,6 +166,16 @@ def build_pod_disruption_budget(resource: Resource) -> Manifest | None:
     )
 
 
+def build_eviction_ban(resource: Resource) -> Manifest:
+    """Return a budget that allows no eviction, not even of an unready replica."""
+    spec: Manifest = {
+        "maxUnavailable": 0,
+        "selector": {"matchLabels": build_selector(resource.identity)},
+        "unhealthyPodEvictionPolicy": "IfHealthyBudget",
+    }
+    return _build_child(resource.identity, api_version="policy/v1", kind="PodDisruptionBudget", spec=spec)
+
+
 def build_labels(identity: Identity) -> dict[str, str]:
     """Return the labels of all children and pods.
 
@@ -296,6 +306,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         # Kubernetes 1.35 and newer copies this label from the node (KEP-4742). Without it, the variable is empty.
         zone = {"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}
         environment.append({"name": constants.ENV_ZONE, "valueFrom": {"fieldRef": zone}})
+    if resource.binding is not None and resource.binding.first_offset:
+        environment.append({"name": constants.ENV_FIRST_OFFSET, "value": str(resource.binding.first_offset)})
     if spec.max_bytes is not None:
         environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
     ports: list[Manifest] = [

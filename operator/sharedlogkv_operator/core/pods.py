@@ -56,6 +56,8 @@ class PodView:
         created: creation time; None if it is missing.
         deletion_cost: value of the annotation `DELETION_COST`; None if it is not set.
         secrets_version: value of the annotation `SECRETS_VERSION`; empty if it is not set.
+        topic_id: id of the topic that the replica serves; None if it is missing.
+        first_offset: the offset at which the replica expects the topic to begin.
     """
 
     name: str
@@ -65,6 +67,8 @@ class PodView:
     created: datetime | None = None
     deletion_cost: str | None = None
     secrets_version: str = ""
+    topic_id: str | None = None
+    first_offset: int = 0
 
 
 def view_deployment(deployment: JsonObject) -> DeploymentView:
@@ -137,6 +141,12 @@ def read_template_variables(owner: JsonObject) -> Mapping[str, str]:
     return read_variables(get_object(owner, "spec", "template"))
 
 
+def read_first_offset(pod: JsonObject) -> int:
+    """Return the offset at which the replica expects its topic to begin. `pod` may also be a pod template."""
+    text = read_variables(pod).get(constants.ENV_FIRST_OFFSET, "")
+    return int(text) if text.isdecimal() else 0
+
+
 def _view_pod(pod: JsonObject) -> PodView:
     status = get_object(pod, "status")
     conditions = {str(condition.get("type")): condition for condition in get_objects(status, "conditions")}
@@ -151,6 +161,8 @@ def _view_pod(pod: JsonObject) -> PodView:
         created=_parse_created(metadata.get("creationTimestamp")),
         deletion_cost=None if cost is None else str(cost),
         secrets_version=str(get_object(metadata, "annotations").get(SECRETS_VERSION, "")),
+        topic_id=read_variables(pod).get(constants.ENV_TOPIC_ID),
+        first_offset=read_first_offset(pod),
     )
 
 

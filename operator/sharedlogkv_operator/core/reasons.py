@@ -14,6 +14,8 @@ class Reason(Enum):
     TOPIC_BOUND = "TopicBound"
     REPLICATION_FACTOR_LOW = "ReplicationFactorLow"
     TOPIC_DRIFTED = "TopicDrifted"
+    SETTINGS_REVERTED = "SettingsReverted"
+    PARTITIONS_ADDED = "PartitionsAdded"
     FOREIGN_RECORDS = "ForeignRecords"
     SETTLED = "Settled"
     NOT_STALLED = "NotStalled"
@@ -30,6 +32,8 @@ class Reason(Enum):
     DELETIONS_MAY_BE_MISSING = "DeletionsMayBeMissing"
     FOREIGN_TRANSACTION = "ForeignTransaction"
     COPY_INCOMPLETE = "CopyIncomplete"
+    WRITES_THROTTLED = "WritesThrottled"
+    RECORDS_LEFT_OUT = "RecordsLeftOut"
 
     # A change is in progress.
     PROGRESSING = "Progressing"
@@ -55,6 +59,7 @@ class Reason(Enum):
     KAFKA_LOGIN_FAILED = "KafkaLoginFailed"
     KAFKA_ACCESS_DENIED = "KafkaAccessDenied"
     KAFKA_REFUSED = "KafkaRefused"
+    KAFKA_UNSUPPORTED = "KafkaUnsupported"
     NOT_ENOUGH_BROKERS = "NotEnoughBrokers"
     TOPIC_INCOMPATIBLE = "TopicIncompatible"
     TOPIC_NOT_ALLOWED = "TopicNotAllowed"
@@ -62,6 +67,7 @@ class Reason(Enum):
     DATA_LOSS_NOT_ALLOWED = "DataLossNotAllowed"
     TOPIC_CLAIMED = "TopicClaimed"
     TOPIC_LOST = "TopicLost"
+    BEGINNING_LOST = "BeginningLost"
     TOPIC_REPLACED = "TopicReplaced"
     TOPIC_OWNED_ELSEWHERE = "TopicOwnedElsewhere"
     LEADERSHIP_REFUSED = "LeadershipRefused"
@@ -87,6 +93,7 @@ STALLED: Final = frozenset(
         Reason.KAFKA_LOGIN_FAILED,
         Reason.KAFKA_ACCESS_DENIED,
         Reason.KAFKA_REFUSED,
+        Reason.KAFKA_UNSUPPORTED,
         Reason.NOT_ENOUGH_BROKERS,
         Reason.TOPIC_INCOMPATIBLE,
         Reason.TOPIC_NOT_ALLOWED,
@@ -94,6 +101,7 @@ STALLED: Final = frozenset(
         Reason.DATA_LOSS_NOT_ALLOWED,
         Reason.TOPIC_CLAIMED,
         Reason.TOPIC_LOST,
+        Reason.BEGINNING_LOST,
         Reason.TOPIC_REPLACED,
         Reason.TOPIC_OWNED_ELSEWHERE,
         Reason.LEADERSHIP_REFUSED,

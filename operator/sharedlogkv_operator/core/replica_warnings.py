@@ -11,10 +11,12 @@ LOG_WARNINGS: Final = (
     Reason.DELETIONS_MAY_BE_MISSING,
     Reason.FOREIGN_TRANSACTION,
     Reason.COPY_INCOMPLETE,
+    Reason.WRITES_THROTTLED,
+    Reason.RECORDS_LEFT_OUT,
 )
 """Problems of the log, the gravest first."""
 
-WARNING_REASONS: Final = (*LOG_WARNINGS, Reason.LEADER_UNREACHABLE)
+WARNING_REASONS: Final = (Reason.BEGINNING_LOST, *LOG_WARNINGS, Reason.LEADER_UNREACHABLE)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +42,7 @@ def select_warnings(
     warnings = []
     for reason in WARNING_REASONS:
         pods = [pod for pod, messages in messages_by_pod.items() if reason in messages]
-        pod = min((pod for pod in pods if reason in LOG_WARNINGS or pod in ready_pods), default=None)
+        pod = min((pod for pod in pods if reason is not Reason.LEADER_UNREACHABLE or pod in ready_pods), default=None)
         if pod is not None:
             warnings.append(ReplicaWarning(pod, reason, messages_by_pod[pod][reason]))
     return tuple(warnings)

@@ -313,6 +313,8 @@ class TopicBinding(ApiStruct, frozen=True):
     origin: TopicOrigin | None = None
     store_id: str | None = None  # None until a replica has read it in the log
     exempt_from_prefixes: bool = False  # True if the namespace's topic prefixes do not apply to this topic
+    first_offset: int | None = None  # None until the operator has recorded it; see `core.first_offset`
+    beginning_lost: bool = False
 
     @property
     def is_created(self) -> bool:

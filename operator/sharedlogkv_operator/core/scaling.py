@@ -22,8 +22,10 @@ from sharedlogkv_operator.core.reasons import Reason, ScalingReason
 from sharedlogkv_operator.core.resource import Spec
 
 SCALING_CONDITIONS: Final = ("ScalingActive", "ScalingLimited", "ScalingEffective")
-HALTS: Final = frozenset({Reason.SUSPENDED.value, Reason.PAUSED.value, Reason.PLANNING.value})
-"""The reasons of ScalingActive while the whole store is suspended or paused."""
+HALTS: Final = frozenset(
+    {Reason.SUSPENDED.value, Reason.PAUSED.value, Reason.PLANNING.value, Reason.BEGINNING_LOST.value}
+)
+"""The reasons of ScalingActive while the whole store is suspended or paused, or its replicas must stay."""
 
 CHANGES_SHOWN: Final = 5
 INEFFECTIVE_RULES: Final = frozenset({Rule.APPLY_STALLED, Rule.FETCH_BOUND, Rule.WRITE_BOUND, Rule.INEFFECTIVE})
@@ -150,7 +152,7 @@ def build_refusal_report(desired: int, error: str, previous: JsonObject) -> Scal
 
 
 def build_halt_report(halt: Finding, previous: JsonObject) -> ScalingReport:
-    """Returns the report for a suspended or paused store. It keeps `status.scaling`."""
+    """Returns the report for a store with a reason in `HALTS`. It keeps `status.scaling`."""
     return ScalingReport(
         (Condition("ScalingActive", ConditionStatus.FALSE, halt.reason.value, halt.message),), previous or None
     )

@@ -5,8 +5,9 @@ The first rule that applies decides:
 1. The resource is bound and the topic is missing: `TopicLost`. The operator does not create it again.
 2. The resource is bound and the topic has another id: `TopicReplaced`. The operator does not use the new topic.
 3. The topic is missing: it is created if there are enough brokers. A ReadOnly store waits for it instead.
-4. The resource is not bound: the topic is adopted if `adoptionPolicy` allows that.
-5. Settings that differ from the spec are corrected or reported, by `driftPolicy`. A ReadOnly store changes nothing.
+4. Kafka does not report a setting that the store needs: `KafkaUnsupported`. It may ignore the setting.
+5. The resource is not bound: the topic is adopted if it has one partition, and `adoptionPolicy` allows that.
+6. Settings that differ from the spec are corrected or reported, by `driftPolicy`. A ReadOnly store changes nothing.
 
 Two kinds of settings are special:
 
@@ -22,8 +23,8 @@ from msgspec import structs
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import is_own_deployment, names_topic
-from sharedlogkv_operator.core.json_fields import JsonObject, get_objects
-from sharedlogkv_operator.core.pods import read_template_variables
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
+from sharedlogkv_operator.core.pods import read_first_offset, read_template_variables
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import (
     AdoptionPolicy,
@@ -41,6 +42,9 @@ UNCLEAN_ELECTION: Final = "unclean.leader.election.enable"
 MIN_ISR: Final = "min.insync.replicas"
 MIN_COMPACTION_LAG: Final = "min.compaction.lag.ms"
 MAX_COMPACTION_LAG: Final = "max.compaction.lag.ms"
+NO_TOPIC_ID: Final = "A" * 22
+"""The id of every topic on a broker without topic ids (KIP-516)."""
+
 COMPACTION_LOSS: Final = "compaction deletes records without a key, and all but the newest record of each key"
 
 CREATION_DEFAULTS: Final[Mapping[str, str]] = {
@@ -73,7 +77,7 @@ class ObservedTopic:
     Attributes:
         id: the topic id.
         partitions: the number of partitions.
-        replication_factor: the lowest replication factor of its partitions.
+        replication_factor: the replication factor of partition 0.
         config: the effective settings, including defaults of the broker.
         acls: the ACL operations that our Kafka user has on it; None if Kafka does not report them.
     """
@@ -152,7 +156,9 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
         return None
     if not is_ownerless and not is_own_deployment(deployment, resource):
         return None
-    return TopicBinding(name, topic_id, TopicOrigin.ADOPTED)
+    first_offset = read_first_offset(get_object(deployment, "spec", "template"))
+    is_paused = constants.PAUSE_LABEL in get_object(deployment, "metadata", "labels")
+    return TopicBinding(name, topic_id, TopicOrigin.ADOPTED, first_offset=first_offset, beginning_lost=is_paused)
 
 
 def may_bind(resource: Resource) -> bool:
@@ -210,12 +216,16 @@ def decide_topic(
         if store_id is not None:
             annotation = f"{constants.TAKE_OVER_ANNOTATION}={store_id}"
             copy = f"If it is a copy, set topic.allowDataLoss to true and annotate this SharedLogKV with {annotation}. "
+        if bound_id == NO_TOPIC_ID:
+            copy = f"Kafka had no topic ids at the binding, so it may be the same topic, which counts as a copy. {copy}"
         return RefuseTopic(
             Reason.TOPIC_REPLACED,
             f"topic {topic.name} has the id {observed.id}, but this resource is bound to {bound_id}: it is another "
             f"topic, and may hold other data. Replicas refuse it. {copy}To accept the loss of {bound_id} and go on "
             f"with the data that is there, {_format_acceptance(bound_id)}.",
         )
+    if (refusal := _refuse_unreported_settings(spec, observed)) is not None:
+        return refusal
     if bound_id is None and is_created:
         # Completing the settings of a new topic is part of its creation, so `driftPolicy: Warn` does not prevent it.
         spec = structs.replace(spec, topic=structs.replace(topic, drift_policy=DriftPolicy.ENFORCE))
@@ -299,9 +309,31 @@ def _decide_absent(spec: Spec, *, bound_id: str | None, broker_count: int) -> To
     return CreateTopic(topic.name, topic.replication_factor, build_topic_config(topic))
 
 
+def _refuse_unreported_settings(spec: Spec, observed: ObservedTopic) -> RefuseTopic | None:
+    """Return the refusal of a topic with settings that the operator can't check. Setting them would never end."""
+    topic, writes = spec.topic, spec.write_mode is not WriteMode.READ_ONLY
+    needed = {*OWNED_SETTINGS, *MINIMUM_SETTINGS, MIN_ISR} if writes else {CLEANUP_POLICY}
+    if missing := sorted(needed.difference(observed.config)):
+        return RefuseTopic(
+            Reason.KAFKA_UNSUPPORTED,
+            f"{spec.kafka.bootstrap_servers} does not report {', '.join(missing)} of topic {topic.name}, so it may "
+            f"ignore what the store's guarantees depend on. Use Apache Kafka, or a service that has these settings.",
+        )
+    if writes and (missing := sorted(set(topic.config).difference(observed.config))):
+        return RefuseTopic(
+            Reason.KAFKA_REFUSED,
+            f"unknown topic config: {spec.kafka.bootstrap_servers} does not report {', '.join(missing)} of topic "
+            f"{topic.name}. Correct the name in topic.config, or remove the setting.",
+        )
+    return None
+
+
 def _find_obstacles(spec: Spec, observed: ObservedTopic, *, is_bound: bool) -> list[Difference]:
     """Return the differences that make the topic unusable, because the operator can't or may not correct them."""
     topic, for_readers = spec.topic, _reader_differences(observed)
+    if not is_bound and observed.partitions != 1:
+        advice = "a topic can't lose partitions: use another one"
+        for_readers.insert(0, Difference("partitions", str(observed.partitions), "1", advice=advice))
     if spec.write_mode is WriteMode.READ_ONLY:
         return for_readers
     for_readers += _compaction_lag_conflicts(topic, observed)
@@ -328,11 +360,13 @@ def _format_acceptance(topic_id: str) -> str:
     return f"set topic.allowDataLoss to true and annotate this SharedLogKV with {annotation}"
 
 
-def _format_reassignment(spec: Spec) -> str:
+def _format_reassignment(spec: Spec, actual: int) -> str:
     """Return the command that raises the replication factor. Kafka has no setting for that."""
     copies = ",".join(f"ID{number}" for number in range(1, spec.topic.replication_factor + 1))
     partition = f'{{"topic":"{spec.topic.name}","partition":0,"replicas":[{copies}]}}'
     return (
+        f"if Kafka keeps no more copies because its storage does, as AutoMQ, lower topic.replicationFactor and "
+        f"topic.minInSyncReplicas to {actual}; otherwise "
         f'raise it with the ids of {spec.topic.replication_factor} brokers for {copies}: echo \'{{"version":1,'
         f'"partitions":[{partition}]}}\' > copies.json; kafka-reassign-partitions.sh --bootstrap-server '
         f"{spec.kafka.bootstrap_servers} --reassignment-json-file copies.json --execute"
@@ -357,7 +391,7 @@ def _use(spec: Spec, observed: ObservedTopic, *, adopted: bool) -> UseTopic:
                 f"{message}; not corrected because driftPolicy is Warn: {_describe(spec, drifts)}",
             )
         if MIN_ISR in alterations and observed.replication_factor < topic.min_in_sync_replicas:
-            # With a value above the replication factor, the brokers would refuse every write.
+            # A higher value protects nothing: Kafka caps it, and older brokers refuse every write.
             del alterations[MIN_ISR]
             if _number(observed.config.get(MIN_ISR)) < observed.replication_factor:
                 alterations[MIN_ISR] = str(observed.replication_factor)
@@ -365,19 +399,27 @@ def _use(spec: Spec, observed: ObservedTopic, *, adopted: bool) -> UseTopic:
             reason = Reason.REPLICATION_FACTOR_LOW if reason is Reason.TOPIC_BOUND else reason
             message += (
                 f"; its replication factor is {observed.replication_factor}, not {topic.replication_factor}: "
-                f"{_format_reassignment(spec)}"
+                f"{_format_reassignment(spec, observed.replication_factor)}"
             )
         if _number(observed.config.get(MIN_ISR)) > topic.min_in_sync_replicas:
             message += f"; its {MIN_ISR} is {observed.config[MIN_ISR]}, more than the spec asks, and is not lowered"
+    if observed.partitions != 1:
+        reason, message = Reason.PARTITIONS_ADDED, f"{_describe_added_partitions(spec, observed)}; {message}"
     return UseTopic(observed.id, adopted, alterations, reason, message, _find_missing_acls(spec, observed))
+
+
+def _describe_added_partitions(spec: Spec, observed: ObservedTopic) -> str:
+    text = f"the topic has {observed.partitions} partitions, and the store reads only partition 0"
+    if spec.write_mode is WriteMode.READ_ONLY:
+        text += ", so it misses all records that the topic's producers write to the others"
+    if spec.image is not None:
+        text += "; an older replica can't start on such a topic, so update spec.image before a pod restarts"
+    return text
 
 
 def _reader_differences(observed: ObservedTopic) -> list[Difference]:
     """Return the differences that matter in every write mode."""
     differences = []
-    if observed.partitions != 1:
-        advice = "a topic can't lose partitions: use another one"
-        differences.append(Difference("partitions", str(observed.partitions), "1", advice=advice))
     if not _is_equal(observed.config.get(CLEANUP_POLICY), OWNED_SETTINGS[CLEANUP_POLICY]):
         difference = _setting_difference(observed, CLEANUP_POLICY, OWNED_SETTINGS[CLEANUP_POLICY])
         differences.append(replace(difference, advice=COMPACTION_LOSS))
@@ -403,7 +445,7 @@ def _writer_differences(spec: Spec, observed: ObservedTopic) -> list[Difference]
     topic, differences = spec.topic, []
     if observed.replication_factor < topic.replication_factor:
         wanted = f"{topic.replication_factor} or more"
-        advice = _format_reassignment(spec)
+        advice = _format_reassignment(spec, observed.replication_factor)
         differences.append(Difference("replication factor", str(observed.replication_factor), wanted, advice=advice))
     if _number(observed.config.get(MIN_ISR)) < topic.min_in_sync_replicas:
         wanted = str(topic.min_in_sync_replicas)

@@ -24,7 +24,13 @@ TEMPLATE_LABEL: Final = f"{constants.GROUP}/applied-template"
 STARTED_LABEL: Final = f"{constants.GROUP}/applied-upgrade-time"
 """The start of the latest upgrade, in Unix seconds."""
 
-URGENT_VARIABLES: Final = (constants.ENV_LOG, constants.ENV_TOPIC_ID, constants.ENV_OWNER, constants.ENV_WRITE_MODE)
+URGENT_VARIABLES: Final = (
+    constants.ENV_LOG,
+    constants.ENV_TOPIC_ID,
+    constants.ENV_FIRST_OFFSET,
+    constants.ENV_OWNER,
+    constants.ENV_WRITE_MODE,
+)
 """A change of these variables is not an upgrade, so it rolls out at once.
 
 They can change without a new generation, for example in the second step of a change of the write mode.

@@ -28,6 +28,7 @@ from sharedlogkv_operator.core.kafka_login import parse_applied_kafka_spec
 from sharedlogkv_operator.core.manifests import (
     Manifest,
     build_deployment,
+    build_eviction_ban,
     build_network_policy,
     build_pod_disruption_budget,
     build_pod_monitor,
@@ -41,6 +42,7 @@ from sharedlogkv_operator.core.scaling import add_initial_replicas, autoscaler_o
 from sharedlogkv_operator.core.upgrade import add_upgrade_labels, has_current_generation, is_upgrade
 from sharedlogkv_operator.core.write_mode import Workload, choose_write_mode, parse_template_mode
 from sharedlogkv_operator.logs import log
+from sharedlogkv_operator.reconcile.rollout_pause import RolloutPause
 from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
 UPGRADE_PENDING: Final = Finding(
@@ -71,21 +73,31 @@ class Children:
         self._kube = kube
         self._config = config
         self._now = now
+        self._pause = RolloutPause(kube)
         self._upgrades = UpgradeGate(kube, config=config, now=now)
 
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
-        """Apply the children of a bound resource. After a problem, only the NetworkPolicy follows the spec."""
+        """Apply the children of a bound resource.
+
+        After a problem, and while the replicas must stay, only the NetworkPolicy follows the spec.
+        """
         if outcome.binding is None:
             return outcome
-        is_topic_seen = outcome.topic is not None and outcome.topic.reason in TOPIC_USABLE
-        finding = outcome.problem or await _catch_failure(self._adopt(resource))
-        finding = finding or await _catch_failure(
-            self._apply(resource, topic_id=outcome.binding.id, keeps_brokers=not is_topic_seen)
-        )
-        if finding is None or finding is UPGRADE_PENDING:
-            return replace(outcome, pending_upgrade=finding)
-        await _catch_failure(self._update_network_policy(resource))  # the status has room for one problem
-        return replace(outcome, problem=finding)
+        resource = replace(resource, binding=outcome.binding)
+        finding = await _catch_failure(self._adopt(resource))
+        if outcome.is_beginning_lost and await self._pause.has_replicas(resource):
+            not_paused = await _catch_failure(self._pause.pause(resource))
+            not_banned = await _catch_failure(self._apply_alone(resource, build_eviction_ban(resource)))
+            finding = outcome.problem or finding or not_paused or not_banned
+        else:
+            is_topic_seen = outcome.topic is not None and outcome.topic.reason in TOPIC_USABLE
+            apply = partial(self._apply, resource, topic_id=outcome.binding.id, keeps_brokers=not is_topic_seen)
+            finding = outcome.problem or finding or await _catch_failure(apply())
+            if finding is None or finding is UPGRADE_PENDING:
+                not_resumed = await _catch_failure(self._pause.resume(resource))
+                return replace(outcome, pending_upgrade=finding, problem=not_resumed)
+        not_updated = await _catch_failure(self._update_network_policy(resource))
+        return replace(outcome, problem=finding or not_updated)
 
     async def plan(self, resource: Resource, *, topic_id: str, keeps_brokers: bool) -> list[str]:
         """Return a line for each pending change, or for the conflict that forbids all changes. See `_apply`."""
@@ -119,9 +131,14 @@ class Children:
         identity, wanted = resource.identity, self._build_network_policy(resource)
         if wanted is None or await self._kube.get_child("NetworkPolicy", identity.namespace, identity.name) is None:
             return None
+        return await self._apply_alone(resource, wanted)
+
+    async def _apply_alone(self, resource: Resource, wanted: Manifest) -> Finding | None:
+        """Write one child if it is outdated, whatever the state of the others."""
+        identity = resource.identity
 
         async def read(*, fresh: bool) -> list[Child]:
-            return [await self._read_child(identity, "NetworkPolicy", wanted, fresh=fresh)]
+            return [await self._read_child(identity, str(wanted["kind"]), wanted, fresh=fresh)]
 
         return await self._write_outdated(resource, await read(fresh=False), read, partial(is_outdated, identity))
 

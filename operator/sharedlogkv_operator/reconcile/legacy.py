@@ -131,7 +131,7 @@ class Migration:
 
     async def orphan_old_replicas(self, resource: Resource, outcome: Outcome) -> tuple[Resource, Outcome]:
         """Orphan the old ReplicaSets. Until the old Deployment is gone, a problem keeps the children unchanged."""
-        if not _is_under_way(resource) or outcome.problem is not None:
+        if not _is_under_way(resource) or outcome.problem is not None or outcome.is_beginning_lost:
             return resource, outcome
         identity = resource.identity
         try:
@@ -166,7 +166,7 @@ class Migration:
                 return outcome
             new = view_deployment(deployment)
             replica_sets = await self._list_old_replica_sets(identity)
-            if replicas.wanted and not new.ready:
+            if outcome.is_beginning_lost or (replicas.wanted and not new.ready):
                 old = [view_deployment(replica_set) for replica_set in replica_sets]
                 count, ready = sum(view.replicas for view in old), sum(view.ready for view in old)
                 both = replace(new, replicas=new.replicas + count, ready=ready)

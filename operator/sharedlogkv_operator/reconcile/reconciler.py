@@ -6,7 +6,7 @@ The order of the steps keeps data safe:
 - Access rules are written first, so that no other problem prevents a revocation.
 - The finalizer is set before the topic is created.
 - The topic's id is written to the status before a replica gets it.
-- A problem with the topic leaves running replicas alone.
+- A problem with the topic leaves running replicas alone. If it has lost its beginning, no step may end them.
 - The status is written on every path. Events follow it, and annotations are removed last.
 """
 

@@ -1,7 +1,7 @@
 """The step of a pass that observes the pods of a store, and asks its replicas for their status."""
 
 import asyncio
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
@@ -12,6 +12,7 @@ from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
 from sharedlogkv_operator.core.adoption import is_own_deployment
 from sharedlogkv_operator.core.conditions import Finding, Outcome, Replicas
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
+from sharedlogkv_operator.core.first_offset import expects_same_beginning
 from sharedlogkv_operator.core.leader import Leader, find_deletion_costs, find_leader
 from sharedlogkv_operator.core.manifests import (
     build_selector_text,
@@ -55,6 +56,8 @@ class ReplicaObserver:
             await self._mark_leader(resource.identity, replicas.pods, replicas.leadership.leader)
         if replicas.topic_owner is not None and replicas.topic_owner.is_ours:
             binding = structs.replace(binding, store_id=replicas.topic_owner.store_id)
+        if any(warning.reason is Reason.BEGINNING_LOST for warning in replicas.warnings):
+            binding = structs.replace(binding, beginning_lost=True)  # the operator may be unable to ask Kafka
         return replace(outcome, replicas=replicas, binding=binding)
 
     async def observe(self, resource: Resource) -> Replicas | None:
@@ -93,7 +96,7 @@ class ReplicaObserver:
             size_ratio=max((status.size_ratio for status in statuses.values()), default=0.0),
             awaited_mode=resource.spec.write_mode if write_mode is not resource.spec.write_mode else None,
             topic_owner=await self._find_topic_owner(resource, statuses.values()),
-            warnings=select_warnings({name: status.warnings for name, status in statuses.items()}, ready_pods=ready),
+            warnings=select_warnings(_collect_warnings(resource, pods, statuses), ready_pods=ready),
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:
@@ -168,6 +171,17 @@ class ReplicaObserver:
         except ReplicaUnreachable as error:
             return ("" if pod.is_ready else str(error)), None
         return ("" if status.is_ready else f"{status.reason}: {status.message}"), status
+
+
+def _collect_warnings(
+    resource: Resource, pods: Sequence[PodView], statuses: Mapping[str, ReplicaStatus]
+) -> dict[str, dict[Reason, str]]:
+    """Return the warnings by pod, without those about a loss that was accepted."""
+    warnings = {name: dict(status.warnings) for name, status in statuses.items()}
+    for pod in pods:
+        if resource.binding is None or not expects_same_beginning(pod, resource.binding):
+            warnings.get(pod.name, {}).pop(Reason.BEGINNING_LOST, None)
+    return warnings
 
 
 async def read_replica_login(kube: KubeClient, identity: Identity) -> ReplicaLogin | None:

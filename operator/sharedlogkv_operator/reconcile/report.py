@@ -57,7 +57,7 @@ class Reporter:
             The new conditions.
         """
         now = self._now()
-        scaling = self._find_scaling(resource, pause=outcome.pause)
+        scaling = self._find_scaling(resource, pause=outcome.pause or _find_hold(outcome))
         conditions = (*derive_conditions(resource, outcome, now=now), *scaling.conditions)
         status = build_status(resource, outcome, conditions, now=now)
         if scaling.status is not None:
@@ -94,6 +94,12 @@ class Reporter:
                 await self._kube.post_event(build_event(event, identity, now=self._now(), instance=self._instance))
             except (KubeUnavailable, KubeRefused) as error:
                 log.warning("an event was not posted", resource=identity.key, reason=event.reason, error=str(error))
+
+
+def _find_hold(outcome: Outcome) -> Finding | None:
+    if outcome.is_beginning_lost:
+        return Finding(Reason.BEGINNING_LOST, "the replicas stay, because they may have the only copy of some keys")
+    return None
 
 
 def _find_suspension(resource: PartialResource) -> Finding | None:

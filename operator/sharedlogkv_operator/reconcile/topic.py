@@ -25,11 +25,14 @@ from sharedlogkv_operator.core.errors import (
     TopicClaimed,
 )
 from sharedlogkv_operator.core.events import EventReason
+from sharedlogkv_operator.core.first_offset import check_first_offset
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Resource, TopicBinding, TopicOrigin, WriteMode
+from sharedlogkv_operator.core.reverted_settings import CorrectionLog, describe_reverted
 from sharedlogkv_operator.core.topic import (
     CLEANUP_POLICY,
     CreateTopic,
+    ObservedTopic,
     RefuseTopic,
     TopicDecision,
     UseTopic,
@@ -65,13 +68,14 @@ class TopicStep:
         prefixes: TopicPrefixes,
         now: Callable[[], datetime],
     ) -> None:
-        """Create the step. It remembers only the topics that it has created and not bound yet."""
+        """Create the step. It remembers recent corrections, and topics that it has created and not bound yet."""
         self._kube = kube
         self._kafka = kafka
         self._observer = observer
         self._conflicts = TopicConflicts(kube, prefixes)
         self._now = now
         self._creations: dict[tuple[str, str], datetime] = {}
+        self._corrections = CorrectionLog()
 
     async def reconcile(self, resource: Resource) -> tuple[Resource, Outcome]:
         """Run the step. Return the resource with its binding, and the outcome so far.
@@ -79,26 +83,37 @@ class TopicStep:
         Raises:
             KubeUnavailable, KubeRefused, ResourceGone: the binding can't be written.
         """
-        recorded = resource.binding
+        recorded, first_offset = resource.binding, None
+        events: tuple[Event, ...] = ()
         with self._conflicts.lock(resource):
             try:
                 resource = await self._recover_binding(resource)
                 async with self._kafka.borrow(resource) as admin:
-                    outcome = await self._apply(admin, resource)
+                    observed = await admin.describe_topic(resource.spec.topic.name)
+                    first_offset = await _read_first_offset(admin, resource, observed)
+                    if resource.binding is not None and first_offset is not None:
+                        binding, events = check_first_offset(resource, resource.binding, first_offset)
+                        resource = replace(resource, binding=binding)
+                    outcome = await self._apply(admin, resource, observed)
             except _FAILURES as error:
                 outcome = Outcome(Finding(_name_failure(error), str(error)), resource.binding)
             if outcome.binding is not None and outcome.binding != recorded:
                 status = {**resource.status, "topic": outcome.binding.to_json()}
                 resource = resource.after_write(await self._kube.write_status(resource.identity, status))
                 self._creations.pop(_creation_key(resource), None)
-        return resource, replace(outcome, wants_leader=resource.spec.write_mode is WriteMode.LEADER)
+        return resource, replace(
+            outcome,
+            wants_leader=resource.spec.write_mode is WriteMode.LEADER,
+            first_offset=first_offset,
+            events=(*events, *outcome.events),
+        )
 
     async def plan(self, resource: Resource) -> TopicDecision:
         """Return the decision that `reconcile` would carry out, and change nothing."""
         try:
             resource = await self._recover_binding(resource)
             async with self._kafka.borrow(resource) as admin:
-                return await self._decide(admin, resource)
+                return await self._decide(admin, resource, await admin.describe_topic(resource.spec.topic.name))
         except _FAILURES as error:
             return RefuseTopic(_name_failure(error), str(error))
 
@@ -113,8 +128,9 @@ class TopicStep:
             await self._conflicts.check(resource, topic_id=binding.id, is_adopting=True)
         return replace(resource, binding=binding)
 
-    async def _decide(self, admin: KafkaAdmin, resource: Resource, *, is_just_created: bool = False) -> TopicDecision:
-        observed = await admin.describe_topic(resource.spec.topic.name)
+    async def _decide(
+        self, admin: KafkaAdmin, resource: Resource, observed: ObservedTopic | None, *, is_just_created: bool = False
+    ) -> TopicDecision:
         binding, bound_id = resource.binding, find_bound_id(resource, observed)
         decision = decide_topic(
             resource.spec,
@@ -135,14 +151,15 @@ class TopicStep:
         self._creations = {key: time for key, time in self._creations.items() if time >= oldest}
         return _creation_key(resource) in self._creations
 
-    async def _apply(self, admin: KafkaAdmin, resource: Resource) -> Outcome:
-        decision = await self._decide(admin, resource)
+    async def _apply(self, admin: KafkaAdmin, resource: Resource, observed: ObservedTopic | None) -> Outcome:
+        decision = await self._decide(admin, resource, observed)
         if isinstance(decision, CreateTopic):
             # If another program was faster, its topic is judged like any existing topic.
             is_created = await admin.create_topic(omit_defaults(decision, await admin.describe_topic_defaults()))
             if is_created:
                 self._creations[_creation_key(resource)] = self._now()
-            decision = await self._decide(admin, resource, is_just_created=is_created)
+            observed = await admin.describe_topic(decision.name)
+            decision = await self._decide(admin, resource, observed, is_just_created=is_created)
         match decision:
             case CreateTopic(name):
                 raise KafkaUnavailable(f"topic {name} was created, but a broker does not show it yet")
@@ -157,7 +174,10 @@ class TopicStep:
         if binding is None or binding.id != decision.id:
             origin = TopicOrigin.ADOPTED if decision.adopted else TopicOrigin.CREATED
             is_exempt = binding is not None and binding.exempt_from_prefixes  # the exemption is for the name
-            binding = TopicBinding(name, decision.id, origin, exempt_from_prefixes=is_exempt)
+            first_offset = await admin.read_first_offset(name) if decision.adopted else 0
+            if first_offset is None:
+                raise KafkaUnavailable(f"no broker tells at which offset topic {name} begins; check its leader")
+            binding = TopicBinding(name, decision.id, origin, exempt_from_prefixes=is_exempt, first_offset=first_offset)
             events += _build_binding_events(resource, binding)
         is_new_topic = binding != resource.binding and binding.is_created
         if decision.missing_acls:
@@ -169,17 +189,22 @@ class TopicStep:
         allowed = decision.alterations if is_new_topic else await self._find_allowed_alterations(resource, decision)
         if allowed:
             await admin.alter_topic(name, allowed)
+            self._corrections.record(binding.id, allowed, now=self._now())
+        reverted = self._corrections.find_reverted(binding.id, now=self._now())
+        if set(allowed).difference(reverted):
             text = f"set on topic {name}: {format_settings(allowed)}"
             events.append(Event(False, EventReason.TOPIC_RECONFIGURED.value, text))
         postponed = format_settings({key: value for key, value in decision.alterations.items() if key not in allowed})
         message = decision.message
         if postponed:
             message += f"; once a replica has read that no other store owns the topic, it gets {postponed}"
+        finding = Finding(decision.reason, message)
+        finished = set() if binding.beginning_lost else resource.annotations.keys() & {constants.ACCEPT_LOSS_ANNOTATION}
         return Outcome(
-            Finding(decision.reason, message),
+            describe_reverted(reverted, finding) if reverted else finding,
             binding,
             events=tuple(events),
-            finished_annotations=tuple(resource.annotations.keys() & {constants.ACCEPT_LOSS_ANNOTATION}),
+            finished_annotations=tuple(finished),
             requeue_seconds=SOON_SECONDS if postponed else None,
         )
 
@@ -203,6 +228,12 @@ class TopicStep:
 def format_settings(settings: Mapping[str, str]) -> str:
     """Return topic settings as `a=1, b=2`."""
     return ", ".join(f"{name}={value}" for name, value in sorted(settings.items()))
+
+
+async def _read_first_offset(admin: KafkaAdmin, resource: Resource, observed: ObservedTopic | None) -> int | None:
+    """Return the first offset of the topic that the resource is bound to; None if it can't be read."""
+    is_bound = observed is not None and resource.binding is not None and observed.id == resource.binding.id
+    return await admin.read_first_offset(resource.spec.topic.name) if is_bound else None
 
 
 def _creation_key(resource: Resource) -> tuple[str, str]:

@@ -162,6 +162,11 @@ class FakeKube:
                 if "status" in old:
                     new["status"] = old["status"]
                 _refuse_second_controller(old, new)
+                if "paused" in old.get("spec", {}):  # set by a merge patch, which is another field manager
+                    new["spec"]["paused"] = old["spec"]["paused"]
+                    new["metadata"]["labels"] |= {
+                        key: value for key, value in kept["labels"].items() if key.endswith("-pause")
+                    }
             if new["kind"] == "Deployment" and "replicas" not in new["spec"]:
                 fields = old["metadata"].get("managedFields") if old else None
                 if fields:
@@ -381,6 +386,7 @@ class FakeKafka:
         self.brokers = brokers
         self.interfere = interfere
         self.topics: dict[str, ObservedTopic] = {}
+        self.first_offsets: dict[str, int | None] = {}  # by topic id; None for a partition without a leader
         self.created = 0
         self.shows_topics = True  # False for a broker with outdated metadata
         self.defaults = BROKER_DEFAULTS
@@ -401,6 +407,11 @@ class FakeKafka:
         await asyncio.sleep(0)
         with self._call("describe_topic"):
             return self.topics.get(name) if self.shows_topics else None
+
+    async def read_first_offset(self, name: str) -> int | None:
+        """See `KafkaAdmin`."""
+        with self._call("read_first_offset"):
+            return self.first_offsets.get(self.topics[name].id, 0) if name in self.topics else None
 
     async def count_brokers(self) -> int:
         """See `KafkaAdmin`."""

@@ -18,6 +18,7 @@ class KafkaAdminContract:
 
     @pytest.mark.asyncio
     async def test_a_missing_topic_is_none_and_can_be_deleted(self, admin: KafkaAdmin, topic: str) -> None:
+        assert await admin.read_first_offset(topic) is None
         assert await admin.describe_topic(topic) is None
         await admin.delete_topic(topic)
 
@@ -30,6 +31,11 @@ class KafkaAdminContract:
         assert (found.partitions, found.replication_factor) == (1, 1)
         assert found.config.items() >= SETTINGS.items()
         assert found.config["message.timestamp.type"] == "CreateTime"
+
+        async def begins_at_zero() -> bool:
+            return await admin.read_first_offset(topic) == 0
+
+        await until(begins_at_zero, what="the first offset")
 
     @pytest.mark.asyncio
     async def test_creating_an_existing_topic_returns_false_and_changes_nothing(

@@ -100,7 +100,7 @@ def test_what_to_do_is_told_for_every_reason_of_the_scaling_and_for_nothing_else
 
 def test_every_reason_of_the_scaling_is_there() -> None:
     documented = set[str]().union(*read_reasons(of_scaling=True).values())
-    reasons = [*Rule, *Limit, *ScalingReason, Reason.SUSPENDED, Reason.PAUSED, Reason.PLANNING]
+    reasons = [*Rule, *Limit, *ScalingReason, Reason.SUSPENDED, Reason.PAUSED, Reason.PLANNING, Reason.BEGINNING_LOST]
     assert documented == {reason.value for reason in reasons}
 
 

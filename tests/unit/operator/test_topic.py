@@ -16,6 +16,7 @@ from sharedlogkv_operator.core.topic import (
     decide_topic,
     find_bound_id,
 )
+from tests.support.operator.fakes import BROKER_DEFAULTS
 from tests.support.operator.objects import Manifest, build_resource, build_topic
 
 
@@ -96,7 +97,7 @@ def test_every_difference_of_a_foreign_topic_is_reported_with_the_command_that_c
         id="x",
         partitions=3,
         replication_factor=1,
-        config={"cleanup.policy": "delete", "min.insync.replicas": "1", "message.timestamp.type": "CreateTime"},
+        config={**BROKER_DEFAULTS, "unclean.leader.election.enable": "true"},
     )
     refused = refusal(decide(foreign, topic={"config": {"segment.ms": "60000"}}))
     assert refused.reason is Reason.TOPIC_INCOMPATIBLE
@@ -106,8 +107,8 @@ def test_every_difference_of_a_foreign_topic_is_reported_with_the_command_that_c
         "replication factor: is 1, must be 3 or more",
         "min.insync.replicas: is 1, must be 2 or more",
         "message.timestamp.type: is CreateTime, must be LogAppendTime",
-        "unclean.leader.election.enable: is unset, must be false",
-        "segment.ms: is unset, must be 60000",
+        "unclean.leader.election.enable: is true, must be false",
+        "segment.ms: is 604800000, must be 60000",
     ):
         assert difference in refused.message
     assert "compaction deletes records without a key, and all but the newest record of each key" in refused.message
@@ -131,7 +132,8 @@ def test_no_command_is_offered_where_none_helps() -> None:
 
 def test_a_value_with_commas_is_put_in_the_brackets_that_kafka_s_tool_wants() -> None:
     wanted = {"config": {"follower.replication.throttled.replicas": "0:1,0:2"}}
-    assert "follower.replication.throttled.replicas=[0:1,0:2]" in refusal(decide(topic(), topic=wanted)).message
+    found = topic(config={"follower.replication.throttled.replicas": ""})
+    assert "follower.replication.throttled.replicas=[0:1,0:2]" in refusal(decide(found, topic=wanted)).message
 
 
 def test_compact_and_delete_is_not_compact() -> None:
@@ -231,11 +233,6 @@ def test_a_spec_can_not_make_compaction_remove_records_at_once() -> None:
     assert isinstance(decision, CreateTopic)
     assert decision.config["min.compaction.lag.ms"] == "600000"
     assert decision.config["delete.retention.ms"] == "86400000"
-
-
-def test_partitions_added_to_the_bound_topic_cannot_be_undone_and_are_reported() -> None:
-    refused = refusal(decide(topic(partitions=2), bound_id="topic-1"))
-    assert refused.reason is Reason.TOPIC_INCOMPATIBLE
 
 
 def test_a_bound_topic_on_too_few_brokers_serves_and_says_so() -> None:

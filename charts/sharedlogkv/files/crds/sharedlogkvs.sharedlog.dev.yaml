@@ -265,7 +265,7 @@ spec:
                       message: topic.name is immutable; create another SharedLogKV to use another topic
                     - rule: self.minInSyncReplicas <= self.replicationFactor
                       message: >-
-                        topic.minInSyncReplicas may not exceed topic.replicationFactor, because all writes would fail
+                        topic.minInSyncReplicas may not exceed topic.replicationFactor, which is the number of copies
                     - rule: self.reclaimPolicy.lowerAscii() != 'delete' || self.allowDataLoss
                       message: >-
                         topic.reclaimPolicy Delete needs topic.allowDataLoss true, because deleting the resource then
@@ -1328,6 +1328,13 @@ spec:
                     storeId:
                       type: string
                       description: Id of the store in the topic's log. It changes with each take-over.
+                    firstOffset:
+                      type: integer
+                      format: int64
+                      description: Offset at which the topic began at the binding, or after the last accepted loss.
+                    beginningLost:
+                      type: boolean
+                      description: True if Kafka has deleted the oldest records, until a person accepts the loss.
                 leader:
                   type: object
                   description: The leader, as last reported by the replicas. Unset if there is no leader.

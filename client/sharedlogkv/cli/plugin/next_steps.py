@@ -42,7 +42,7 @@ STEPS: Final = {
     "ReplicasNotReady": Step(
         "Wait for the replicas. If one does not start, its state or its log has the cause.", _LOGS
     ),
-    "NoLeader": Step("Wait for the election. If it does not end, check that the topic has a partition leader.", _LOGS),
+    "NoLeader": Step("Wait for the election. If it does not end, solve the failed claim in the message.", _LOGS),
     "LeaderUnknown": Step("Allow the operator to reach port 9090 of the replicas.", "{kubectl} get networkpolicies"),
     "LeaderUnreachable": Step("Allow the pods to reach each other on port 8081.", "{kubectl} get networkpolicies"),
     "LogUnavailable": Step("Repair Kafka, or the pods' connection to it. Do not restart the pods.", _LOGS),
@@ -52,6 +52,12 @@ STEPS: Final = {
     "DeletionsMayBeMissing": Step("Raise the topic's delete.retention.ms. Then restart the pod in the message."),
     "ForeignTransaction": Step("End the other program's open transaction on the topic, or wait for its timeout."),
     "CopyIncomplete": Step("Let the tool that copies the topic continue until the copy is complete."),
+    "WritesThrottled": Step("Raise the producer quota of the store's Kafka user or client id, or write less."),
+    "RecordsLeftOut": Step("Check that no client needs the records in the message. The store serves all other keys."),
+    "BeginningLost": Step(
+        "Do not restart the pods. Save the keys from the oldest pod and write them again. Then accept the loss.",
+        "{kubectl} get pods --selector sharedlog.dev/store={name} --sort-by .metadata.creationTimestamp",
+    ),
     "WriteModeChanging": Step("Wait until all pods of the old write mode have stopped.", _PODS),
     "Suspended": Step(
         "The store is suspended. Start it when you need it.",
@@ -74,12 +80,17 @@ STEPS: Final = {
     "TopicAbsent": Step("Let the program that writes the topic create it, or check spec.topic.name."),
     "ReplicationFactorLow": Step("Add copies with the command in the message, or lower spec.topic.replicationFactor."),
     "TopicDrifted": Step("Run the command in the message, or copy the topic's settings to spec.topic.config."),
+    "SettingsReverted": Step("Give the other program, usually Strimzi's KafkaTopic, all settings of the topic."),
+    "PartitionsAdded": Step(
+        "Keep all producers off the new partitions. Keep this resource: no new one adopts the topic."
+    ),
     "SpecInvalid": Step("Install the CustomResourceDefinition of the operator's version."),
     "SecretInvalid": Step("Create or correct the Secret in the message.", "{kubectl} get secrets"),
     "AccessInvalid": Step("Correct the credential or the Secret in the message. All other credentials work."),
     "KafkaLoginFailed": Step("Correct the user, the password or the certificates that spec.kafka names."),
     "KafkaAccessDenied": Step("Run the command in the message as an administrator of Kafka."),
     "KafkaRefused": Step("Solve the problem in Kafka's error. Usually spec.topic.config must change.", _EDIT),
+    "KafkaUnsupported": Step("Use a Kafka that has topic ids and all settings. Do not restart running pods."),
     "NotEnoughBrokers": Step("Start more brokers, or lower replicationFactor and minInSyncReplicas.", _EDIT),
     "TopicIncompatible": Step("Correct the topic's settings as the message says, or use another topic."),
     "TopicNotAllowed": Step("Create the store again with an allowed topic name, or allow the prefix in the chart."),

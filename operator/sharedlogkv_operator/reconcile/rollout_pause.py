@@ -1,0 +1,47 @@
+"""Pauses a store's Deployment while its replicas have the only copy of some keys; see `core.first_offset`.
+
+It is not enough that the operator leaves the Deployment alone: a rollout may be in progress, or a person may start one.
+"""
+
+from sharedlogkv_operator.clients.kube import KubeClient
+from sharedlogkv_operator.core.adoption import is_owned
+from sharedlogkv_operator.core.constants import PAUSE_LABEL
+from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object
+from sharedlogkv_operator.core.pods import view_deployment
+from sharedlogkv_operator.core.resource import Resource
+from sharedlogkv_operator.core.scaling import read_replicas
+
+
+class RolloutPause:
+    """Sets and clears `spec.paused` of Deployments. Its writes raise `KubeUnavailable` or `KubeRefused`."""
+
+    def __init__(self, kube: KubeClient) -> None:
+        """Create the step. All stores share it."""
+        self._kube = kube
+
+    async def has_replicas(self, resource: Resource) -> bool:
+        """Return False only if the store certainly has no Deployment that runs replicas."""
+        try:
+            deployment = await self._read(resource, fresh=True)
+        except (KubeUnavailable, KubeRefused):
+            return True
+        return deployment is not None and read_replicas(deployment) != 0 and view_deployment(deployment).replicas > 0
+
+    async def pause(self, resource: Resource) -> None:
+        """Pause the Deployment, unless it is paused."""
+        deployment = await self._read(resource, fresh=True)
+        if deployment and is_owned(deployment, resource.identity) and not get_object(deployment, "spec").get("paused"):
+            await self._patch(resource, {"metadata": {"labels": {PAUSE_LABEL: "true"}}, "spec": {"paused": True}})
+
+    async def resume(self, resource: Resource) -> None:
+        """Resume the Deployment if `pause` has paused it."""
+        if PAUSE_LABEL in get_object(await self._read(resource, fresh=False) or {}, "metadata", "labels"):
+            await self._patch(resource, {"metadata": {"labels": {PAUSE_LABEL: None}}, "spec": {"paused": None}})
+
+    async def _read(self, resource: Resource, *, fresh: bool) -> JsonObject | None:
+        identity = resource.identity
+        return await self._kube.get_child("Deployment", identity.namespace, identity.name, fresh=fresh)
+
+    async def _patch(self, resource: Resource, patch: JsonObject) -> None:
+        await self._kube.merge_patch("Deployment", resource.identity.namespace, resource.identity.name, patch)
