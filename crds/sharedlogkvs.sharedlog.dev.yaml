@@ -666,7 +666,7 @@ spec:
                         maxLength: 63
                         pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                       x-kubernetes-validations:
-                        - rule: >-
+                        - rule: &notTheOperatorsLabels >-
                             self.all(key, !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance',
                             'app.kubernetes.io/component', 'app.kubernetes.io/managed-by']) &&
                             !key.startsWith('sharedlog.dev/'))
@@ -1009,6 +1009,93 @@ spec:
                       maxItems: 16
                       items: *namedItem
                       x-kubernetes-validations: *notTheReplica
+                rollout:
+                  type: object
+                  description: Replacement of the replicas after a change of the spec or an upgrade.
+                  x-kubernetes-validations:
+                    - rule: "!(string(self.maxSurge) in ['0', '0%'] && string(self.maxUnavailable) in ['0', '0%'])"
+                      message: rollout.maxSurge 0 needs a rollout.maxUnavailable above 0, or no pod could be replaced
+                  properties:
+                    maxSurge:
+                      x-kubernetes-int-or-string: true
+                      minimum: 0
+                      maximum: 100
+                      maxLength: 4
+                      pattern: &percent ^(100|[1-9]?[0-9])%$
+                      description: >-
+                        Number or percentage of additional pods during a rollout. Use 0 if no node or no quota has room
+                        for another pod.
+                      default: 1
+                    maxUnavailable:
+                      x-kubernetes-int-or-string: true
+                      minimum: 0
+                      maximum: 100
+                      maxLength: 4
+                      pattern: *percent
+                      description: >-
+                        Number or percentage of replicas that may stop before their successors are ready. If it covers
+                        all replicas, each rollout is an outage. Above 0, a rollout starts only while the topic is usable.
+                      default: 0
+                    progressDeadlineSeconds:
+                      x-kubernetes-int-or-string: true
+                      description: >-
+                        Time without progress after which the store is Stalled. The default is 600. A replica that reads
+                        the topic makes progress.
+                      minimum: 10
+                      maximum: 86400
+                      maxLength: 32
+                      pattern: *duration
+                      x-kubernetes-validations:
+                        - rule: >-
+                            type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('10s') &&
+                            duration(self.lowerAscii() + '.0s') <= duration('86400s')
+                          message: progressDeadlineSeconds must be from 10s to 86400s
+                disruptionBudget:
+                  type: object
+                  description: The PodDisruptionBudget, which limits evictions of replicas, as in the drain of a node.
+                  properties:
+                    enabled:
+                      type: boolean
+                      description: Create the budget. A single replica gets one only with maxUnavailable 0.
+                      default: true
+                    maxUnavailable:
+                      x-kubernetes-int-or-string: true
+                      minimum: 0
+                      maximum: 100
+                      maxLength: 4
+                      pattern: *percent
+                      description: Number or percentage of replicas that may be unavailable. 0 blocks all drains.
+                      default: 1
+                inheritedMetadata:
+                  type: object
+                  description: >-
+                    Labels and annotations of all children, including the Secrets. A change restarts no replica. For the
+                    pods, use podTemplate.
+                  properties:
+                    labels:
+                      type: object
+                      description: Additional labels. The labels that the operator sets are not allowed.
+                      maxProperties: 64
+                      additionalProperties: *labelValue
+                      x-kubernetes-validations:
+                        - rule: *notTheOperatorsLabels
+                          message: >-
+                            inheritedMetadata.labels may not set app.kubernetes.io/name, instance, component, managed-by
+                            or sharedlog.dev/*, because the operator finds its children by these labels
+                        - *keysAreQualifiedNames
+                    annotations:
+                      type: object
+                      description: Additional annotations. On the Service, service.annotations override them.
+                      maxProperties: 64
+                      additionalProperties:
+                        type: string
+                        maxLength: 16384
+                      x-kubernetes-validations:
+                        - rule: self.all(key, !key.startsWith('sharedlog.dev/') && !key.startsWith('deployment.kubernetes.io/'))
+                          message: >-
+                            inheritedMetadata.annotations may not set sharedlog.dev/* or deployment.kubernetes.io/*,
+                            because the operator and Kubernetes set them
+                        - *keysAreQualifiedNames
                 service:
                   type: object
                   description: The Service through which clients reach the store.

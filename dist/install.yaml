@@ -482,6 +482,25 @@ spec:
                 x-kubernetes-validations:
                 - message: autoscaling.minReplicas may not exceed autoscaling.maxReplicas
                   rule: self.minReplicas <= self.maxReplicas
+              disruptionBudget:
+                description: The PodDisruptionBudget, which limits evictions of replicas,
+                  as in the drain of a node.
+                properties:
+                  enabled:
+                    default: true
+                    description: Create the budget. A single replica gets one only
+                      with maxUnavailable 0.
+                    type: boolean
+                  maxUnavailable:
+                    default: 1
+                    description: Number or percentage of replicas that may be unavailable.
+                      0 blocks all drains.
+                    maxLength: 4
+                    maximum: 100
+                    minimum: 0
+                    pattern: ^(100|[1-9]?[0-9])%$
+                    x-kubernetes-int-or-string: true
+                type: object
               image:
                 description: Container image of the replicas. Defaults to the replica
                   image configured in the operator.
@@ -489,6 +508,46 @@ spec:
                 minLength: 1
                 pattern: ^\S+$
                 type: string
+              inheritedMetadata:
+                description: Labels and annotations of all children, including the
+                  Secrets. A change restarts no replica. For the pods, use podTemplate.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 16384
+                      type: string
+                    description: Additional annotations. On the Service, service.annotations
+                      override them.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: inheritedMetadata.annotations may not set sharedlog.dev/*
+                        or deployment.kubernetes.io/*, because the operator and Kubernetes
+                        set them
+                      rule: self.all(key, !key.startsWith('sharedlog.dev/') && !key.startsWith('deployment.kubernetes.io/'))
+                    - message: a key must be a name with an optional DNS subdomain
+                        prefix, such as example.com/my-name
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
+                      type: string
+                    description: Additional labels. The labels that the operator sets
+                      are not allowed.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: inheritedMetadata.labels may not set app.kubernetes.io/name,
+                        instance, component, managed-by or sharedlog.dev/*, because
+                        the operator finds its children by these labels
+                      rule: self.all(key, !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance',
+                        'app.kubernetes.io/component', 'app.kubernetes.io/managed-by'])
+                        && !key.startsWith('sharedlog.dev/'))
+                    - message: a key must be a name with an optional DNS subdomain
+                        prefix, such as example.com/my-name
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                type: object
               kafka:
                 description: The Kafka cluster that holds the topic.
                 properties:
@@ -1977,6 +2036,49 @@ spec:
                   rule: '!has(self.requests) || !has(self.limits) || self.requests.all(key,
                     !(key in self.limits) || quantity(string(self.requests[key])).compareTo(quantity(string(self.limits[key])))
                     <= 0)'
+              rollout:
+                description: Replacement of the replicas after a change of the spec
+                  or an upgrade.
+                properties:
+                  maxSurge:
+                    default: 1
+                    description: Number or percentage of additional pods during a
+                      rollout. Use 0 if no node or no quota has room for another pod.
+                    maxLength: 4
+                    maximum: 100
+                    minimum: 0
+                    pattern: ^(100|[1-9]?[0-9])%$
+                    x-kubernetes-int-or-string: true
+                  maxUnavailable:
+                    default: 0
+                    description: Number or percentage of replicas that may stop before
+                      their successors are ready. If it covers all replicas, each
+                      rollout is an outage. Above 0, a rollout starts only while the
+                      topic is usable.
+                    maxLength: 4
+                    maximum: 100
+                    minimum: 0
+                    pattern: ^(100|[1-9]?[0-9])%$
+                    x-kubernetes-int-or-string: true
+                  progressDeadlineSeconds:
+                    description: Time without progress after which the store is Stalled.
+                      The default is 600. A replica that reads the topic makes progress.
+                    maxLength: 32
+                    maximum: 86400
+                    minimum: 10
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: progressDeadlineSeconds must be from 10s to 86400s
+                      rule: type(self) == int || duration(self.lowerAscii() + '.0s')
+                        >= duration('10s') && duration(self.lowerAscii() + '.0s')
+                        <= duration('86400s')
+                type: object
+                x-kubernetes-validations:
+                - message: rollout.maxSurge 0 needs a rollout.maxUnavailable above
+                    0, or no pod could be replaced
+                  rule: '!(string(self.maxSurge) in [''0'', ''0%''] && string(self.maxUnavailable)
+                    in [''0'', ''0%''])'
               service:
                 default:
                   trafficDistribution: PreferClose

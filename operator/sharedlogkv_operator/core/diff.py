@@ -6,6 +6,9 @@ then labels the child with a digest of two things: the manifest, and the values 
 
 Later passes compute the digest from the live object, without a request. It differs from the label if the manifest has
 changed, or if another program has changed one of the manifest's fields.
+
+A webhook may give such a field another value in each write, so that the label never matches. `AlteredWrites` has the
+digests of these children.
 """
 
 import json
@@ -73,6 +76,32 @@ class ForeignChild:
     is_leftover: bool
 
 
+class AlteredWrites:
+    """The children that were stored differently than their dry run. Writing them again would never end.
+
+    Any write could be altered again, so the digests are kept in memory. A restart of the operator costs one write.
+    """
+
+    def __init__(self) -> None:
+        self._digests: dict[tuple[str, str], tuple[int, str]] = {}  # by store and kind: generation and digest
+
+    def record(self, identity: Identity, child: Child, *, is_altered: bool) -> None:
+        """Note the result of a write. `child.live` is the API server's response."""
+        self._digests.pop((identity.key, child.kind), None)
+        if is_altered and (digest := self._compute(identity, child)) is not None:
+            self._digests[identity.key, child.kind] = digest
+
+    def is_current(self, identity: Identity, child: Child) -> bool:
+        """Return True if neither the manifest nor the child has changed since an altered write."""
+        recorded = self._digests.get((identity.key, child.kind))
+        return recorded is not None and recorded == self._compute(identity, child)
+
+    def _compute(self, identity: Identity, child: Child) -> tuple[int, str] | None:
+        if child.wanted is None or child.live is None:
+            return None
+        return identity.generation, compute_applied_digest(child.wanted, child.live)
+
+
 def find_foreign_child(identity: Identity, children: Sequence[Child]) -> ForeignChild | None:
     """Return the first foreign object that has the name of a wanted child."""
     for child in children:
@@ -91,7 +120,7 @@ def is_outdated(identity: Identity, child: Child) -> bool:
     if child.wanted is None:
         return is_owned(child.live, identity)
     labels = get_object(child.live, "metadata", "labels")
-    return labels.get(constants.DIGEST_LABEL) != _compute_applied_digest(child.wanted, child.live)
+    return labels.get(constants.DIGEST_LABEL) != compute_applied_digest(child.wanted, child.live)
 
 
 def plan_apply(wanted: Manifest, live: JsonObject | None, *, dry_run: JsonObject) -> Change:
@@ -102,23 +131,38 @@ def plan_apply(wanted: Manifest, live: JsonObject | None, *, dry_run: JsonObject
         found = list(_find_differences(_select_fields(live, wanted), _select_fields(dry_run, wanted)))
         shown = found[:DIFFERENCES_SHOWN] + (["..."] if len(found) > DIFFERENCES_SHOWN else [])
         description += f": {'; '.join(shown) or 'remove fields that are no longer wanted, if any'}"
-    manifest = add_metadata(wanted, "labels", {constants.DIGEST_LABEL: _compute_applied_digest(wanted, dry_run)})
+    manifest = add_metadata(wanted, "labels", {constants.DIGEST_LABEL: compute_applied_digest(wanted, dry_run)})
     return Change(kind, manifest, live, description)
 
 
-def _compute_applied_digest(wanted: Manifest, stored: JsonObject) -> str:
+def compute_applied_digest(wanted: Manifest, stored: JsonObject) -> str:
+    """Return a digest of the manifest, and of the values that the stored object has in the manifest's fields."""
     # The items of a list response have no kind and no apiVersion.
     fields = {key: value for key, value in wanted.items() if key not in ("kind", "apiVersion")}
     return compute_digest([wanted, _select_fields(stored, fields)])
 
 
 def _select_fields(stored: object, wanted: object) -> object:
-    """Return the values that `stored` has in the fields of `wanted`. A list of another length is returned whole."""
+    """Return the values that `stored` has in the fields of `wanted`.
+
+    Named items are matched by name, so items that a webhook adds are left out. Another list is returned whole if it has
+    another length.
+    """
     if isinstance(stored, Mapping) and isinstance(wanted, Mapping):
         return {key: _select_fields(stored.get(key), value) for key, value in wanted.items()}
-    if isinstance(stored, list) and isinstance(wanted, list) and len(stored) == len(wanted):
-        return list(map(_select_fields, stored, wanted))
+    if isinstance(stored, list) and isinstance(wanted, list):
+        names = list(map(_read_name, wanted))
+        if names and None not in names and len(set(names)) == len(names):
+            by_name = {_read_name(item): item for item in reversed(stored)}
+            return [_select_fields(by_name.get(name), item) for name, item in zip(names, wanted, strict=True)]
+        if len(stored) == len(wanted):
+            return list(map(_select_fields, stored, wanted))
     return stored
+
+
+def _read_name(item: object) -> str | None:
+    name = item.get("name") if isinstance(item, Mapping) else None
+    return name if isinstance(name, str) else None
 
 
 def _find_differences(old: object, new: object, path: str = "") -> Iterator[str]:

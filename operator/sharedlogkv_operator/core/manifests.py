@@ -13,7 +13,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.kafka_login import build_environment, build_volume
 from sharedlogkv_operator.core.pods import read_template_variables
-from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole, TlsMode, WriteMode
+from sharedlogkv_operator.core.resource import Identity, Resource, RolloutSpec, SecretRole, TlsMode, WriteMode
 
 Manifest = dict[str, object]
 
@@ -50,8 +50,7 @@ def build_deployment(resource: Resource, *, topic_id: str, owner: str, default_i
             # With built-in autoscaling, the autoscaler's field manager owns the count.
             **({} if resource.spec.is_autoscaled else {"replicas": resource.spec.replicas}),
             "selector": {"matchLabels": build_selector(resource.identity)},
-            # A new pod must be ready before an old pod stops, so a rollout never reduces capacity.
-            "strategy": {"type": "RollingUpdate", "rollingUpdate": {"maxSurge": 1, "maxUnavailable": 0}},
+            **_build_rollout_fields(resource.spec.rollout),
             "revisionHistoryLimit": 3,
             "template": {
                 "metadata": pod_metadata,
@@ -150,15 +149,16 @@ def build_pod_monitor(identity: Identity, settings: PodMonitorSettings) -> Manif
 
 
 def build_pod_disruption_budget(resource: Resource) -> Manifest | None:
-    """Return a budget that lets drains evict one replica at a time, or None for fewer than two replicas."""
-    if resource.spec.replicas < 2:
+    """Return the budget for evictions, or None if it is switched off or could never forbid an eviction."""
+    budget = resource.spec.disruption_budget
+    if not budget.enabled or resource.spec.replicas < (1 if budget.max_unavailable in (0, "0%") else 2):
         return None
     return _build_child(
         resource.identity,
         api_version="policy/v1",
         kind="PodDisruptionBudget",
         spec={
-            "maxUnavailable": 1,
+            "maxUnavailable": budget.max_unavailable,
             "selector": {"matchLabels": build_selector(resource.identity)},
             # Replicas keep no data of their own, so an unready replica can always be evicted.
             "unhealthyPodEvictionPolicy": "AlwaysAllow",
@@ -253,6 +253,14 @@ def _build_object(identity: Identity, *, api_version: str, kind: str, name: str,
         },
         **content,
     }
+
+
+def _build_rollout_fields(rollout: RolloutSpec) -> Manifest:
+    limits = {"maxSurge": rollout.max_surge, "maxUnavailable": rollout.max_unavailable}
+    fields: Manifest = {"strategy": {"type": "RollingUpdate", "rollingUpdate": limits}}
+    if rollout.progress_deadline_seconds is not None:
+        fields["progressDeadlineSeconds"] = round(rollout.progress_deadline_seconds)
+    return fields
 
 
 def _build_pod_spec(resource: Resource, *, topic_id: str, owner: str, image: str) -> Manifest:

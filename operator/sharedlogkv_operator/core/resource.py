@@ -195,6 +195,33 @@ class PodTemplate(ApiStruct, frozen=True):
     init_containers: Sequence[JsonObject] = ()
 
 
+class RolloutSpec(ApiStruct, frozen=True):
+    """`spec.rollout`. A text is a percentage."""
+
+    max_surge: int | str = 1
+    max_unavailable: int | str = 0
+    progress_deadline_seconds: float | None = None
+
+    @property
+    def stops_replicas_first(self) -> bool:
+        """True if a replica may stop before its successor is ready."""
+        return self.max_unavailable not in (0, "0%")
+
+
+class DisruptionBudgetSpec(ApiStruct, frozen=True):
+    """`spec.disruptionBudget`. A text is a percentage."""
+
+    enabled: bool = True
+    max_unavailable: int | str = 1
+
+
+class InheritedMetadata(ApiStruct, frozen=True):
+    """`spec.inheritedMetadata`."""
+
+    labels: Mapping[str, str] = {}
+    annotations: Mapping[str, str] = {}
+
+
 class ServiceSpec(ApiStruct, frozen=True):
     """`spec.service`."""
 
@@ -287,6 +314,9 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     image: str | None = None
     resources: Mapping[str, object] = {}
     pod_template: PodTemplate = PodTemplate()
+    rollout: RolloutSpec = RolloutSpec()
+    disruption_budget: DisruptionBudgetSpec = DisruptionBudgetSpec()
+    inherited_metadata: InheritedMetadata = InheritedMetadata()
     service: ServiceSpec
     network_policy: NetworkPolicySpec
     access: AccessSpec

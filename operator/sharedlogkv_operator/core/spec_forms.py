@@ -38,6 +38,7 @@ FORMS: Final[Mapping[str, Parse]] = {
     "autoscaling.behavior.scaleDown.stabilizationWindowSeconds": parse_seconds,
     "autoscaling.behavior.scaleDown.periodSeconds": parse_seconds,
     "maxBytes": parse_size,
+    "rollout.progressDeadlineSeconds": parse_seconds,
     "service.type": _one_of("ClusterIP", "NodePort", "LoadBalancer"),
     "service.trafficDistribution": _one_of("PreferClose", "None"),
     "access.mode": _one_of("Authenticated", "Open"),

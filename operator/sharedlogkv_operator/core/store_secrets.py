@@ -38,6 +38,7 @@ from sharedlogkv_operator.core.constants import (
     MONITOR_TOKEN_ENTRY,
     PEER_SECRET_ENTRY,
 )
+from sharedlogkv_operator.core.inherited_metadata import find_secret_changes, inherit_in_new_secret
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import Manifest, build_endpoint, build_labels, build_secret, compute_digest
 from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole, User
@@ -90,14 +91,31 @@ class StoreSecrets:
     def is_foreign(self, name: str) -> bool:
         """Return True if the Secret exists, and the store neither owns nor adopts it."""
         secret = self.live.get(name)
-        return secret is not None and not is_owned(secret, self.resource.identity) and not self._may_adopt(name)
+        return secret is not None and not is_owned(secret, self.resource.identity) and not self.may_adopt(name)
 
-    def plan_adoption(self, name: str) -> JsonObject | None:
-        """Return the merge patch that adopts a restored Secret, or None."""
+    def may_adopt(self, name: str) -> bool:
+        """Return True for a restored Secret. A user's copy of a Secret has the same labels, but another name."""
+        identity, secret = self.resource.identity, self.live.get(name)
+        if secret is None or not is_orphan(secret, identity):
+            return False
+        if name in identity.secret_names:
+            return True
+        recorded = list_user_secrets(identity, self.live.get(identity.name_secret(SecretRole.OPERATOR)) or {})
+        is_wanted = any(user.secret_name == name for user in self.resource.spec.access.users)
+        return USER_ENTRY in get_object(secret, "data") and (is_wanted or name in recorded)
+
+    def plan_patch(self, name: str) -> JsonObject | None:
+        """Return the merge patch that adopts a stored Secret and corrects its inherited metadata, or None."""
         secret = self.live.get(name)
-        if secret is None or not self._may_adopt(name):
+        if secret is None or self.is_foreign(name):
             return None
-        return build_adoption_patch("Secret", secret, self.resource.identity)
+        metadata = find_secret_changes(secret, self.resource.spec.inherited_metadata)
+        if self.may_adopt(name):
+            metadata = {
+                **metadata,
+                **get_object(build_adoption_patch("Secret", secret, self.resource.identity), "metadata"),
+            }
+        return {"metadata": {**metadata, "resourceVersion": self._get_version(name)}} if metadata else None
 
     def plan_write(self, name: str) -> Manifest | None:
         """Return the next version of a Secret in `names`, or None if it is up to date."""
@@ -111,7 +129,8 @@ class StoreSecrets:
         stored, labels = self._read_owned(name), get_object(self.live[name] or {}, "metadata", "labels")
         if wanted.items() <= stored.items() and build_labels(identity).items() <= labels.items():
             return None
-        return build_secret(identity, name, wanted)
+        manifest = build_secret(identity, name, wanted)
+        return manifest if self.live[name] else inherit_in_new_secret(manifest, self.resource.spec.inherited_metadata)
 
     def find_problems(self) -> list[str]:
         """Return a message for each part of `spec.access` and `spec.tls` that has no effect."""
@@ -280,17 +299,6 @@ class StoreSecrets:
 
     def _read_owned(self, name: str) -> Entries:
         return {} if self.is_foreign(name) else parse_entries(self.live.get(name))
-
-    def _may_adopt(self, name: str) -> bool:
-        """Return True for a restored Secret. A user's copy of a Secret has the same labels, but another name."""
-        identity, secret = self.resource.identity, self.live.get(name)
-        if secret is None or not is_orphan(secret, identity):
-            return False
-        if name in identity.secret_names:
-            return True
-        recorded = list_user_secrets(identity, self.live.get(identity.name_secret(SecretRole.OPERATOR)) or {})
-        is_wanted = any(user.secret_name == name for user in self.resource.spec.access.users)
-        return USER_ENTRY in get_object(secret, "data") and (is_wanted or name in recorded)
 
 
 def list_user_secrets(identity: Identity, operator_secret: JsonObject) -> list[str]:

@@ -41,10 +41,15 @@ def is_upgrade(resource: Resource, wanted: Manifest, live: JsonObject) -> bool:
     """Return True if the pod template changes only because the operator or its default image is new."""
     return (
         has_current_generation(resource, live)
-        and get_object(live, "metadata", "labels").get(TEMPLATE_LABEL) != _compute_template_digest(wanted)
+        and has_other_template(wanted, live)
         and 0 < count_replicas(resource.spec, live) == read_replicas(live)
         and _read_urgent_settings(wanted) == _read_urgent_settings(live)
     )
+
+
+def has_other_template(wanted: Manifest, live: JsonObject) -> bool:
+    """Return True if applying the manifest starts a rollout."""
+    return get_object(live, "metadata", "labels").get(TEMPLATE_LABEL) != _compute_template_digest(wanted)
 
 
 def has_current_generation(resource: Resource, deployment: JsonObject) -> bool:

@@ -30,6 +30,9 @@ from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 
 TOKEN_BYTES: Final = 32
 ISSUER_REFRESH: Final = timedelta(seconds=60)
+MAX_REPEATED_WRITES: Final = 3
+"""If a webhook alters what the operator writes, each write would cause the next one."""
+
 RENEWAL_CHECK: Final = timedelta(minutes=10)
 """Unchanged Secrets are checked at this interval, because parsing keys and verifying signatures is slow."""
 
@@ -69,6 +72,7 @@ class AccessStep:
         self._issuer_asked_at: datetime | None = None
         self._issuer_lock = asyncio.Lock()
         self._up_to_date: dict[str, object] = {}  # `input_version` by uid
+        self._repeated_writes: dict[str, tuple[object, int]] = {}  # by uid: the last `input_version`, and a count
         self._cleared_at = now()
 
     async def reconcile(self, resource: Resource) -> AccessResult:
@@ -78,6 +82,7 @@ class AccessStep:
             if self._needs_write(secrets):
                 # A stale cache could bring back a revoked token, so no write may depend on it.
                 secrets, problem = await self._write(await self._read(resource, fresh=True))
+                self._count_write(secrets, has_failed=problem is not None)
             is_delivering = await self._annotate_pods(resource.identity, secrets.mounted_version)
         except (KubeRefused, KubeUnavailable) as error:
             return AccessResult(describe_failure(error))
@@ -93,23 +98,38 @@ class AccessStep:
         for name in secrets.names:
             if conflict := _find_conflict(secrets, name):
                 lines.append(conflict.message)
-            elif secrets.plan_adoption(name):
+            elif secrets.may_adopt(name):
                 lines.append(f"adopt Secret {name}")
-            elif secrets.plan_write(name):
+            elif _is_outdated(secrets, name):
                 lines.append(f"{'change' if secrets.live[name] else 'create'} Secret {name}")
         lines += (f"delete Secret {name}" for name in secrets.obsolete_names)
         return lines, _describe_unusable(secrets)
 
     def _needs_write(self, secrets: StoreSecrets) -> bool:
         if abs(secrets.now - self._cleared_at) >= RENEWAL_CHECK:
-            self._up_to_date, self._cleared_at = {}, secrets.now
+            self._up_to_date, self._repeated_writes, self._cleared_at = {}, {}, secrets.now
         uid = secrets.resource.identity.uid
         if self._up_to_date.get(uid) == secrets.input_version and not secrets.is_rotating:
+            return False
+        version, count = self._repeated_writes.get(uid, (None, 0))
+        if version != secrets.input_version:
+            self._repeated_writes.pop(uid, None)
+        elif count >= MAX_REPEATED_WRITES:
             return False
         if secrets.obsolete_names or any(_is_outdated(secrets, name) for name in secrets.names):
             return True
         self._up_to_date[uid] = secrets.input_version
+        self._repeated_writes.pop(uid, None)
         return False
+
+    def _count_write(self, secrets: StoreSecrets, *, has_failed: bool) -> None:
+        """Count the successful writes that follow each other although no other program has changed an input."""
+        identity = secrets.resource.identity
+        _, count = self._repeated_writes.pop(identity.uid, (None, 0))
+        if not has_failed:
+            self._repeated_writes[identity.uid] = secrets.input_version, count + 1
+            if count + 1 == MAX_REPEATED_WRITES:
+                log.warning("Secrets are not stored as written; check the admission webhooks", resource=identity.key)
 
     async def _read(self, resource: Resource, *, fresh: bool) -> StoreSecrets:
         issuer = await self._read_issuer() if resource.spec.access.has_service_accounts else None
@@ -159,7 +179,7 @@ class AccessStep:
             if conflict := _find_conflict(secrets, name):
                 problems.append(conflict)
                 continue
-            for write in (self._adopt, self._write_entries):
+            for write in (self._write_metadata, self._write_entries):
                 try:
                     secrets = await write(secrets, name)
                 except (KubeRefused, KubeUnavailable) as error:
@@ -171,17 +191,17 @@ class AccessStep:
                 problems.append(describe_failure(error, f"the Secret {name} can't be deleted: "))
         return secrets, next(iter(problems), None)
 
-    async def _adopt(self, secrets: StoreSecrets, name: str) -> StoreSecrets:
-        if (patch := secrets.plan_adoption(name)) is None:
+    async def _write_metadata(self, secrets: StoreSecrets, name: str) -> StoreSecrets:
+        if (patch := secrets.plan_patch(name)) is None:
             return secrets
         identity = secrets.resource.identity
         await self._kube.merge_patch("Secret", identity.namespace, name, patch)
-        log.info("a Secret was adopted", resource=identity.key, secret=name)
+        log.info("the metadata of a Secret was written", resource=identity.key, secret=name)
         stored = await self._kube.get_secret(identity.namespace, name, fresh=True)
         return replace(secrets, live={**secrets.live, name: stored})
 
     async def _write_entries(self, secrets: StoreSecrets, name: str) -> StoreSecrets:
-        if (manifest := secrets.plan_write(name)) is None:
+        if secrets.is_foreign(name) or (manifest := secrets.plan_write(name)) is None:
             return secrets
         stored = await self._kube.write_secret(manifest, replaces=secrets.live[name])
         log.info("a Secret was written", resource=secrets.resource.identity.key, secret=name)
@@ -212,7 +232,7 @@ class AccessStep:
 
 
 def _is_outdated(secrets: StoreSecrets, name: str) -> bool:
-    return bool(secrets.plan_adoption(name) or secrets.plan_write(name))
+    return bool(secrets.plan_patch(name) or secrets.plan_write(name))
 
 
 def _find_conflict(secrets: StoreSecrets, name: str) -> Finding | None:

@@ -15,6 +15,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import build_adoption_patch, may_adopt
 from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Finding, Outcome
 from sharedlogkv_operator.core.diff import (
+    AlteredWrites,
     Change,
     Child,
     ForeignChild,
@@ -23,6 +24,7 @@ from sharedlogkv_operator.core.diff import (
     plan_apply,
 )
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.inherited_metadata import inherit
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.kafka_login import parse_applied_kafka_spec
 from sharedlogkv_operator.core.manifests import (
@@ -36,10 +38,11 @@ from sharedlogkv_operator.core.manifests import (
     build_service,
     parse_bootstrap_servers,
 )
+from sharedlogkv_operator.core.pods import view_deployment
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Identity, Resource, Spec, WriteMode
 from sharedlogkv_operator.core.scaling import add_initial_replicas, autoscaler_owns_replicas, count_replicas
-from sharedlogkv_operator.core.upgrade import add_upgrade_labels, has_current_generation, is_upgrade
+from sharedlogkv_operator.core.upgrade import add_upgrade_labels, has_current_generation, has_other_template, is_upgrade
 from sharedlogkv_operator.core.write_mode import Workload, choose_write_mode, parse_template_mode
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.rollout_pause import RolloutPause
@@ -53,6 +56,7 @@ USER_FIELDS: Final = {
     "Deployment": "spec.podTemplate",
     "Service": "spec.service",
     "NetworkPolicy": "spec.networkPolicy",
+    "PodDisruptionBudget": "spec.disruptionBudget",
 }
 """The part of the spec that is copied into each kind of child, and so may make it invalid."""
 
@@ -73,6 +77,7 @@ class Children:
         self._kube = kube
         self._config = config
         self._now = now
+        self._altered = AlteredWrites()
         self._pause = RolloutPause(kube)
         self._upgrades = UpgradeGate(kube, config=config, now=now)
 
@@ -104,7 +109,10 @@ class Children:
         if orphans := await self._find_orphans(resource, fresh=False):
             return [f"adopt {kind} {resource.identity.name}" for kind in orphans]
         read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=keeps_brokers)
-        needs_write = partial(is_outdated, resource.identity)
+
+        def needs_write(child: Child) -> bool:
+            return is_outdated(resource.identity, child) and not self._altered.is_current(resource.identity, child)
+
         if not any(map(needs_write, await read(fresh=False))):
             return []
         changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
@@ -123,7 +131,7 @@ class Children:
     async def _find_orphans(self, resource: Resource, *, fresh: bool) -> dict[str, JsonObject]:
         """Return the children to adopt, by kind."""
         kinds = KINDS if self._config.pod_monitor is None else (*KINDS, "PodMonitor")
-        children = [await self._read_child(resource.identity, kind, None, fresh=fresh) for kind in kinds]
+        children = [await self._read_child(resource, kind, None, fresh=fresh) for kind in kinds]
         return {each.kind: each.live for each in children if each.live and may_adopt(each.kind, each.live, resource)}
 
     async def _update_network_policy(self, resource: Resource) -> Finding | None:
@@ -138,7 +146,7 @@ class Children:
         identity = resource.identity
 
         async def read(*, fresh: bool) -> list[Child]:
-            return [await self._read_child(identity, str(wanted["kind"]), wanted, fresh=fresh)]
+            return [await self._read_child(resource, str(wanted["kind"]), wanted, fresh=fresh)]
 
         return await self._write_outdated(resource, await read(fresh=False), read, partial(is_outdated, identity))
 
@@ -155,8 +163,10 @@ class Children:
         cached = await read(fresh=False)
         (deployment,) = (child for child in cached if child.kind == "Deployment")
         needs_turn = deployment.wanted and deployment.live and is_upgrade(resource, deployment.wanted, deployment.live)
-        asks = needs_turn and not keeps_brokers  # new replicas could not start without the topic
-        async with self._upgrades.request_turn(resource.identity) if asks else nullcontext(not needs_turn) as may_roll:
+        # Without the topic, new replicas could not start.
+        must_wait = keeps_brokers and (needs_turn or _would_stop_replicas(resource, deployment))
+        asks = needs_turn and not must_wait
+        async with self._upgrades.request_turn(resource.identity) if asks else nullcontext(not must_wait) as may_roll:
             needs_write = partial(_needs_write, resource, may_roll=may_roll)
             conflict = await self._write_outdated(resource, cached, read, needs_write)
         return conflict or (None if may_roll else UPGRADE_PENDING)
@@ -165,14 +175,21 @@ class Children:
         self, resource: Resource, cached: Sequence[Child], read: ReadChildren, needs_write: Callable[[Child], bool]
     ) -> Finding | None:
         """Write the children that need it. Return the conflict that prevents this, if there is one."""
-        if not any(map(needs_write, cached)):
+        identity = resource.identity
+
+        def is_due(child: Child) -> bool:
+            return needs_write(child) and not self._altered.is_current(identity, child)
+
+        if not any(map(is_due, cached)):
             return None
         # The cache lacks foreign objects and recent changes, so no write may depend on it.
-        changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
+        children = {child.kind: child for child in await read(fresh=True)}
+        changes = await self._plan_changes(identity, list(children.values()), is_due)
         if isinstance(changes, Finding):
             return changes
         for change in changes:
-            await self._write(resource, change)
+            written = replace(children[change.kind], live=await self._write(resource, change))
+            self._altered.record(identity, written, is_altered=needs_write(written))
         return None
 
     async def _choose_spec(self, resource: Resource, deployment: JsonObject | None, *, keeps_brokers: bool) -> Spec:
@@ -202,12 +219,12 @@ class Children:
         spec = await self._choose_spec(resource, deployment, keeps_brokers=keeps_brokers)
         resource = replace(resource, spec=spec)
 
-        read = partial(self._read_child, identity, fresh=fresh)
+        read = partial(self._read_child, resource, fresh=fresh)
         owner = await name_owner(self._kube, identity)
         manifest = build_deployment(resource, topic_id=topic_id, owner=owner, default_image=config.replica_image)
         children = [
             await read("NetworkPolicy", self._build_network_policy(resource)),
-            Child("Deployment", manifest, deployment),
+            Child("Deployment", inherit(manifest, spec.inherited_metadata), deployment),
             await read("Service", build_service(resource, kubernetes_version=await self._kube.get_version())),
             await read("PodDisruptionBudget", build_pod_disruption_budget(resource)),
         ]
@@ -215,7 +232,8 @@ class Children:
             children.append(await read("PodMonitor", build_pod_monitor(identity, config.pod_monitor)))
         return children
 
-    async def _read_child(self, identity: Identity, kind: str, wanted: Manifest | None, *, fresh: bool) -> Child:
+    async def _read_child(self, resource: Resource, kind: str, wanted: Manifest | None, *, fresh: bool) -> Child:
+        identity, wanted = resource.identity, wanted and inherit(wanted, resource.spec.inherited_metadata)
         return Child(kind, wanted, await self._kube.get_child(kind, identity.namespace, identity.name, fresh=fresh))
 
     def _build_network_policy(self, resource: Resource) -> Manifest | None:
@@ -237,18 +255,19 @@ class Children:
         try:
             dry_run = await self._kube.dry_run_child(child.wanted)
         except KubeRefused as error:
-            advice = f". Check {USER_FIELDS[child.kind]}" if child.kind in USER_FIELDS else ""
+            fields = " and ".join(filter(None, [USER_FIELDS.get(child.kind), "spec.inheritedMetadata"]))
             raise KubeRefused(
-                f"the {child.kind} failed its dry run, so no child was changed: {error}{advice}"
+                f"the {child.kind} failed its dry run, so no child was changed: {error}. Check {fields}"
             ) from error
         return plan_apply(child.wanted, child.live, dry_run=dry_run)
 
-    async def _write(self, resource: Resource, change: Change) -> None:
+    async def _write(self, resource: Resource, change: Change) -> JsonObject | None:
+        """Return the stored child; None after a deletion."""
         identity, manifest, live = resource.identity, change.manifest, change.live
         live_metadata = get_object(live or {}, "metadata")
         if manifest is None:
             await self._kube.delete_child(change.kind, identity.namespace, identity.name, uid=str(live_metadata["uid"]))
-            return
+            return None
         if change.kind == "Deployment":
             manifest = add_upgrade_labels(resource, manifest, live, now=self._now())
         if change.kind == "Deployment" and resource.spec.is_autoscaled:
@@ -258,7 +277,7 @@ class Children:
             elif not autoscaler_owns_replicas(live):
                 # The manifest has no count. Without another owner of this field, the API server would reset it to 1.
                 await self._kube.scale_deployment(live, count)
-        await self._kube.apply_child(manifest)
+        return await self._kube.apply_child(manifest)
 
 
 async def name_owner(kube: KubeClient, identity: Identity) -> str:
@@ -268,6 +287,15 @@ async def name_owner(kube: KubeClient, identity: Identity) -> str:
         KubeUnavailable, KubeRefused: the name of the cluster can't be read.
     """
     return constants.name_owner(await kube.get_cluster_name(), identity.namespace, identity.name)
+
+
+def _would_stop_replicas(resource: Resource, deployment: Child) -> bool:
+    """Return True if the Deployment's manifest lets a rollout stop ready replicas before their successors are ready."""
+    wanted, live = deployment.wanted, deployment.live
+    if wanted is None or live is None or not resource.spec.rollout.stops_replicas_first or resource.spec.suspend:
+        return False
+    progress = view_deployment(live)
+    return progress.ready > 0 and (has_other_template(wanted, live) or progress.updated < progress.replicas)
 
 
 def _needs_write(resource: Resource, child: Child, *, may_roll: bool) -> bool:

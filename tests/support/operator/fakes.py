@@ -206,7 +206,9 @@ class FakeKube:
                 raise KubeRefused("field is immutable when `immutable` is set")
             _refuse_second_controller(replaces or {}, manifest)
             uid = replaces["metadata"].get("uid") if replaces else str(uuid.uuid4())
-            self.put_secret({**manifest, "metadata": {**manifest["metadata"], "uid": uid}})
+            stored = {"metadata": copy.deepcopy(replaces["metadata"])} if replaces else {}  # it has other managers
+            _merge(stored, {**manifest, "metadata": {**manifest["metadata"], "uid": uid}})
+            self.put_secret(stored)
             return copy.deepcopy(self.secrets[key])
 
     async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str, orphan: bool = False) -> None:

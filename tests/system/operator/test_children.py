@@ -86,3 +86,26 @@ async def test_a_load_balancer_is_applied_once_and_can_become_a_cluster_ip(store
     await store.reconcile()
     assert (await store.read("Service"))["spec"]["type"] == "ClusterIP"
     assert await read_plan(store) == []
+
+
+async def test_restored_children_are_adopted_and_lose_what_the_spec_no_longer_has(store: Store) -> None:
+    await store.create(podTemplate={**NO_NODE, **TEMPLATE}, inheritedMetadata={"labels": {"team": "a"}})
+    await store.reconcile()
+    names = {"Deployment": "store", "Service": "store", "Secret": "store-admin"}
+    for kind, name in names.items():
+        saved = await store.api.get(kind, store.namespace, name)
+        saved["metadata"] = {key: saved["metadata"].get(key) for key in ("name", "namespace", "labels", "annotations")}
+        saved.get("spec", {}).pop("clusterIP", None)
+        saved.get("spec", {}).pop("clusterIPs", None)
+        await store.api.delete(kind, store.namespace, name)
+        await store.api.create(kind, saved)
+    await store.reconcile()
+    await store.change(podTemplate=dict.fromkeys(TEMPLATE), inheritedMetadata=None, tls={"mode": "Disabled"})
+    await store.reconcile()
+    restored = {kind: await store.api.get(kind, store.namespace, name) for kind, name in names.items()}
+    for child in restored.values():
+        assert [owner["name"] for owner in child["metadata"]["ownerReferences"]] == ["store"]
+        assert "team" not in child["metadata"]["labels"]
+    assert restored["Secret"]["data"]["SLKV_TOKEN"] == saved["data"]["SLKV_TOKEN"]
+    assert [container["name"] for container in (await read_pod_spec(store))["containers"]] == ["replica"]
+    assert [port["port"] for port in restored["Service"]["spec"]["ports"]] == [80]

@@ -22,6 +22,11 @@ from tools.environment import Environment
 pytestmark = pytest.mark.asyncio
 LONG_NAME = "a" * 52
 ACCEPTED: dict[str, Manifest] = {
+    "a rollout without additional pods": {
+        "rollout": {"maxSurge": 0, "maxUnavailable": "25%", "progressDeadlineSeconds": "2m"}
+    },
+    "a disruption budget": {"disruptionBudget": {"maxUnavailable": 0}},
+    "inherited metadata": {"inheritedMetadata": {"labels": {"team": "a"}, "annotations": {"a.example/b": "c d"}}},
     "one broker": with_servers("kafka:9092"),
     "three brokers": with_servers("kafka-0.kafka.svc:9092,kafka-1.kafka.svc:9092,10.0.0.1:9093"),
     "the lowest and the highest port": with_servers("a:1,b:9,c:10000,d:59999,e:65535"),
@@ -99,6 +104,16 @@ def includes(found: object, given: object) -> bool:
 
 
 REFUSED: dict[str, tuple[Manifest, str]] = {
+    "a rollout that can't replace a pod": ({"rollout": {"maxSurge": "0%"}}, "needs a rollout.maxUnavailable above 0"),
+    "a budget above 100%": ({"disruptionBudget": {"maxUnavailable": "101%"}}, "disruptionBudget.maxUnavailable"),
+    "an inherited label of the operator": (
+        {"inheritedMetadata": {"labels": {"sharedlog.dev/store": "a"}}},
+        "may not set",
+    ),
+    "an inherited annotation of Kubernetes": (
+        {"inheritedMetadata": {"annotations": {"deployment.kubernetes.io/revision": "1"}}},
+        "may not set",
+    ),
     "no kafka": ({"kafka": None}, "spec.kafka"),
     "no brokers": ({"kafka": {}}, "spec.kafka.bootstrapServers: Required value"),
     "a port without a colon": (with_servers("kafka 9092"), "a port follows its host after a colon"),

@@ -103,7 +103,7 @@ STEPS: Final = {
         "Use another topic, or stop the other store and take the topic over.", None, _TAKE_OVER
     ),
     "ChildConflict": Step("Delete or rename the object in the message, or give the store another name."),
-    "ChildRefused": Step("Solve the problem in the API server's error: a quota, a policy, or spec.podTemplate."),
+    "ChildRefused": Step("Solve the problem in the API server's error: a quota, a policy, or a field of the spec."),
     "InternalError": Step("Report this bug with the traceback from the operator's log.", _OPERATOR),
 }
 """The advice for each reason of a condition. Without `runbook`, the section has the name of the reason."""
