@@ -1,4 +1,7 @@
-"""Program `sharedlogkv-replica`: reads the configuration, and runs the replica until it is told to stop."""
+"""Program `sharedlogkv-replica`: reads the configuration, and runs the replica until it is told to stop.
+
+With the first argument `check-kafka`, it runs that command instead.
+"""
 
 import gc
 import logging
@@ -14,6 +17,7 @@ from sharedlogkv_replica import legacy
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import find_unknown_variables, parse_config
 from sharedlogkv_replica.errors import ConfigError
+from sharedlogkv_replica.kafka_check import command as kafka_check
 
 logger = logging.getLogger(__name__)
 
@@ -25,6 +29,8 @@ garbage."""
 
 def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
     """Run the program. Return the exit status: 0 after a graceful stop, 1 after a failure, 2 for invalid settings."""
+    if arguments and arguments[0] == kafka_check.NAME:
+        return kafka_check.run(arguments[1:], environment)
     try:
         settings = legacy.translate_settings(arguments, environment)
         config = parse_config(settings.arguments, settings.environment)
