@@ -10,19 +10,17 @@ from sharedlogkv_replica.core import key_index
 from sharedlogkv_replica.core.key_index import KeyIndex
 
 KEYS = st.integers(min_value=0, max_value=60).map(lambda number: b"%02d" % number)
-PUT, DELETE, SCAN, RESTORE = range(4)
-STEPS = st.lists(st.tuples(st.sampled_from([PUT, PUT, DELETE, DELETE, SCAN, RESTORE]), KEYS, KEYS), max_size=200)
+PUT, DELETE, SCAN = range(3)
+STEPS = st.lists(st.tuples(st.sampled_from([PUT, PUT, DELETE, DELETE, SCAN]), KEYS, KEYS), max_size=200)
 
 
-@given(STEPS, st.sets(KEYS), st.sampled_from([2, 5, 2000]))
-def test_a_scan_gives_the_keys_that_are_there_in_order(
-    steps: list[tuple[int, bytes, bytes]], bounds: set[bytes], most_keys: int
-) -> None:
-    """This holds for any bucket bounds and sizes, and for keys that are reported twice or after their deletion."""
+@given(STEPS, st.sampled_from([2, 5, 2000]))
+def test_a_scan_gives_the_keys_that_are_there_in_order(steps: list[tuple[int, bytes, bytes]], most_keys: int) -> None:
+    """This holds for any size of the buckets."""
     data: set[bytes] = set()
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(key_index, "_MAX_SORTED_KEYS", most_keys)
-        order = KeyIndex(data, sorted(bounds))
+        order = KeyIndex(data)
         for step, key, end in steps:
             if step == PUT and key not in data:
                 data.add(key)
@@ -30,8 +28,6 @@ def test_a_scan_gives_the_keys_that_are_there_in_order(
             elif step == DELETE and key in data:
                 data.remove(key)
                 order.discard(key)
-            elif step == RESTORE:
-                order.restore(key)
             elif step == SCAN:
                 assert list(order.scan(key, end)) == sorted(other for other in data if key <= other < end)
         assert list(order.scan(b"", None)) == sorted(data)
@@ -68,7 +64,10 @@ def test_a_page_tidies_only_what_it_goes_through() -> None:
     for number in range(100_000):
         key = b"%05d" % (number * 7919 % 100_000)
         data.add(key)
-        order.restore(key)
+        order.add(key)
+    for number in range(0, 100_000, 10):
+        data.remove(b"%05d" % number)
+        order.discard(b"%05d" % number)
     data.looked_up = 0
     assert len(list(itertools.islice(order.scan(b"5", None), 100))) == 100
     assert 0 < data.looked_up <= 4000

@@ -14,8 +14,17 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.core.batch_planner import READ_LIMIT_KEYS, BatchPlanner
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.leases import EXPIRY_RETRY_SECONDS
-from sharedlogkv_replica.core.records import Entry, LeaseId, LogRecord, Offset, Position, Revision, records_from
+from sharedlogkv_replica.core.lease_timers import EXPIRY_RETRY_SECONDS
+from sharedlogkv_replica.core.records import (
+    NO_LEASE,
+    Entry,
+    LeaseId,
+    LogRecord,
+    Offset,
+    Position,
+    Revision,
+    records_from,
+)
 from sharedlogkv_replica.core.revisions import RevisionTracker, record_bound_bytes, revision_of
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.core.transactions import (
@@ -48,6 +57,7 @@ class Leader:
         )
         self.store, self.revisions, self.window = Store(), RevisionTracker(), IdempotencyWindow()
         self.store.max_bytes = self.model.max_bytes
+        self.timers = self.store.leases.start_timers(1)
         self.log: list[LogRecord] = []
         self.now = 0.0
         self.queue: list[Transaction] = []
@@ -74,7 +84,7 @@ class Leader:
     def run_timers(self) -> None:
         """Let time pass, and queue the expiries. The timers must report each overdue lease at once, and repeat it."""
         self.now += self.random.choice((0.25, 1.0, 2.0))
-        expired = self.store.leases.timers.poll_expired(self.now, limit=100)
+        expired = self.timers.poll_expired(self.now, limit=100)
         overdue = self.model.overdue_leases(self.now)
         self.reported_at |= dict.fromkeys(expired, self.now)
         assert set(expired) <= overdue
@@ -106,7 +116,7 @@ class Leader:
     def _adopt_later_deadlines(self) -> None:
         """Copy the map's deadlines to the model. An unconfirmed keepalive may extend a deadline, but not shorten it."""
         for name, lease in self.model.leases.items():
-            deadline = self.store.leases.timers.deadline(name)
+            deadline = self.timers.deadline(name)
             if lease.deadline is not None:
                 assert deadline is not None
                 assert deadline >= lease.deadline
@@ -173,7 +183,7 @@ class Leader:
             self.store = Store()
             self.store.max_bytes = self.model.max_bytes = self.random.choice((1500, 3000, UNLIMITED))
             self.store.apply([each for each in self.log if each[0] >= compacted_below or newest[each[1]] == each[0]])
-        self.store.leases.restart_timers()
+        self.timers = self.store.leases.start_timers(1)
         self.model.leases = {name: lease._replace(deadline=None) for name, lease in self.model.leases.items()}
 
     def check_map(self) -> None:
@@ -181,12 +191,14 @@ class Leader:
         store, model = self.store, self.model
         assert list(store.scan(b"", None)) == list(model.stored.items())
         assert store.size_bytes == model.size_bytes
-        granted = {name: lease.parts() for name, lease in store.leases.granted.items()}
+        granted = {name: lease.parts()[:3] for name, lease in store.leases.granted.items()}
         assert granted == {name: lease[:3] for name, lease in model.leases.items()}
         keys = {name: set(model.keys_of(name)) for name in model.leases if model.keys_of(name)}
-        assert store.leases.keys == keys
+        assert dict(store.leases.keys.items()) == keys
         sizes = {name: sum(record_bound_bytes(key, None) for key in keys[name]) for name in keys}
-        assert store.leases.deletion_bytes == sizes
+        assert dict(store.leases.deletion_bytes.items()) == sizes
+        assert [name for name, _ in store.leases.scan(NO_LEASE)] == sorted(model.leases)
+        assert not store.leases.orphans
 
 
 @given(st.integers(min_value=0, max_value=1 << 32))

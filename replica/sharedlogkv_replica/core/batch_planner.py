@@ -25,15 +25,17 @@ planner counts from 1 in each batch, and `WriteQueue.end_batch` adds the offset.
 this replica and of others. So every deletion becomes a record, and the store may exceed its size limit by these writes.
 """
 
+import math
 from typing import Final, assert_never, final
 
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
 from sharedlogkv_replica.core.draft import Draft
-from sharedlogkv_replica.core.leases import Lease
+from sharedlogkv_replica.core.lease_records import Lease
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, record_bound_bytes, revision_of
 from sharedlogkv_replica.core.store import Store, Versioned
 from sharedlogkv_replica.core.transactions import (
+    CheckpointLease,
     Condition,
     Delete,
     DescribeLease,
@@ -123,6 +125,8 @@ class BatchPlanner:
         self._room_bytes = room_bytes
         self._now = now
         self._rewrites_below = 0
+        self._timers = store.leases.timers
+        self._has_checkpoints = store.leases.checkpoint_count > 0
         self._requests: dict[str, RecordedRequest] = {}  # by id
         self._requests_bytes = 0
         self._read_keys = self._read_bytes = 0  # of the current transaction
@@ -186,7 +190,10 @@ class BatchPlanner:
     def batch_header(self, term: Term, *, batch: int, standbys: tuple[str, ...] = ()) -> BatchHeader:
         """Return the header of this batch."""
         requests = tuple(self._requests.values())
-        return BatchHeader(term, batch, len(self.entries), self.revision, requests, standbys, self._rewrites_below)
+        epoch = self._timers.checkpoint_epoch if self._timers is not None and self._has_checkpoints else 0
+        return BatchHeader(
+            term, batch, len(self.entries), self.revision, requests, standbys, self._rewrites_below, epoch
+        )
 
     def _repeat(self, request: RequestId) -> WriteResult:
         """Return the result of a request whose id is already in this batch."""
@@ -216,6 +223,8 @@ class BatchPlanner:
             self._end_lease(operation.lease)
         elif isinstance(operation, ExpireLease):
             self._expire(operation.lease)
+        elif isinstance(operation, CheckpointLease):
+            self._checkpoint(operation.lease)
         else:
             assert_never(operation)
         return None
@@ -239,7 +248,8 @@ class BatchPlanner:
 
     def _delete(self, delete: Delete) -> int:
         if delete.is_prefix:
-            keys = self._find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(b"", None))
+            keys = self._find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(delete.key, None))
+            self._require_fits_empty_batch(sum(record_bound_bytes(key, None) for key in keys))
         else:
             keys = [] if self._has_leader and self._draft.get(delete.key) is None else [delete.key]
         for key in keys:
@@ -296,31 +306,45 @@ class BatchPlanner:
 
     def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
         """Extend the lease. This is not undone if the batch fails, because a lease may last longer than promised."""
-        ttl_seconds = self._require_lease(lease_id, transaction).ttl_seconds
-        if self._find_deadline(lease_id) is not None:
-            self._store.leases.timers.extend(lease_id, self._now + ttl_seconds)
-        return LeaseState(ttl_seconds, float(ttl_seconds))
+        lease = self._require_lease(lease_id, transaction)
+        if self._timers is not None and not self._draft.has_ended(lease_id):
+            self._timers.extend(lease_id, self._now + lease.ttl_seconds)
+        if lease.checkpoint_epoch:  # of any epoch, because the next leader may continue an earlier one
+            self._draft.write_lease(lease_id, lease.without_checkpoint())
+        return LeaseState(lease.ttl_seconds, float(lease.ttl_seconds))
 
     def _describe_lease(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
-        ttl_seconds = self._require_lease(lease_id, transaction).ttl_seconds
-        deadline = self._find_deadline(lease_id)
-        remaining_seconds = float(ttl_seconds) if deadline is None else max(0.0, deadline - self._now)
-        return LeaseState(ttl_seconds, remaining_seconds, tuple(self._draft.keys_of_lease(lease_id)))
+        lease, deadline = self._require_lease(lease_id, transaction), self._find_deadline(lease_id)
+        if deadline is not None:
+            remaining_seconds = max(0.0, deadline - self._now)
+        else:
+            remaining_seconds = float(
+                lease.ttl_seconds if self._timers is None else self._timers.recorded_seconds(lease)
+            )
+        return LeaseState(lease.ttl_seconds, remaining_seconds, tuple(self._draft.keys_of_lease(lease_id)))
 
     def _expire(self, lease_id: LeaseId) -> None:
-        """End a lease, unless it has ended or got a keepalive since its timer ran out."""
+        """End a lease, unless it has ended or got a keepalive since its timer ran out. Delete the keys of an orphan."""
         deadline = self._find_deadline(lease_id)
-        if deadline is not None and deadline <= self._now:
+        is_orphan = lease_id in self._store.leases.orphans and self._draft.get_lease(lease_id) is None
+        if is_orphan or (deadline is not None and deadline <= self._now):
             self._end_lease(lease_id)
+
+    def _checkpoint(self, lease_id: LeaseId) -> None:
+        lease, deadline = self._draft.get_lease(lease_id), self._find_deadline(lease_id)
+        if lease is None or deadline is None or self._timers is None:
+            return
+        remaining_seconds = max(0, math.ceil(deadline - self._now))
+        if remaining_seconds < self._timers.recorded_seconds(lease):
+            self._draft.write_lease(lease_id, lease.with_checkpoint(remaining_seconds, self._timers.checkpoint_epoch))
+            self._has_checkpoints = True
 
     def _find_deadline(self, lease_id: LeaseId) -> float | None:
         """Return the deadline of a lease; None if its timer has not started, or if this batch has ended the lease.
 
         The batch may also have granted the id again. Then the timer still belongs to the old lease.
         """
-        leases = self._store.leases
-        is_same_lease = self._draft.get_lease(lease_id) is leases.granted.get(lease_id)
-        return leases.timers.deadline(lease_id) if is_same_lease else None
+        return None if self._timers is None or self._draft.has_ended(lease_id) else self._timers.deadline(lease_id)
 
     def _end_lease(self, lease_id: LeaseId) -> None:
         for key in self._draft.keys_of_lease(lease_id):
@@ -337,8 +361,8 @@ class BatchPlanner:
 
     # --- limits ---
 
-    def _require_fits_empty_batch(self) -> None:
-        if self._draft.entries_bytes > self._entries_limit_bytes:
+    def _require_fits_empty_batch(self, further_bytes: int = 0) -> None:
+        if self._draft.entries_bytes + further_bytes > self._entries_limit_bytes:
             raise TransactionTooLarge(
                 f"the changes take more than the {self._room_bytes} bytes that the log accepts at once; change fewer "
                 "keys in one transaction"

@@ -49,7 +49,7 @@ UNREACHABLE_KEY: Final = b"\x00U"
 
 LEADER_VERSION: Final = 2
 """Version of the rules that a leader follows. A claim without a version has version 1. Such a leader does not know the
-keys of users that begin with a zero byte."""
+keys of users that begin with a zero byte, and ignores the checkpoints of leases."""
 
 Term = NewType("Term", int)
 """Number of a leader's term: the offset of its claim. Terms increase along the log, and no two leaders share one."""
@@ -130,6 +130,7 @@ class BatchHeader:
         standbys: names of the replicas that are eligible to lead next, the best one first. Empty means no change.
         rewrites_below: if the batch rewrites foreign records (`core/foreign_records.py`), the position up to which the
             leader had read the log. Otherwise 0.
+        checkpoint_epoch: the leader's epoch if any lease has a checkpoint (`core/checkpoint_epoch.py`). Otherwise 0.
     """
 
     term: Term
@@ -139,6 +140,7 @@ class BatchHeader:
     requests: tuple[RecordedRequest, ...] = ()
     standbys: tuple[str, ...] = ()
     rewrites_below: int = 0
+    checkpoint_epoch: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -257,6 +259,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
                 header_fields["standbys"] = record.standbys
             if record.rewrites_below:
                 header_fields["rewritesBelow"] = record.rewrites_below
+            if record.checkpoint_epoch:
+                header_fields["checkpointEpoch"] = record.checkpoint_epoch
             return Entry(BATCH_HEADER_KEY, orjson.dumps(header_fields))
         case OffsetNumbering():
             return Entry(BATCH_HEADER_KEY, b"{}")
@@ -346,6 +350,7 @@ def _decode_batch_header(fields: Mapping[str, object]) -> BatchHeader:
         ),
         standbys=tuple(str(name) for name in standbys),
         rewrites_below=_integer(fields.get("rewritesBelow", 0)),
+        checkpoint_epoch=_integer(fields.get("checkpointEpoch", 0)),
     )
 
 

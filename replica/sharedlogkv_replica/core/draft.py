@@ -5,7 +5,7 @@ The draft only stores the differences. The map itself changes when the batch is 
 
 from typing import Final, final
 
-from sharedlogkv_replica.core.leases import Lease, encode_lease
+from sharedlogkv_replica.core.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, LeaseId
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of, record_bound_bytes
 from sharedlogkv_replica.core.store import LEASE_OVERHEAD_BYTES, Store, Versioned, entry_size, prefix_end
@@ -34,6 +34,8 @@ class Draft:
         self.leases_that_lost_keys: Final[list[LeaseId]] = []
         self._store = store
         self._keys: dict[bytes, Versioned | None] = {}
+        self._written: set[bytes] = set()  # the keys in `_keys` that have a value
+        self._ended_at: dict[LeaseId, int] = {}  # index of the first entry that ends a lease
         self._leases: dict[LeaseId, Lease | None] = {}
         self._deletion_bytes: dict[LeaseId, int] = {}  # differences to `Leases.deletion_bytes`
         # The state at `begin`:
@@ -49,9 +51,9 @@ class Draft:
 
     def find_keys(self, prefix: bytes, *, limit: int) -> list[bytes]:
         """Return the keys with this prefix in byte order. If there are more than `limit`, some may be missing."""
-        self.scanned_changes += len(self._keys)
-        keys = [key for key, found in self._keys.items() if found is not None and key.startswith(prefix)]
-        for key, _ in self._store.scan(prefix, prefix_end(prefix)):
+        self.scanned_changes += len(self._written)
+        keys = [key for key in self._written if key.startswith(prefix)]
+        for key in self._store.scan_keys(prefix, prefix_end(prefix)):
             if len(keys) > limit:
                 break
             self.scanned_keys += 1
@@ -63,18 +65,22 @@ class Draft:
         """Return a lease; None if it does not exist."""
         return self._leases[lease_id] if lease_id in self._leases else self._store.leases.granted.get(lease_id)
 
+    def has_ended(self, lease_id: LeaseId) -> bool:
+        """Return whether this batch has ended a lease. It may have granted the id again."""
+        return lease_id in self._ended_at
+
     def keys_of_lease(self, lease_id: LeaseId) -> list[bytes]:
         """Return the keys of a lease in byte order."""
-        keys = [key for key in self._store.leases.keys.get(lease_id, ()) if key not in self._keys]
+        keys = [key for key in self._store.leases.keys.get(lease_id) or () if key not in self._keys]
         self.scanned_keys += len(keys)
         if lease_id in self._deletion_bytes:  # otherwise no change of this batch concerns the lease
-            self.scanned_changes += len(self._keys)
-            keys += [key for key, found in self._keys.items() if found is not None and lease_of(found[0]) == lease_id]
+            self.scanned_changes += len(self._written)
+            keys += [key for key in self._written if (found := self._keys[key]) and lease_of(found[0]) == lease_id]
         return sorted(keys)
 
     def deletion_bytes(self, lease_id: LeaseId) -> int:
         """Return the room that the deletions of a lease's keys need in a batch; 0 if it has no keys."""
-        return self._store.leases.deletion_bytes.get(lease_id, 0) + self._deletion_bytes.get(lease_id, 0)
+        return (self._store.leases.deletion_bytes.get(lease_id) or 0) + self._deletion_bytes.get(lease_id, 0)
 
     # --- changing ---
 
@@ -100,9 +106,12 @@ class Draft:
         self.append(Entry(key, value, rev))
 
     def write_lease(self, lease_id: LeaseId, lease: Lease | None) -> None:
-        """Add the record that grants a lease, or ends it if `lease` is None."""
-        self._undo_leases.append((lease_id, self.get_lease(lease_id)))
-        self.creates_key_or_lease = self.creates_key_or_lease or lease is not None
+        """Add the record that grants a lease or changes its checkpoint, or ends it if `lease` is None."""
+        previous = self.get_lease(lease_id)
+        self._undo_leases.append((lease_id, previous))
+        self.creates_key_or_lease = self.creates_key_or_lease or previous is None
+        if lease is None:
+            self._ended_at.setdefault(lease_id, len(self.entries))
         self._replace_lease(lease_id, lease)
         self.append(encode_lease(lease_id, lease))
 
@@ -119,6 +128,8 @@ class Draft:
             self._replace(key, self._keys[key], previous)
         for lease_id, lease in reversed(self._undo_leases):
             self._replace_lease(lease_id, lease)
+            if self._ended_at.get(lease_id, -1) >= self._entries_at_begin:
+                del self._ended_at[lease_id]
         self.begin()
 
     def _replace(self, key: bytes, old: Versioned | None, new: Versioned | None) -> None:
@@ -128,7 +139,10 @@ class Draft:
             if lease_id := lease_of(old[0]):
                 self._add_deletion_bytes(lease_id, -record_bound_bytes(key, None))
                 self.leases_that_lost_keys.append(lease_id)
-        if new is not None:
+        if new is None:
+            self._written.discard(key)
+        else:
+            self._written.add(key)
             self.size_bytes += entry_size(key, new[1])
             if lease_id := lease_of(new[0]):
                 self._add_deletion_bytes(lease_id, record_bound_bytes(key, None))

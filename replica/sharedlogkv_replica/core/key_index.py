@@ -14,13 +14,15 @@ Invariants:
 """
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterator
 from typing import Final
 
-_MAX_SORTED_KEYS: Final = 2000  # sorting this many keys takes some tenths of a millisecond
+from sharedlogkv_replica.core.garbage import Garbage, untrack
 
-_SORT_ONE_IN: Final = 128
-"""A bucket with too many new or deleted keys is sorted on about one in 128 of its further changes, chosen by the hash
+_MAX_SORTED_KEYS: Final = 256  # one transaction may sort a bucket for each of its 128 prefixes
+
+_SORT_ONE_IN: Final = 16
+"""A bucket with too many new or deleted keys is sorted on about one in 16 of its further changes, chosen by the hash
 of the changed key. If it were sorted at once, evenly spread keys would fill all buckets at the same time, and one batch
 of records would sort hundreds of buckets."""
 
@@ -30,17 +32,21 @@ class KeyIndex:
 
     Args:
         data: the map. Change it before you call `add` or `discard`.
-        bounds: lower bounds of the initial buckets, in order, without the empty key.
     """
 
     __slots__ = ("_bounds", "_buckets", "_data", "_deleted", "_sorted_lengths")
 
-    def __init__(self, data: Container[bytes], bounds: Iterable[bytes] = ()) -> None:
+    def __init__(self, data: Container[bytes]) -> None:
         self._data = data
-        self._bounds = [b"", *bounds]
-        self._buckets: list[list[bytes]] = [[] for _ in self._bounds]
-        self._sorted_lengths = [0] * len(self._bounds)
-        self._deleted = [0] * len(self._bounds)
+        self._bounds = [b""]
+        self._buckets = [_create_bucket([])]
+        self._sorted_lengths = [0]
+        self._deleted = [0]
+
+    def clear(self, garbage: Garbage) -> None:
+        """Remove all keys, and leave them to `garbage`."""
+        garbage.add([self._bounds, *self._buckets])
+        self._bounds, self._buckets, self._sorted_lengths, self._deleted = [b""], [_create_bucket([])], [0], [0]
 
     def add(self, key: bytes) -> None:
         """Add a key that is new in the map."""
@@ -50,15 +56,6 @@ class KeyIndex:
         size = len(bucket)
         if size > _MAX_SORTED_KEYS and (hash(key) % _SORT_ONE_IN == 0 or size >= 2 * _MAX_SORTED_KEYS):
             self._sort_bucket(at)
-
-    def restore(self, key: bytes) -> None:
-        """Add a key that may already be in the index, or may have been deleted from the map.
-
-        The next sort of its bucket removes duplicates and deleted keys.
-        """
-        at = bisect_right(self._bounds, key) - 1
-        self._deleted[at] = self._deleted[at] or 1
-        self.add(key)
 
     def discard(self, key: bytes) -> None:
         """Count a key that was deleted from the map. The next sort of its bucket removes it."""
@@ -95,7 +92,7 @@ class KeyIndex:
         if len(bucket) > _MAX_SORTED_KEYS // 2:
             middle = len(bucket) // 2
             self._bounds.insert(at + 1, bucket[middle])
-            self._buckets.insert(at + 1, bucket[middle:])
+            self._buckets.insert(at + 1, _create_bucket(bucket[middle:]))
             self._sorted_lengths.insert(at + 1, len(bucket) - middle)
             self._deleted.insert(at + 1, 0)
             del bucket[middle:]
@@ -104,3 +101,8 @@ class KeyIndex:
                 del column[at]  # the previous bucket now covers its range
             return
         self._sorted_lengths[at] = len(bucket)
+
+
+def _create_bucket(keys: list[bytes]) -> list[bytes]:
+    untrack(keys)
+    return keys

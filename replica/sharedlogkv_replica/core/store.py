@@ -9,11 +9,14 @@ from collections.abc import Container, Iterable, Iterator
 from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.foreign_records import ForeignRecords
+from sharedlogkv_replica.core.garbage import Garbage
 from sharedlogkv_replica.core.key_index import KeyIndex
 from sharedlogkv_replica.core.keys import LeftOutRecords, is_own_record, is_user_key
-from sharedlogkv_replica.core.leases import LEASE_KEY_PREFIX, Leases
+from sharedlogkv_replica.core.lease_records import LEASE_KEY_PREFIX
+from sharedlogkv_replica.core.leases import Leases
 from sharedlogkv_replica.core.records import LogRecord
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, lease_of
+from sharedlogkv_replica.core.sharded_dict import ShardedDict
 
 Versioned: TypeAlias = tuple[bytes, bytes]
 """Header `slkv-rev` and value of a key (`core/revisions.py`). The version of a key is the revision in this header."""
@@ -29,8 +32,6 @@ LEASE_OVERHEAD_BYTES: Final = 600
 
 NO_LIMIT: Final = 1 << 60
 
-_SLICE_KEYS: Final = 1000  # adding this many keys to the index takes about a millisecond
-
 
 class Store:
     """Map from keys to versioned values, with ordered scans.
@@ -45,14 +46,15 @@ class Store:
         records_without_rev: number of applied records with a user key and without a valid header `slkv-rev`.
         foreign: the records of other programs that wait for a revision. The follower updates it.
         leases: the leases of clients.
+        garbage: the containers of a cleared map. The follower frees them.
     """
 
     __slots__ = (
         "_index",
-        "_is_indexed",
         "_map",
         "data_bytes",
         "foreign",
+        "garbage",
         "get",
         "leases",
         "left_out",
@@ -62,16 +64,16 @@ class Store:
     )
 
     def __init__(self) -> None:
-        self._map: dict[bytes, Versioned] = {}
-        self._index: KeyIndex | None = None  # None until a replay has ended or a scan has begun
-        self._is_indexed = False  # the index has every key
+        self._map: ShardedDict[bytes, Versioned] = ShardedDict()
+        self._index = KeyIndex(self._map)
+        self.garbage = Garbage()
         self.data_bytes = 0
         self.max_bytes = NO_LIMIT
         self.skipped_records = 0
         self.left_out = LeftOutRecords()
         self.records_without_rev = 0
         self.foreign = ForeignRecords()
-        self.leases = Leases()
+        self.leases = Leases(self.garbage)
         self.get = self._map.get  # the hot path: a look-up without an extra Python call
 
     def __len__(self) -> int:
@@ -110,7 +112,7 @@ class Store:
             if rev is None or not is_rev(rev):
                 rev = b"%d" % (offset + 1)
                 uncounted += 1
-            old = data.get(key)
+            old = data.pop(key) if value is None else data.put(key, (rev, value))
             if events is not None:
                 events.append((key, rev, value, old))
             if old is not None:
@@ -118,51 +120,22 @@ class Store:
                 if lease_id := lease_of(old[0]):
                     leases.detach(lease_id, key)
             if value is not None:
-                data[key] = (rev, value)
                 grown += len(key) + len(value)
                 if lease_id := lease_of(rev):
                     leases.attach(lease_id, key)
-                if old is None and index is not None:
+                if old is None:
                     index.add(key)
             elif old is not None:
-                del data[key]
-                if index is not None:
-                    index.discard(key)
+                index.discard(key)
         self.data_bytes += grown
         self.skipped_records += skipped
         self.records_without_rev += uncounted
         return reserved
 
-    def index_in_slices(self) -> Iterator[None]:
-        """Build the index for `scan` in slices of about a millisecond. Other tasks may run between two slices.
-
-        Sorting a million keys at once takes most of a second, and the replica could answer no probe and no read
-        meanwhile. From the first slice on, every new or deleted key also updates the index, which takes less than a
-        microsecond. A scan that begins before the last slice sorts all keys at once.
-        """
-        keys = list(self._map)
-        index = self._index = KeyIndex(self._map, sorted(keys[::_SLICE_KEYS]))
-        self._is_indexed = False
-        for start in range(0, len(keys), _SLICE_KEYS):
-            for key in keys[start : start + _SLICE_KEYS]:
-                index.restore(key)
-            yield
-            if not self._is_current(index):
-                return  # a scan has built its own index, or the map was cleared
-        self._is_indexed = True
-
-    def _is_current(self, index: KeyIndex) -> bool:
-        """Return whether the map still uses `index`.
-
-        This is a separate method because mypy assumes that an attribute keeps its value while a generator is suspended.
-        """
-        return self._index is index
-
     def clear(self) -> None:
         """Remove all keys, so that no data of a lost log is served."""
-        self._map.clear()
-        self._index = None
-        self._is_indexed = False
+        self._map.clear(self.garbage)
+        self._index.clear(self.garbage)
         self.data_bytes = 0
         self.left_out = LeftOutRecords()
         self.foreign.clear()
@@ -179,15 +152,14 @@ class Store:
         None as `end` means no upper bound. The caller must finish the iteration before the map changes, so within one
         step of the event loop.
         """
-        data = self._map
-        if self._index is None or not self._is_indexed:
-            keys = sorted(data)
-            self._index = KeyIndex(data, keys[_SLICE_KEYS::_SLICE_KEYS])
-            for key in keys:
-                self._index.add(key)
-            self._is_indexed = True
         for key in self._index.scan(start, end):
-            yield key, data[key]
+            found = self._map.get(key)
+            assert found is not None, "the index has only keys of the map"
+            yield key, found
+
+    def scan_keys(self, start: bytes, end: bytes | None) -> Iterable[bytes]:
+        """Return the keys of `scan` alone, which is several times faster."""
+        return self._index.scan(start, end)
 
 
 def _mark_foreign(

@@ -103,7 +103,15 @@ class ExpireLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=8)
     lease: LeaseId
 
 
-Operation: TypeAlias = Put | Delete | Get | GrantLease | KeepLeaseAlive | DescribeLease | RevokeLease | ExpireLease
+class CheckpointLease(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=9):
+    """Record the remaining time of a lease, if it still exists. The result is None. It is never sent to a peer."""
+
+    lease: LeaseId
+
+
+Operation: TypeAlias = (
+    Put | Delete | Get | GrantLease | KeepLeaseAlive | DescribeLease | RevokeLease | ExpireLease | CheckpointLease
+)
 
 
 class RequestId(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -179,7 +187,7 @@ WriteResult: TypeAlias = TransactionResult | RequestMismatch
 
 
 def is_read_only(transaction: Transaction) -> bool:
-    """Return whether `transaction` can't add a record to the log. A keepalive only changes the leader's memory."""
+    """Return whether `transaction` changes no key and grants or ends no lease, so that it may be repeated."""
     operations = transaction.then + transaction.otherwise
     return all(isinstance(operation, (Get, KeepLeaseAlive, DescribeLease)) for operation in operations)
 

@@ -4,7 +4,6 @@ Each request about one lease is a transaction with one operation, because only t
 """
 
 import functools
-import heapq
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Final
@@ -13,7 +12,7 @@ import orjson
 
 from sharedlogkv_replica.core.authorization import Action, Caller, is_allowed, key_end
 from sharedlogkv_replica.core.leases import Leases
-from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
+from sharedlogkv_replica.core.records import LEASE_ID_DIGITS, NO_LEASE, LeaseId
 from sharedlogkv_replica.core.transactions import (
     DescribeLease,
     GrantLease,
@@ -32,6 +31,10 @@ from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, parse_query
 from sharedlogkv_replica.http_api.writes import Writes
 
 PAGE_PARAMETERS: Final = frozenset({"limit", "cursor"})
+
+PAGE_SCAN_LEASES: Final = 4000
+"""A page ends soon after it has passed over this many leases, even if none of them belongs to the caller."""
+_CURSOR_DIGITS: Final = 4  # the cursor of such a page tells only this much of another user's lease
 
 _LeaseOperation = GrantLease | KeepLeaseAlive | DescribeLease | RevokeLease
 
@@ -102,11 +105,18 @@ def parse_lease_page_query(parameters: Mapping[str, bytes]) -> LeasePageQuery:
 
 
 def render_lease_page(leases: Leases, page: LeasePageQuery, caller: Caller) -> bytes:
-    """Return one page of the caller's leases as JSON: `leases`, and `cursor` if there are more."""
-    granted, is_admin = leases.granted, is_allowed(caller, Action.ADMIN, b"", None)
-    own = (each for each, lease in granted.items() if each > page.after and (is_admin or lease.user == caller.name))
-    ids = heapq.nsmallest(page.limit + 1, own)
-    document: JsonObject = {"leases": [{"id": each, "ttl": granted[each].ttl_seconds} for each in ids[: page.limit]]}
-    if len(ids) > page.limit:
-        document["cursor"] = ids[-2]
+    """Return one page of the caller's leases as JSON: `leases`, and `cursor` if there may be more."""
+    is_admin, last = is_allowed(caller, Action.ADMIN, b"", None), page.after
+    found: list[JsonObject] = []
+    document: JsonObject = {"leases": found}
+    for count, (lease_id, lease) in enumerate(leases.scan(page.after)):
+        if count >= PAGE_SCAN_LEASES and not lease_id.startswith(last[:_CURSOR_DIGITS]):
+            document["cursor"] = last[:_CURSOR_DIGITS].ljust(LEASE_ID_DIGITS, "f")
+            break
+        if is_admin or lease.user == caller.name:
+            if len(found) == page.limit:
+                document["cursor"] = found[-1]["id"]
+                break
+            found.append({"id": lease_id, "ttl": lease.ttl_seconds})
+        last = lease_id
     return orjson.dumps(document)

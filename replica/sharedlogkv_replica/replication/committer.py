@@ -40,6 +40,7 @@ Caller's duties: run `run()` in one supervised task, and await `drain()` before 
 import asyncio
 import collections
 import contextlib
+import secrets
 import time
 from collections.abc import Callable, Collection, Coroutine, Sequence
 from typing import Any, Final, Protocol, TypeAlias
@@ -275,13 +276,18 @@ class Committer:
     def start_term(self, term: Term) -> None:
         """Accept writes from now on, in the term of the last claim."""
         self.term = term
-        self._follower.store.leases.restart_timers()
+        follower = self._follower
+        epoch = follower.checkpoint_epoch.find(
+            intact_from=follower.completeness.intact_from, is_take_over=follower.ownership.missing_record() is not None
+        )
+        follower.store.leases.start_timers(epoch or 1 + secrets.randbits(48))  # a term may recur in a copy of the log
         self.queue.refusal = None
         self._wake.set()
 
     def end_term(self, reason: str) -> None:
         """Accept no more writes. Writes that were not sent yet fail with `NoLeader`."""
         self.term = self._heartbeat_term = None
+        self._follower.store.leases.stop_timers()
         self.queue.refusal = _NOT_LEADING
         self.queue.fail_waiting(NoLeader(f"{reason}; nothing was written"))
 

@@ -34,6 +34,7 @@ import time
 from collections.abc import AsyncGenerator, Callable, Sequence
 from typing import Final, Literal
 
+from sharedlogkv_replica.core.checkpoint_epoch import CheckpointEpoch
 from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness, Moment
 from sharedlogkv_replica.core.control_records import LEADER_VERSION, Claim, ControlRecord, OffsetNumbering, Ownership
 from sharedlogkv_replica.core.foreign_records import find_foreign
@@ -57,7 +58,7 @@ from sharedlogkv_replica.replication.held_batches import HeldBatches
 from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.load import LoadMeter
 from sharedlogkv_replica.replication.open_transaction import OpenTransaction
-from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, no_garbage_collection
+from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, free_garbage, no_garbage_collection
 from sharedlogkv_replica.replication.waiters import Waiters
 
 logger = logging.getLogger(__name__)
@@ -96,6 +97,7 @@ class Follower:
         store: the map.
         recorder: keeps the history of the map, and serves watches.
         revisions: revision of the map.
+        checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
         ownership: owner of the log, and whether this replica may write to it.
         completeness: decides whether the records that were read may be shown.
         lag: how far the map is behind the log.
@@ -150,6 +152,7 @@ class Follower:
         self.store = Store()
         self.recorder = HistoryRecorder(self.store)
         self.revisions = RevisionTracker()
+        self.checkpoint_epoch = CheckpointEpoch()
         self.ownership = ownership or OwnershipTracker("")
         self.offset_waiters = Waiters("offset", lambda: self.lag.position - 1)
         self.revision_waiters = Waiters("revision", lambda: self.revisions.revision)
@@ -173,7 +176,6 @@ class Follower:
         self._held = HeldBatches()
         self._end_wanted = asyncio.Event()  # makes the watch ask at once
         self._replay_time_check = ReplayTimeCheck()
-        self._indexing: asyncio.Task[None] | None = None  # kept: the loop itself keeps no task alive
 
     def subscribe(
         self,
@@ -263,6 +265,7 @@ class Follower:
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self.replay = None
+            await free_garbage(self.store.garbage)
             await asyncio.sleep(backoff)
             backoff = min(backoff * 2, LAST_BACKOFF_SECONDS)
 
@@ -306,6 +309,7 @@ class Follower:
         self.recorder.map_lost()
         self._held.clear()
         self.revisions = RevisionTracker()
+        self.checkpoint_epoch = CheckpointEpoch()
         self.lag = LagMeter()
         self.freshness = Freshness()
         self._on_lost()
@@ -388,6 +392,7 @@ class Follower:
         logged_at, began = replay.started, self._now()
         logger.info("replay started", extra={"log": description.log_id, "target": replay.target})
         with no_garbage_collection():
+            self.store.clear()  # its new shards are frozen with the replayed objects, even if they stay empty
             while not self.completeness.is_visible:
                 if self.copy_problem and self.position >= replay.target:
                     self.readiness = Readiness(False, Reason.COPY_INCOMPLETE, self.copy_problem)
@@ -424,7 +429,6 @@ class Follower:
         self.recorder.map_complete()
         self._check_owner()
         logger.info("replay finished", extra={**replay.describe(now), "keys": len(self.store)})
-        self._indexing = asyncio.create_task(self._index(), name="index")
 
     def _note_read(self, batch: Batch) -> None:
         """Process a batch that the reader has delivered, before it is applied or held back."""
@@ -442,11 +446,6 @@ class Follower:
             self.readiness = Readiness(False, Reason.LOG_OWNED_ELSEWHERE, refusal)
         if refusal is not None:
             logger.warning("the log has another owner", extra={"detail": refusal})
-
-    async def _index(self) -> None:
-        """Sort the keys in small steps between other work. This also ends when the map is cleared."""
-        for _ in self.store.index_in_slices():
-            await asyncio.sleep(0)
 
     def apply_own_batch(self, first: Offset, entries: Sequence[Entry]) -> bool:
         """Apply a batch of this replica as the leader, before the reader delivers it.
@@ -528,7 +527,8 @@ class Follower:
         later_control_records, events = self._apply_to_store(rest)
         control_records += later_control_records
         self.recorder.record(events, control_records, self.revisions)
-        for _, record in control_records:
+        for offset, record in control_records:
+            self.checkpoint_epoch.apply(offset, record)
             if isinstance(record, Ownership):
                 self.ownership.apply(record)
                 if self.has_map:

@@ -1,20 +1,22 @@
-"""The leader ends the leases whose deadline has passed (`core/leases.py`).
+"""The leader ends the leases whose deadline has passed, and writes the checkpoints of the others (`core/leases.py`).
 
 An expiry is a transaction in the leader's write queue. So a keepalive that has arrived before it still saves the lease,
 and a keepalive behind it learns that the lease has ended.
 """
 
 import asyncio
+import itertools
 import logging
 from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.leases import Leases
-from sharedlogkv_replica.core.transactions import ExpireLease, Transaction
+from sharedlogkv_replica.core.transactions import CheckpointLease, ExpireLease, Transaction
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
 from sharedlogkv_replica.replication.committer import APPEND_TIMEOUT_SECONDS, Committer
 from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.replay import free_garbage
 
 logger = logging.getLogger(__name__)
 
@@ -24,22 +26,42 @@ CHECK_SECONDS: Final = 0.2
 EXPIRIES_AT_ONCE: Final = 500
 """Limit of the expiries in the queue, so that the writes of clients do not wait long when many leases end."""
 
+CHECKPOINTS_PER_CHECK: Final = 100
+"""Limit of the checkpoints in `CHECK_SECONDS`. Further ones wait, so their leases may end later."""
+
 
 async def expire_leases(leases: Leases, committer: Committer, *, clock: Callable[[], float]) -> None:
     """End expired leases whenever this replica leads, until cancelled. `clock` is the clock of the committer."""
-    completions, loop = CompletionQueue(), asyncio.get_running_loop()
+    completions, next_checkpoints_at = CompletionQueue(), clock()
     while True:
-        expired = [] if committer.term is None else leases.timers.poll_expired(clock(), limit=EXPIRIES_AT_ONCE)
-        deadline = loop.time() + APPEND_TIMEOUT_SECONDS
-        writes = [PendingWrite(Transaction((ExpireLease(lease_id),)), deadline, completions) for lease_id in expired]
-        for pending in writes:
-            committer.queue.submit(pending)
-        for lease_id, pending in zip(expired, writes, strict=True):
-            try:
-                await pending
-            except TransactionTooLarge:
-                remedy = "raise max.message.bytes of the topic, or delete some keys of the lease"
-                logger.warning("an expired lease is too large to be ended", extra={"lease": lease_id, "detail": remedy})
-            except ReplicaError:
-                continue  # the timers return this lease again
-        await asyncio.sleep(0 if len(expired) == EXPIRIES_AT_ONCE else CHECK_SECONDS)
+        timers, now = leases.timers, clock()
+        if timers is not None:
+            expired = timers.poll_expired(now, limit=EXPIRIES_AT_ONCE)
+            expired += itertools.islice(leases.orphans, EXPIRIES_AT_ONCE - len(expired))
+            operations: list[ExpireLease | CheckpointLease] = [*map(ExpireLease, expired)]
+            if now >= next_checkpoints_at:
+                next_checkpoints_at = now + CHECK_SECONDS
+                operations += map(CheckpointLease, timers.poll_checkpoints(now, limit=CHECKPOINTS_PER_CHECK))
+            await _carry_out(operations, committer, completions)
+        await free_garbage(leases.garbage)
+        await asyncio.sleep(0 if timers is not None and timers.is_behind else CHECK_SECONDS)
+
+
+async def _carry_out(
+    operations: list[ExpireLease | CheckpointLease], committer: Committer, completions: CompletionQueue
+) -> None:
+    """Carry out each operation as a transaction. After a failure, the timers return its lease again."""
+    deadline = asyncio.get_running_loop().time() + APPEND_TIMEOUT_SECONDS
+    writes = [PendingWrite(Transaction((operation,)), deadline, completions) for operation in operations]
+    for pending in writes:
+        committer.queue.submit(pending)
+    for operation, pending in zip(operations, writes, strict=True):
+        try:
+            await pending
+        except TransactionTooLarge:
+            remedy = "raise max.message.bytes of the topic, or delete some keys of the lease"
+            logger.warning(
+                "an expired lease is too large to be ended", extra={"lease": operation.lease, "detail": remedy}
+            )
+        except ReplicaError:
+            continue

@@ -1,5 +1,6 @@
 """A replay of the log from its beginning: its progress, its time limit, and a pause of the garbage collector."""
 
+import asyncio
 import gc
 import logging
 from collections.abc import Iterator
@@ -7,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 
 from sharedlogkv_replica.core.completeness import YOUNG_SECONDS
+from sharedlogkv_replica.core.garbage import Garbage
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.errors import LogTruncated
 
@@ -90,6 +92,13 @@ class ReplayTimeCheck:
             raise LogTruncated(f"{problem}; the replay starts again")
         self.problem = problem
         logger.warning("deletions may be missing", extra={"detail": problem})
+
+
+async def free_garbage(garbage: Garbage) -> None:
+    """Free all of `garbage`, and let other tasks run meanwhile."""
+    while garbage:
+        garbage.free_slice()
+        await asyncio.sleep(0)
 
 
 @contextmanager

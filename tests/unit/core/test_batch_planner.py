@@ -175,6 +175,6 @@ def test_a_batch_takes_no_more_transactions_after_it_has_visited_many_keys() -> 
 
 
 def test_the_changes_of_the_batch_count_as_visited_keys_but_refuse_no_transaction() -> None:
-    planner, read = plan_with_keys(1000), Transaction((Get(b"other/", is_prefix=True),) * 100)
-    planner.add(Transaction((Delete(b"k/", is_prefix=True),)))
+    planner, read = plan_with_keys(0), Transaction((Get(b"other/", is_prefix=True),) * 100)
+    planner.add(Transaction(tuple(Put(b"k/%d" % number, b"") for number in range(1000))))
     assert [planner.add(read) is None for _ in range(2)] == [False, True]

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from sharedlogkv_replica.core.leases import EXPIRY_RETRY_SECONDS
+from sharedlogkv_replica.core.lease_timers import EXPIRY_RETRY_SECONDS, FIRST_CHECKPOINT_SECONDS
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.core.transactions import ExpireLease, GrantLease, KeepLeaseAlive, Put, Transaction
@@ -32,7 +32,7 @@ def now() -> float:
 async def await_end(store: Store) -> float:
     """Wait until a key of the lease is deleted, and return the time. The other key and the lease must be gone, too."""
     await eventually(lambda: store.get(b"a") is None, every_seconds=0.02)
-    assert (len(store), store.leases.granted) == (0, {})
+    assert (len(store), len(store.leases.granted)) == (0, 0)
     return now()
 
 
@@ -53,12 +53,12 @@ def test_the_keys_of_a_lease_are_deleted_at_one_revision_one_time_to_live_after_
     virtual_time.run(main())
 
 
-def test_a_new_leader_gives_a_lease_its_whole_time_to_live_from_when_it_leads() -> None:
+def test_a_new_leader_gives_a_lease_without_a_checkpoint_its_whole_time_to_live() -> None:
     async def main() -> None:
         broker = MemoryBroker()
         async with owned_replica(broker, "prod") as old:
             await old.write(GRANT)
-            await asyncio.sleep(TTL_SECONDS - 1)
+            await asyncio.sleep(FIRST_CHECKPOINT_SECONDS - 1)
         async with owned_replica(broker, "prod") as new:
             await eventually(lambda: new.committer is not None and new.committer.term is not None)
             leads_at = now()
@@ -100,7 +100,8 @@ def test_an_expiry_that_the_log_has_refused_is_tried_again() -> None:
     async def main() -> None:
         async with leader_with_lease() as made:
             made.broker.fault = Fault.WRITE_REFUSED
-            await eventually(lambda: made.committer.queue.counters.refused, every_seconds=0.02)
+            await asyncio.sleep(TTL_SECONDS + LATE_SECONDS)
+            assert made.committer.queue.counters.refused
             made.broker.fault, refused_at = None, now()
             assert await await_end(made.follower.store) - refused_at <= EXPIRY_RETRY_SECONDS + LATE_SECONDS
 
@@ -113,6 +114,7 @@ def test_a_keepalive_ahead_of_the_expiry_in_the_queue_saves_the_lease() -> None:
             await made.take_over()
             await made.write(GRANT)
             timers = made.follower.store.leases.timers
+            assert timers is not None
             timers.poll_expired(now(), limit=1)
             await asyncio.sleep(TTL_SECONDS + 1)
             assert timers.poll_expired(now(), limit=1) == [LEASE]

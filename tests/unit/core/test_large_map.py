@@ -1,0 +1,64 @@
+"""No step's work grows with the size of the map: growing, collecting garbage, clearing, and listing leases."""
+
+import gc
+import json
+
+import pytest
+
+from sharedlogkv_replica.core.authorization import Action, Caller
+from sharedlogkv_replica.core.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Offset, records_from
+from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.http_api.leases import LeasePageQuery, render_lease_page
+from sharedlogkv_replica.http_api.preconditions import digest
+
+COUNT = 10_000
+IDS = [LeaseId(digest([b"%d" % number])[:16]) for number in range(COUNT)]
+
+
+def fill(store: Store) -> Store:
+    """Add `COUNT` keys with a lease each. The first three leases belong to `ada`."""
+    for number, lease_id in enumerate(IDS):
+        grant = encode_lease(lease_id, Lease(60, "ada" if number < 3 else "bob", ends_when_empty=True))
+        store.apply(records_from(Offset(0), [grant, Entry(b"%d" % number, b"", b"1 1 1 " + lease_id.encode())]))
+    return store
+
+
+def count_references_for_the_collector() -> int:
+    gc.collect()
+    return len(gc.get_referents(*gc.get_objects()))
+
+
+def test_the_garbage_collector_does_not_visit_keys_and_leases_that_come_after_the_replay() -> None:
+    store = Store()
+    gc.freeze()
+    try:
+        timers = fill(store).leases.start_timers(1)
+        for _ in range(20):
+            timers.poll_expired(0, limit=1)
+        gc.collect()  # it stops tracking tuples
+        assert count_references_for_the_collector() < COUNT // 2
+    finally:
+        gc.unfreeze()
+
+
+def test_a_cleared_map_is_freed_in_slices() -> None:
+    store = fill(Store())
+    store.clear()
+    assert (len(store), store.size_bytes) == (0, 0)
+    for _ in range(10):
+        store.garbage.free_slice()
+    assert store.garbage
+    for _ in range(20):
+        store.garbage.free_slice()
+    assert not store.garbage
+
+
+@pytest.mark.parametrize(("user", "own"), [("ada", IDS[:3]), ("bob", IDS[3:])])
+def test_a_page_of_leases_passes_over_a_limited_number_of_other_users_leases(user: str, own: list[LeaseId]) -> None:
+    leases, caller, pages = fill(Store()).leases, Caller(user, [(Action.WRITE, b"")]), [{"cursor": NO_LEASE}]
+    while "cursor" in pages[-1]:
+        pages.append(json.loads(render_lease_page(leases, LeasePageQuery(pages[-1]["cursor"], 1000), caller)))
+    assert [lease["id"] for page in pages[1:] for lease in page["leases"]] == sorted(own)
+    assert len(pages[1:]) >= 3
+    assert not {page.get("cursor") for page in pages} & (set(IDS) - set(own))
