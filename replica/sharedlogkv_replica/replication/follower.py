@@ -15,7 +15,8 @@ Records become visible in steps, so that reads only see states that the log went
 | the log is unreachable or refuses to be read, after the replay | kept; reads are served | the reader continues |
 | a replay fails with one of these errors | dropped | NotReady; the next run replays |
 | another log has the name (`LogReplaced`) | dropped | NotReady until the original log is back |
-| the log has lost the next position (`LogTruncated`) | dropped | replay |
+| the next records were deleted with the log's beginning, after the replay | kept, as the only copy | reads on |
+| the log has lost the next position in another way (`LogTruncated`) | dropped | replay |
 | offsets are missing after an outage that was longer than the log keeps deletions | dropped | replay |
 | more than `HELD_LIMIT_BYTES` are held back (`held_batches.py`) | dropped | replay |
 | the log ends among repeated records of a copy | kept, but not advanced | waits until the copy continues |
@@ -353,7 +354,8 @@ class Follower:
         backoff = FIRST_BACKOFF_SECONDS
         while True:
             try:
-                async with contextlib.aclosing(self._log.read(self.position)) as batches:
+                reading = self._log.read_remaining(self.position, may_skip=lambda: self.has_map)
+                async with contextlib.aclosing(reading) as batches:
                     if self.replay.seconds is None:
                         await self._replay(batches, self.replay, description)
                     self.load.wait_for_batch()
@@ -433,7 +435,9 @@ class Follower:
     def _note_read(self, batch: Batch) -> None:
         """Process a batch that the reader has delivered, before it is applied or held back."""
         now = self._now()
-        self.completeness.add(batch, now, is_damaged=self._log.counters.undecodable_records > self._skipped_at_start)
+        counters = self._log.counters
+        has_skipped = counters.undecodable_records > self._skipped_at_start or counters.deleted_unread_offsets > 0
+        self.completeness.add(batch, now, is_damaged=has_skipped)
         if batch.records:
             self._record_read_at = now.monotonic
 

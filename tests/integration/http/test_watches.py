@@ -293,8 +293,7 @@ async def test_a_watch_is_told_when_the_replica_loses_its_map() -> None:
     async with serving(write_mode=WriteMode.READ_ONLY) as service:
         await service.put("a", b"1")
         watch = await open_watch(await service.connect())
-        service.broker.append([Entry(b"a", b"2"), Entry(b"a", b"3")])
-        service.broker.delete_before(service.broker.end)
+        service.broker.lose_from(service.broker.begin)
         assert await watch.rest() in (([], "not-ready"), ([], "history-gone"))
 
 

@@ -167,8 +167,8 @@ async def test_a_deleted_log_is_not_served_and_neither_is_its_replacement() -> N
 
 
 @pytest.mark.asyncio
-async def test_a_log_that_lost_the_next_position_is_replayed() -> None:
-    broker = MemoryBroker()
+async def test_the_map_is_kept_if_the_next_records_are_deleted_with_the_beginning() -> None:
+    broker = MemoryBroker(compaction_lag_seconds=600)
     broker.append(numbered(10))
     async with following(broker) as follower:
         await ready(follower)
@@ -176,9 +176,9 @@ async def test_a_log_that_lost_the_next_position_is_replayed() -> None:
         broker.append([Entry(b"lost", b""), Entry(b"kept", b"")])
         broker.delete_before(Position(11))
         broker.fault = None
-        await eventually(lambda: follower.starts == 2)
-        await ready(follower)
-        assert dict(follower.store.scan(b"", None)) == {b"kept": (b"12", b"")}
+        await eventually(lambda: follower.store.get(b"kept"))
+        assert (follower.starts, len(follower.store)) == (1, 11)
+        assert follower.recorder.history.oldest_revision == 11  # watches learn that they have missed a change
 
 
 @pytest.mark.asyncio
