@@ -17,6 +17,7 @@ class Reason(enum.Enum):
     LOG_TRUNCATED = "LogTruncated"
     LOG_OWNED_ELSEWHERE = "LogOwnedElsewhere"
     COPY_INCOMPLETE = "CopyIncomplete"
+    MEMORY_TOO_LOW = "MemoryTooLow"
 
 
 @dataclass(frozen=True, slots=True)

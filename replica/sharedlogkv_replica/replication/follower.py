@@ -18,7 +18,8 @@ Records become visible in steps, so that reads only see states that the log went
 | the next records were deleted with the log's beginning, after the replay | kept, as the only copy | reads on |
 | the log has lost the next position in another way (`LogTruncated`) | dropped | replay |
 | offsets are missing after an outage that was longer than the log keeps deletions | dropped | replay |
-| more than `HELD_LIMIT_BYTES` are held back (`held_batches.py`) | dropped | replay |
+| too many records are held back (`held_batches.py`) | kept | NotReady; a replay continues from the map's position |
+| the map is about to exceed the memory limit | dropped | see `memory_guard.py` |
 | the log ends among repeated records of a copy | kept, but not advanced | waits until the copy continues |
 | a replay took longer than the log keeps deletions | dropped | another replay; a second slow one is accepted |
 
@@ -52,12 +53,14 @@ from sharedlogkv_replica.errors import (
     LogTruncated,
     LogUnavailable,
     NoLeader,
+    NotReady,
     ReplicaError,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.held_batches import HeldBatches
 from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.load import LoadMeter
+from sharedlogkv_replica.replication.memory_guard import RELEASE_SECONDS, MemoryGuard, MemoryShort, MemoryTooLow
 from sharedlogkv_replica.replication.open_transaction import OpenTransaction
 from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, free_garbage, no_garbage_collection
 from sharedlogkv_replica.replication.waiters import Waiters
@@ -71,13 +74,15 @@ of the answer. If the new log is shorter than the map, the next write notices it
 MIN_WATCH_SECONDS: Final = 0.05
 """Shortest interval, while records are held back until the end is known."""
 
-REASONS_OF_LOG_ERRORS: Final[dict[type[ReplicaError], Reason]] = {
+REASONS_OF_ERRORS: Final[dict[type[ReplicaError], Reason]] = {
     LogUnavailable: Reason.LOG_UNAVAILABLE,
     LogReplaced: Reason.LOG_REPLACED,
     LogTruncated: Reason.LOG_TRUNCATED,
     LogRefused: Reason.LOG_REFUSED,
+    MemoryShort: Reason.REPLAYING,
+    MemoryTooLow: Reason.MEMORY_TOO_LOW,
 }
-LOG_ERRORS: Final = tuple(REASONS_OF_LOG_ERRORS)
+RUN_ERRORS: Final = tuple(REASONS_OF_ERRORS)
 """Errors that end a run of the follower. Any other exception is a bug, and ends the process."""
 
 PROGRESS_SECONDS: Final = 5.0
@@ -126,6 +131,7 @@ class Follower:
         ownership: OwnershipTracker | None = None,
         is_read_only: bool = False,
         on_open: Callable[[LogDescription], None] = lambda _: None,
+        memory: MemoryGuard | None = None,
         now: Callable[[], Moment] = lambda: Moment(time.monotonic(), time.time_ns() // 1_000_000),
     ) -> None:
         """Create a follower of `log`.
@@ -138,6 +144,7 @@ class Follower:
             ownership: keeps track of the log's owner. By default, this replica belongs to a store without a name.
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
+            memory: watches the memory. By default, it uses the limit of this process.
             now: returns the time.
         """
         self._log = log
@@ -145,6 +152,7 @@ class Follower:
         self._required_end = START  # the log's end; for a read-only replica, the last stable offset
         self._skipped_at_start = 0  # the log's count of skipped records when the current run began
         self._now = now
+        self._memory = memory or MemoryGuard()
         self._on_open = on_open
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None
@@ -261,21 +269,27 @@ class Follower:
         """Follow the log until cancelled, one run after the other. Any exception is a bug."""
         backoff = FIRST_BACKOFF_SECONDS
         while True:
-            self.last_active_at = time.monotonic()
+            self._note_active()
             await self._run_once()
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self.replay = None
             await free_garbage(self.store.garbage)
-            await asyncio.sleep(backoff)
+            if self.readiness.reason is Reason.MEMORY_TOO_LOW:
+                await self._memory.wait_for_retry(self._note_active)
+            else:
+                await asyncio.sleep(RELEASE_SECONDS if self.readiness.reason is Reason.REPLAYING else backoff)
             backoff = min(backoff * 2, LAST_BACKOFF_SECONDS)
+
+    def _note_active(self) -> None:
+        self.last_active_at = time.monotonic()
 
     async def _run_once(self) -> None:
         """Follow the log until an error of the log, then drop the map."""
         try:
             description = await self._log.open()
             self._check_id(description.log_id)
-        except LOG_ERRORS as error:
+        except RUN_ERRORS as error:
             self._reset(error)
             return
         self.log_id = description.log_id
@@ -288,19 +302,19 @@ class Follower:
             done, _ = await asyncio.wait({watch, follow}, return_when=asyncio.FIRST_COMPLETED)
             failures = [task.exception() for task in done]
             for failure in failures:
-                if isinstance(failure, LOG_ERRORS):  # before the tasks are cancelled: closing a reader may take a while
+                if isinstance(failure, RUN_ERRORS):  # before the tasks are cancelled: closing a reader may take a while
                     self._reset(failure)
         finally:
             for task in (watch, follow):
                 task.cancel()
             await asyncio.gather(watch, follow, return_exceptions=True)
         for failure in failures:
-            if failure is not None and not isinstance(failure, LOG_ERRORS):
+            if failure is not None and not isinstance(failure, RUN_ERRORS):
                 raise failure
 
     def _reset(self, error: ReplicaError) -> None:
         """Drop the map and become NotReady, because the map may no longer match the log."""
-        reason = REASONS_OF_LOG_ERRORS[type(error)]
+        reason = REASONS_OF_ERRORS[type(error)]
         readiness = Readiness(False, reason, str(error))
         if readiness != self.readiness:  # otherwise another attempt has failed in the same way
             logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
@@ -315,7 +329,7 @@ class Follower:
         self.freshness = Freshness()
         self._on_lost()
         for waiters in (self.offset_waiters, self.revision_waiters):
-            waiters.fail_all(type(error)(*error.args))
+            waiters.fail_all((NotReady if isinstance(error, NotReady) else type(error))(*error.args))
 
     def _check_id(self, log_id: str | None) -> None:
         """Remember the first log id, and accept no other id afterwards.
@@ -349,8 +363,10 @@ class Follower:
         self._skipped_at_start = self._log.counters.undecodable_records
         await self.ask_end()
         target = self._required_end
+        if self.readiness.reason is not Reason.MEMORY_TOO_LOW:  # this reason stays until an attempt succeeds
+            self.readiness = Readiness(False, Reason.REPLAYING, f"the log is replayed up to offset {target}")
+        await self._memory.prepare_replay(self._log.read, target)
         self.replay = Replay(target, time.monotonic())
-        self.readiness = Readiness(False, Reason.REPLAYING, f"the log is replayed up to offset {target}")
         backoff = FIRST_BACKOFF_SECONDS
         while True:
             try:
@@ -366,6 +382,9 @@ class Follower:
                             self._end_outage("read")
                         self._hold(batch)
                         self._show_held()
+                        self._memory.check_growth(self.store.size_bytes)
+                        if self._held.is_full(self._memory.limit_bytes):
+                            await self._catch_up(batches, description)
                         backoff = FIRST_BACKOFF_SECONDS
                         consecutive_batches += 1
                         if not self.is_urgent or consecutive_batches >= URGENT_BATCHES:
@@ -384,17 +403,33 @@ class Follower:
             await asyncio.sleep(backoff)
             backoff = min(backoff * 2, LAST_BACKOFF_SECONDS)
 
+    async def _catch_up(self, batches: AsyncGenerator[Batch, None], description: LogDescription) -> None:
+        """Stop serving, apply the held batches and further ones until the map is complete, and become Ready again."""
+        replay = self.replay = Replay(self._required_end, time.monotonic())
+        self.has_map = False
+        self.readiness = Readiness(False, Reason.REPLAYING, "the replica catches up with compacted or repeated records")
+        self.recorder.watches.map_lost()
+        held = self._held.take_batches()
+        while held:
+            self._apply_in_replay(held.pop(0), replay)
+            await asyncio.sleep(0)
+        await self._replay(batches, replay, description)
+        if not self.recorder.history.has_every_change:  # the history would have states that the log never had
+            self.recorder.restart(self.revisions.revision)
+
     async def _replay(self, batches: AsyncGenerator[Batch, None], replay: Replay, description: LogDescription) -> None:
         """Apply `batches` until the map is complete, and become Ready.
 
         Raises:
             LogTruncated: the log has lost records, or a deletion may have expired during the replay.
             LogUnavailable: the reader has stopped.
+            MemoryShort, MemoryTooLow: the map does not fit.
         """
         logged_at, began = replay.started, self._now()
         logger.info("replay started", extra={"log": description.log_id, "target": replay.target})
         with no_garbage_collection():
-            self.store.clear()  # its new shards are frozen with the replayed objects, even if they stay empty
+            if self.position == START:
+                self.store.clear()  # its new shards are frozen with the replayed objects, even if they stay empty
             while not self.completeness.is_visible:
                 if self.copy_problem and self.position >= replay.target:
                     self.readiness = Readiness(False, Reason.COPY_INCOMPLETE, self.copy_problem)
@@ -415,10 +450,10 @@ class Follower:
                 batch = await anext(batches, None)
                 if batch is None:
                     raise LogUnavailable("the log stopped delivering records; the replica opens it again")
+                if self._memory.live is not None:
+                    batch = self._memory.live.compact(batch)
                 self._note_read(batch)
-                self._apply(batch)
-                replay.records += len(batch.records)
-                replay.position = self.position
+                self._apply_in_replay(batch, replay)
                 now = time.monotonic()
                 if now - logged_at >= PROGRESS_SECONDS:
                     logged_at = now
@@ -427,19 +462,42 @@ class Follower:
         now = time.monotonic()
         replay.seconds = now - replay.started
         self._replay_time_check.check(began.seconds_until(self._now()), tombstone_seconds=description.tombstone_seconds)
+        self._memory.end_replay()
         self.has_map = True
         self.recorder.map_complete()
         self._check_owner()
         logger.info("replay finished", extra={**replay.describe(now), "keys": len(self.store)})
 
+    def _apply_in_replay(self, batch: Batch, replay: Replay) -> None:
+        """Apply the records that the map lacks. Raises the errors of `MemoryGuard.check_replay`."""
+        if batch.position > self.position:
+            self._apply(batch.split(self.position)[1])
+        replay.records += len(batch.records)
+        replay.position = self.position
+        if not self._memory.has_room_for_history(self.recorder.history.limit_bytes):
+            self.recorder.restart(self.revisions.revision)
+        self._memory.check_replay()
+
     def _note_read(self, batch: Batch) -> None:
-        """Process a batch that the reader has delivered, before it is applied or held back."""
+        """Process a batch that the reader has delivered, before it is applied or held back.
+
+        Raises:
+            LogTruncated: the map may lack deletions.
+        """
         now = self._now()
         counters = self._log.counters
         has_skipped = counters.undecodable_records > self._skipped_at_start or counters.deleted_unread_offsets > 0
         self.completeness.add(batch, now, is_damaged=has_skipped)
         if batch.records:
             self._record_read_at = now.monotonic
+        # If the log has lost its beginning, the map is the only copy. Then a missed deletion is the smaller harm.
+        if self.completeness.may_lack_deletions and not counters.deleted_unread_offsets:
+            # The held records may end inside a transaction, and `ask_end` would show them while the reader closes.
+            self._held.clear()
+            raise LogTruncated(
+                "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
+                "missed a deletion; the replica reads the log again"
+            )
 
     def _check_owner(self) -> None:
         """Become Ready, unless the log has another owner. A replica that is Ready already stays Ready."""
@@ -471,23 +529,11 @@ class Follower:
         return True
 
     def _hold(self, batch: Batch) -> None:
-        """Hold back a batch from the reader until `_show_held`.
-
-        Raises:
-            LogTruncated: the map may lack deletions, or too many records are held back.
-        """
-        completeness = self.completeness
+        """Hold back a batch from the reader until `_show_held`. Raises the errors of `_note_read`."""
         self._note_read(batch)
-        if completeness.needs_end:
+        if self.completeness.needs_end:
             self._end_wanted.set()
-        if completeness.may_lack_deletions:
-            # The held records may end inside a transaction, and `ask_end` would show them while the reader closes.
-            self._held.clear()
-            raise LogTruncated(
-                "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
-                "missed a deletion; the replica reads the log again"
-            )
-        self._held.add(batch, is_visible=completeness.is_visible)
+        self._held.add(batch, is_visible=self.completeness.is_visible)
 
     def _show_held(self) -> None:
         """Apply all records that were held back, in one step, if they may become visible."""

@@ -3,10 +3,12 @@
 from typing import Final
 
 from sharedlogkv_replica.core.records import Batch
-from sharedlogkv_replica.errors import LogTruncated
 
-HELD_LIMIT_BYTES: Final = 256 << 20
-"""Maximum size of the held records. Beyond it, a replay needs less memory."""
+HELD_LIMIT_BYTES: Final = 64 << 20
+HELD_MEMORY_SHARE: Final = 16
+"""The held records may take a sixteenth of the memory limit, up to `HELD_LIMIT_BYTES`."""
+
+_RECORD_BYTES: Final = 200  # approximate memory of a record, beside its key and value
 
 
 class HeldBatches:
@@ -24,25 +26,27 @@ class HeldBatches:
 
         Args:
             batch: the next batch of the log.
-            is_visible: True if `take_all` follows at once. Then the limit does not apply.
-
-        Raises:
-            LogTruncated: the held records are too large, so the log must be replayed.
+            is_visible: True if `take_all` follows at once. Then its size is not counted.
         """
         self._batches.append(batch)
-        if is_visible:
-            return
-        self._size_bytes += sum(len(key or b"") + len(value or b"") for _, key, value, _ in batch.records)
-        if self._size_bytes > HELD_LIMIT_BYTES:
-            raise LogTruncated(
-                f"more than {HELD_LIMIT_BYTES >> 20} MiB are held back after compacted or repeated records; "
-                "the replica reads the log again"
+        if not is_visible:
+            self._size_bytes += sum(
+                _RECORD_BYTES + len(key or b"") + len(value or b"") for _, key, value, _ in batch.records
             )
+
+    def is_full(self, memory_limit_bytes: int) -> bool:
+        """Return whether the held records are too large for a replica with this memory limit."""
+        return self._size_bytes > min(HELD_LIMIT_BYTES, memory_limit_bytes // HELD_MEMORY_SHARE)
+
+    def take_batches(self) -> list[Batch]:
+        """Remove all batches, and return them."""
+        batches = self._batches
+        self.clear()
+        return batches
 
     def take_all(self) -> Batch:
         """Remove all held records, and return them as one batch. There must be at least one batch."""
-        batches = self._batches
-        self.clear()
+        batches = self.take_batches()
         if len(batches) == 1:
             return batches[0]
         records = [record for batch in batches for record in batch.records]

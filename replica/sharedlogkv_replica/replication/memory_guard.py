@@ -1,0 +1,160 @@
+"""Keeps the map within the memory limit, so that a log that is too large does not get the replica killed.
+
+| event | next |
+|---|---|
+| memory gets short in a replay, or while a large map grows | the map is dropped; later replays keep only live records |
+| the live records do not fit either (`core/live_records.py`) | NotReady with `MemoryTooLow`; rare further attempts |
+"""
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import AsyncGenerator, Callable
+from typing import Final
+
+from sharedlogkv_replica.core.live_records import LiveRecords, Survey
+from sharedlogkv_replica.core.records import START, Batch, Position
+from sharedlogkv_replica.errors import LogUnavailable, NotReady
+from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes, read_used_memory_bytes
+
+logger = logging.getLogger(__name__)
+
+FIRST_RETRY_SECONDS: Final = 300.0
+LAST_RETRY_SECONDS: Final = 3600.0
+"""Pauses between the attempts of a replica whose memory is too low. Each attempt reads the whole log."""
+RELEASE_SECONDS: Final = 1.5
+"""Pause after the map was dropped, in which the process gives its memory back to the kernel."""
+
+_MIB: Final = 1 << 20
+_PROGRAM_BYTES: Final = 96 * _MIB  # with the reader's queues, and the reserve of a small replica
+
+
+class MemoryShort(NotReady):
+    """The map was about to exceed the memory limit. Its live records may still fit."""
+
+
+class MemoryTooLow(NotReady):
+    """The live records do not fit the memory limit."""
+
+
+class MemoryGuard:
+    """Watches the memory for one follower.
+
+    Args:
+        read_limit_bytes: returns the memory limit of the process, which may change while it runs.
+        read_used_bytes: returns the memory that the process uses.
+
+    Attributes:
+        limit_bytes: the memory limit, as it was read last.
+        live: the live records for the current replay; None if it keeps all records.
+    """
+
+    def __init__(
+        self,
+        read_limit_bytes: Callable[[], int] = read_memory_limit_bytes,
+        read_used_bytes: Callable[[], int] = read_used_memory_bytes,
+    ) -> None:
+        self._read_limit_bytes = read_limit_bytes
+        self._read_used_bytes = read_used_bytes
+        self.limit_bytes = read_limit_bytes()
+        self.live: LiveRecords | None = None
+        self._needs_survey = False
+        self._size_bytes = 0  # of the map at the last `check_growth`
+        self._retry_seconds = FIRST_RETRY_SECONDS
+
+    @property
+    def _reserve_bytes(self) -> int:
+        """Memory that a replay leaves free, for the next batch and for the kernel."""
+        return min(max(self.limit_bytes // 16, 12 * _MIB), 128 * _MIB)
+
+    def _has_less_than(self, free_bytes: int) -> bool:
+        used_bytes = self._read_used_bytes()
+        if used_bytes + free_bytes > self.limit_bytes:
+            self.limit_bytes = self._read_limit_bytes()
+        return used_bytes + free_bytes > self.limit_bytes
+
+    def check_replay(self) -> None:
+        """Check the memory after a batch of a replay. Raises `MemoryShort` or `MemoryTooLow`."""
+        if self._has_less_than(self._reserve_bytes):
+            raise self._report_shortage() if self.live is None else self._report_too_low(self.live.size_bytes)
+
+    def end_replay(self) -> None:
+        """Note that the map has fitted."""
+        self.live = None
+        self._retry_seconds = FIRST_RETRY_SECONDS
+
+    def check_growth(self, size_bytes: int) -> None:
+        """Check the memory of a replica that serves a map of this size. Raises `MemoryShort`.
+
+        A map of the usual size is kept in any shortage, because clients have caused it.
+        """
+        has_grown, self._size_bytes = size_bytes > self._size_bytes, size_bytes
+        is_large = size_bytes > min(self.limit_bytes * 11 // 20, self.limit_bytes - _PROGRAM_BYTES)
+        if has_grown and is_large and self._has_less_than(self._reserve_bytes // 2):
+            raise self._report_shortage()
+
+    def has_room_for_history(self, history_bytes: int) -> bool:
+        """Return whether the current replay may fill a history of this size."""
+        return self.live is None or _estimate_need_bytes(self.live.size_bytes) + history_bytes <= self.limit_bytes
+
+    async def prepare_replay(self, read: Callable[[Position], AsyncGenerator[Batch, None]], end: Position) -> None:
+        """Find the live records up to `end`, if memory has ever been short.
+
+        Raises:
+            MemoryTooLow: the store is larger than the memory limit.
+            ReplicaError: an error of `read`.
+        """
+        self.live = None
+        if not self._needs_survey:
+            return
+        survey = Survey(end, room_bytes=max(self.limit_bytes // 8, (self.limit_bytes - _PROGRAM_BYTES) // 2))
+        while not survey.is_complete and survey.live.size_bytes <= self.limit_bytes:
+            if end > START:
+                await _run_pass(survey, read)
+            for _ in survey.end_pass():
+                await asyncio.sleep(0)
+        size_bytes = survey.estimate_size_bytes()
+        logger.info("surveyed the log", extra={"target": end, "size_bytes": size_bytes})
+        if size_bytes > self.limit_bytes:
+            raise self._report_too_low(size_bytes)
+        self.live = survey.live
+
+    async def wait_for_retry(self, on_alive: Callable[[], None]) -> None:
+        """Wait after `MemoryTooLow` until the next attempt is due, or the limit is raised. Calls `on_alive` often."""
+        limit_bytes = self.limit_bytes
+        for _ in range(round(self._retry_seconds / RELEASE_SECONDS)):
+            on_alive()
+            await asyncio.sleep(RELEASE_SECONDS)
+            self.limit_bytes = self._read_limit_bytes()
+            if self.limit_bytes > limit_bytes:
+                return
+        self._retry_seconds = min(2 * self._retry_seconds, LAST_RETRY_SECONDS)
+
+    def _report_shortage(self) -> MemoryShort:
+        self._needs_survey = True
+        return MemoryShort(
+            f"the map has nearly reached the memory limit of {self.limit_bytes // _MIB} MiB; the replica reads the log "
+            "again, and leaves out overwritten and deleted values"
+        )
+
+    def _report_too_low(self, size_bytes: int) -> MemoryTooLow:
+        need_bytes = max(_estimate_need_bytes(size_bytes), self.limit_bytes * 5 // 4)
+        return MemoryTooLow(
+            f"the start needs about {need_bytes // _MIB} MiB of memory for a store of {size_bytes // _MIB} MiB, but "
+            f"the limit is {self.limit_bytes // _MIB} MiB; raise resources.limits.memory, or delete keys"
+        )
+
+
+def _estimate_need_bytes(size_bytes: int) -> int:
+    """Return the memory limit under which a store of this size starts. An eighth is for the reserve and for waste."""
+    return _PROGRAM_BYTES + size_bytes * 9 // 8
+
+
+async def _run_pass(survey: Survey, read: Callable[[Position], AsyncGenerator[Batch, None]]) -> None:
+    async with contextlib.aclosing(read(START)) as batches:
+        async for batch in batches:
+            survey.add(batch)
+            if batch.position >= survey.live.end:
+                return
+            await asyncio.sleep(0)
+    raise LogUnavailable("the log stopped delivering records; the replica opens it again")
