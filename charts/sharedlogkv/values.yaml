@@ -83,3 +83,4 @@ topologySpreadConstraints:
     topologyKey: kubernetes.io/hostname
     whenUnsatisfiable: ScheduleAnyway
 priorityClassName: ""
+extraEnv: []

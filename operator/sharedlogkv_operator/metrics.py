@@ -38,6 +38,10 @@ class Metrics:
             registry=self.registry,
         )
 
+        self.topics_kept = self._counter(
+            "topics_kept", "Stores with reclaimPolicy Delete that ended without deleting a topic."
+        )
+
         self.queue_depth = self._gauge("workqueue_depth", "Stores that wait for a worker.")
         self.queue_adds = self._counter("workqueue_adds", "Times that a store was added to the queue.")
         self.queue_retries = self._counter("workqueue_retries", "Times that a store was delayed by a back-off.")

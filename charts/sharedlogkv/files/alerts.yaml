@@ -105,6 +105,13 @@ groups:
         annotations:
           summary: Replica {{ $labels.namespace }}/{{ $labels.pod }} cannot load its new certificates or access rules.
           runbook_url: docs/operations.md#sharedlogkvreloadfailing
+      - alert: SharedLogKVTopicKept
+        expr: sum(increase(slkv_operator_topics_kept_total[1h])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: A store with reclaimPolicy Delete was deleted, but its topic was not.
+          runbook_url: docs/operations.md#sharedlogkvtopickept
       - alert: SharedLogKVOperatorDown
         expr: absent(slkv_operator_leader == 1)
         for: 5m

@@ -75,6 +75,9 @@ spec:
               value: {{ .Values.upgrade.timeoutSeconds | quote }}
             - name: SLKV_OPERATOR_LEASE
               value: {{ printf "%s/%s" .Release.Namespace (include "sharedlogkv.fullname" .) | quote }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - name: http
               containerPort: {{ .Values.httpPort }}

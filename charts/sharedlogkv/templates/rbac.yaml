@@ -131,6 +131,10 @@ rules:
     resources: [leases]
     resourceNames: [{{ $name }}]
     verbs: [get, update]
+  # The Lease also gets the events that must outlive a store's namespace.
+  - apiGroups: [""]
+    resources: [events]
+    verbs: [get, create, patch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -104,6 +104,7 @@ class Replicas:
         awaited_mode: the write mode in the spec, if the Deployment does not have it yet.
         topic_owner: None if no replica has read the owner yet, or if the replicas do not write.
         warnings: problems that replicas report, the gravest first.
+        unready: the reason and the message of each replica that has said that it is not ready, by pod.
     """
 
     wanted: int
@@ -119,6 +120,7 @@ class Replicas:
     awaited_mode: WriteMode | None = None
     topic_owner: TopicOwner | None = None
     warnings: tuple[ReplicaWarning, ...] = ()
+    unready: Mapping[str, tuple[str, str]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)

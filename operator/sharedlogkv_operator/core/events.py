@@ -8,6 +8,7 @@ from typing import Final
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.conditions import Condition, ConditionStatus, Event, format_time
+from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Identity
 from sharedlogkv_operator.core.text import shorten
@@ -115,3 +116,9 @@ def build_event(event: Event, identity: Identity, *, now: datetime, instance: st
         "reportingComponent": constants.FIELD_MANAGER,
         "reportingInstance": instance,
     }
+
+
+def move_to_lease(event: dict[str, object], namespace: str, name: str) -> dict[str, object]:
+    """Return the manifest of an event for a Lease. An event must be in the namespace of its object."""
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "namespace": namespace, "name": name}
+    return {**event, "metadata": {**get_object(event, "metadata"), "namespace": namespace}, "involvedObject": lease}

@@ -8,13 +8,11 @@ A condition is False only for a fault that the operator has observed. If the ope
 condition stays as it was or becomes Unknown.
 """
 
-import contextlib
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
-from sharedlogkv.inputs.typed import parse_size
 from sharedlogkv_operator.core.conditions import (
     TOPIC_USABLE,
     Condition,
@@ -25,10 +23,11 @@ from sharedlogkv_operator.core.conditions import (
     parse_conditions,
 )
 from sharedlogkv_operator.core.first_offset import describe_lost_beginning
-from sharedlogkv_operator.core.json_fields import get_object
+from sharedlogkv_operator.core.memory import describe_oversize
 from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS
-from sharedlogkv_operator.core.resource import AccessMode, PartialResource, Resource, Spec, WriteMode
+from sharedlogkv_operator.core.resource import AccessMode, PartialResource, Resource, WriteMode
+from sharedlogkv_operator.core.rollout import describe_troubles, find_rollout, has_old_pods
 
 TRUE: Final = ConditionStatus.TRUE
 FALSE: Final = ConditionStatus.FALSE
@@ -47,7 +46,6 @@ STALE_SECONDS: Final = 60
 """While requests to the API server fail, conditions stay unchanged for this time. Then they become Unknown."""
 
 NEARLY_FULL_RATIO: Final = 0.8
-MAX_TROUBLES_SHOWN: Final = 3
 
 NOT_OBSERVED: Final = frozenset(
     {Reason.PROGRESSING, Reason.KAFKA_UNAVAILABLE, Reason.KUBE_UNAVAILABLE, Reason.INTERNAL_ERROR}
@@ -102,10 +100,17 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
     if _is_brief_api_failure(outcome, ready, previous):
         observed = [previous.valid(condition.type) or condition for condition in observed]
     paused = [outcome.pause.to_condition("Paused", TRUE)] if outcome.pause else []
-    return (*observed, _topic_ready(topic), _reconciling(outcome, ready), _stalled(ready), *paused, *_notices(resource))
+    return (
+        *observed,
+        _topic_ready(topic),
+        _reconciling(outcome, ready),
+        _stalled(ready),
+        *paused,
+        *_notices(resource, outcome.replicas),
+    )
 
 
-def _notices(resource: PartialResource) -> Iterator[Condition]:
+def _notices(resource: PartialResource, replicas: Replicas | None) -> Iterator[Condition]:
     """Yield the conditions that point out a choice in the spec. They exist only while they are True."""
     if not isinstance(resource, Resource):
         return
@@ -114,20 +119,8 @@ def _notices(resource: PartialResource) -> Iterator[Condition]:
         yield Finding(Reason.ACCESS_OPEN, message).to_condition("Open", TRUE)
     if resource.deprecations:
         yield Finding(Reason.DEPRECATED_FIELDS, "; ".join(resource.deprecations)).to_condition("Deprecated", TRUE)
-    if warning := _describe_oversize(resource.spec):
+    if warning := describe_oversize(resource.spec, replicas.pods if replicas else ()):
         yield Finding(Reason.MAX_BYTES_ABOVE_MEMORY, warning).to_condition("Oversized", TRUE)
-
-
-def _describe_oversize(spec: Spec) -> str | None:
-    """Return a warning if the replicas would run out of memory before the store is full."""
-    limit = str(get_object(spec.resources, "limits").get("memory"))
-    with contextlib.suppress(ValueError):  # no limit, or a rare form of a quantity
-        if spec.max_bytes is not None and spec.max_bytes > parse_size(limit):
-            return (
-                f"spec.maxBytes is {spec.max_bytes}, but the memory limit is {limit}, so the replicas are killed "
-                "before the store is full; give them twice maxBytes as memory"
-            )
-    return None
 
 
 def _is_unconfirmed_loss(topic: Finding | None, previous: _Previous) -> bool:
@@ -161,7 +154,7 @@ def _ready(outcome: Outcome, topic: Finding, previous: _Previous) -> Condition:
             return finding.to_condition("Ready", FALSE)
     if outcome.problem is not None or replicas is None:
         return (outcome.problem or topic).to_condition("Ready", UNKNOWN)
-    if rollout := _find_rollout(replicas):
+    if rollout := find_rollout(replicas, now=previous.now):
         return rollout.to_condition("Ready", FALSE)
     if replicas.wanted and (outage := _find_write_outage("Ready", replicas, previous)) and outage.status is FALSE:
         return outage
@@ -176,7 +169,7 @@ def _available(outcome: Outcome, topic: Finding, previous: _Previous) -> Conditi
     if replicas is None:
         return Condition("Available", UNKNOWN, (outcome.problem or topic).reason.value, "see Ready")
     if replicas.deployment.ready == 0:
-        no_replica = Finding(Reason.REPLICAS_NOT_READY, f"no replica serves{_describe_troubles(replicas)}")
+        no_replica = Finding(Reason.REPLICAS_NOT_READY, f"no replica serves{describe_troubles(replicas)}")
         return (no_replica if replicas.wanted else SUSPENDED).to_condition("Available", FALSE)
     if topic.reason is Reason.TOPIC_OWNED_ELSEWHERE:
         return topic.to_condition("Available", FALSE)
@@ -193,7 +186,7 @@ def _is_read_only_for_mode_change(replicas: Replicas, previous: _Previous) -> bo
     if replicas.write_mode is WriteMode.READ_ONLY:
         return replicas.awaited_mode is not None
     available = previous.valid("Available")
-    return available is not None and available.reason == Reason.WRITE_MODE_CHANGING.value and _has_old_pods(replicas)
+    return available is not None and available.reason == Reason.WRITE_MODE_CHANGING.value and has_old_pods(replicas)
 
 
 def _find_write_outage(type_: str, replicas: Replicas, previous: _Previous) -> Condition | None:
@@ -290,39 +283,6 @@ def _add_lost_beginning(outcome: Outcome, topic: Finding) -> Finding:
     return (
         loss if topic.reason is Reason.TOPIC_BOUND else Finding(loss.reason, f"{loss.message}. Also: {topic.message}")
     )
-
-
-def _find_rollout(replicas: Replicas) -> Finding | None:
-    """Describe how the pods differ from the spec. Return None if all desired pods are up to date and available."""
-    deployment, wanted, troubles = replicas.deployment, replicas.wanted, _describe_troubles(replicas)
-    updated, available = min(deployment.updated, wanted), min(deployment.available, wanted)
-    if wanted == 0:
-        stopping = Finding(Reason.ROLLING_OUT, "the replicas are being stopped, because spec.suspend is true")
-        return None if deployment.is_observed and deployment.replicas == 0 else stopping
-    if replicas.awaited_mode is not None:
-        message = (
-            f"all replicas change to ReadOnly before writeMode {replicas.awaited_mode.value}, so that two modes never "
-            f"write at the same time; {updated} of {wanted} have changed"
-        )
-        return Finding(Reason.WRITE_MODE_CHANGING, message)
-    if _has_old_pods(replicas):
-        old = deployment.replicas - deployment.updated if deployment.is_observed else deployment.replicas
-        message = f"{old} of {deployment.replicas} pods still have an earlier template"
-        return Finding(Reason.ROLLING_OUT, message + troubles)
-    if not deployment.is_observed or min(updated, available) < wanted:
-        return Finding(Reason.REPLICAS_NOT_READY, f"{available} of {wanted} replicas serve{troubles}")
-    return None
-
-
-def _has_old_pods(replicas: Replicas) -> bool:
-    deployment = replicas.deployment
-    return deployment.replicas > 0 and (not deployment.is_observed or deployment.updated < deployment.replicas)
-
-
-def _describe_troubles(replicas: Replicas) -> str:
-    """Return the causes for which pods are missing or not ready, as a suffix for a message."""
-    troubles = (replicas.deployment.failure, *replicas.troubles[:MAX_TROUBLES_SHOWN])
-    return "".join(f"; {trouble}" for trouble in troubles if trouble)
 
 
 def _describe_ready_store(replicas: Replicas, pending_upgrade: Finding | None) -> Finding:

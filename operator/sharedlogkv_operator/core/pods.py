@@ -14,6 +14,7 @@ from sharedlogkv_operator.core.text import shorten
 
 STARTING_REASONS: Final = frozenset({"ContainerCreating", "PodInitializing"})
 TEXT_LIMIT: Final = 300
+DEFAULT_DEADLINE_SECONDS: Final = 600
 DELETION_COST: Final = "controller.kubernetes.io/pod-deletion-cost"
 """A ReplicaSet that shrinks deletes the pod with the lowest value of this annotation first."""
 
@@ -34,6 +35,10 @@ class DeploymentView:
         ready: number of ready pods.
         available: number of available pods.
         failure: the reason why pods can't be created, such as a quota. Empty if there is none.
+        failing_since: the time since which `failure` exists; None if there is none.
+        deadline_seconds: the progress deadline.
+        is_overdue: the rollout has made no progress within the deadline.
+        is_paused: no rollout proceeds until the Deployment is resumed.
     """
 
     is_observed: bool
@@ -42,6 +47,10 @@ class DeploymentView:
     ready: int
     available: int
     failure: str
+    failing_since: datetime | None = None
+    deadline_seconds: int = DEFAULT_DEADLINE_SECONDS
+    is_overdue: bool = False
+    is_paused: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,6 +67,10 @@ class PodView:
         secrets_version: value of the annotation `SECRETS_VERSION`; empty if it is not set.
         topic_id: id of the topic that the replica serves; None if it is missing.
         first_offset: the offset at which the replica expects the topic to begin.
+        replica_set: name of the pod's ReplicaSet.
+        unready_since: the time since which the pod is not ready; None if it is ready.
+        has_restarted: a container of the pod has ended before.
+        memory_limit: the replica's limit, which may come from a LimitRange; None if it has none.
     """
 
     name: str
@@ -69,24 +82,31 @@ class PodView:
     secrets_version: str = ""
     topic_id: str | None = None
     first_offset: int = 0
+    replica_set: str = ""
+    unready_since: datetime | None = None
+    has_restarted: bool = False
+    memory_limit: str | None = None
 
 
 def view_deployment(deployment: JsonObject) -> DeploymentView:
     """Return the progress of the Deployment."""
     status = get_object(deployment, "status")
     metadata = get_object(deployment, "metadata")
-    failures = [
-        f"{condition.get('reason')}: {condition.get('message')}"
-        for condition in get_objects(status, "conditions")
-        if condition.get("type") == "ReplicaFailure" and condition.get("status") == "True"
-    ]
+    spec = get_object(deployment, "spec")
+    conditions = {str(condition.get("type")): condition for condition in get_objects(status, "conditions")}
+    failure = get_object(conditions, "ReplicaFailure")
+    is_failing = failure.get("status") == "True"
     return DeploymentView(
         is_observed=_integer(status.get("observedGeneration")) >= _integer(metadata.get("generation")),
         replicas=_integer(status.get("replicas")),
         updated=_integer(status.get("updatedReplicas")),
         ready=_integer(status.get("readyReplicas")),
         available=_integer(status.get("availableReplicas")),
-        failure=_to_short_line(failures[0]) if failures else "",
+        failure=_to_short_line(f"{failure.get('reason')}: {failure.get('message')}") if is_failing else "",
+        failing_since=_parse_time(failure.get("lastTransitionTime")) if is_failing else None,
+        deadline_seconds=_integer(spec.get("progressDeadlineSeconds")) or DEFAULT_DEADLINE_SECONDS,
+        is_overdue=get_object(conditions, "Progressing").get("reason") == "ProgressDeadlineExceeded",
+        is_paused=bool(spec.get("paused")),
     )
 
 
@@ -153,17 +173,32 @@ def _view_pod(pod: JsonObject) -> PodView:
     containers = [*get_objects(status, "initContainerStatuses"), *get_objects(status, "containerStatuses")]
     metadata = get_object(pod, "metadata")
     cost = get_object(metadata, "annotations").get(DELETION_COST)
+    ready, created = get_object(conditions, "Ready"), _parse_time(metadata.get("creationTimestamp"))
+    is_ready = ready.get("status") == "True"
+    owners = [owner for owner in get_objects(metadata, "ownerReferences") if owner.get("kind") == "ReplicaSet"]
     return PodView(
         name=str(metadata.get("name")),
         ip=find_address(pod),
-        is_ready=get_object(conditions, "Ready").get("status") == "True",
+        is_ready=is_ready,
         trouble=_to_short_line(_describe_problem(conditions, containers)),
-        created=_parse_created(metadata.get("creationTimestamp")),
+        created=created,
         deletion_cost=None if cost is None else str(cost),
         secrets_version=str(get_object(metadata, "annotations").get(SECRETS_VERSION, "")),
         topic_id=read_variables(pod).get(constants.ENV_TOPIC_ID),
         first_offset=read_first_offset(pod),
+        replica_set=str(owners[0].get("name")),
+        unready_since=None if is_ready else _parse_time(ready.get("lastTransitionTime")) or created,
+        has_restarted=any(container.get("restartCount") for container in containers),
+        memory_limit=_read_memory_limit(pod),
     )
+
+
+def _read_memory_limit(pod: JsonObject) -> str | None:
+    for container in get_objects(pod, "spec", "containers"):
+        limit = get_object(container, "resources", "limits").get("memory")
+        if container.get("name") == constants.CONTAINER and limit is not None:
+            return str(limit)
+    return None
 
 
 def _describe_problem(conditions: Mapping[str, JsonObject], containers: Sequence[JsonObject]) -> str:
@@ -204,7 +239,7 @@ def _to_short_line(text: str) -> str:
     return shorten(" ".join(text.split()).removesuffix(":"), TEXT_LIMIT)
 
 
-def _parse_created(value: object) -> datetime | None:
+def _parse_time(value: object) -> datetime | None:
     try:
         return datetime.fromisoformat(str(value))
     except ValueError:

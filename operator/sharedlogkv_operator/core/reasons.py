@@ -71,6 +71,8 @@ class Reason(Enum):
     TOPIC_REPLACED = "TopicReplaced"
     TOPIC_OWNED_ELSEWHERE = "TopicOwnedElsewhere"
     LEADERSHIP_REFUSED = "LeadershipRefused"
+    ROLLOUT_STALLED = "RolloutStalled"
+    MEMORY_TOO_LOW = "MemoryTooLow"
     CHILD_CONFLICT = "ChildConflict"
     CHILD_REFUSED = "ChildRefused"
     INTERNAL_ERROR = "InternalError"
@@ -105,6 +107,8 @@ STALLED: Final = frozenset(
         Reason.TOPIC_REPLACED,
         Reason.TOPIC_OWNED_ELSEWHERE,
         Reason.LEADERSHIP_REFUSED,
+        Reason.ROLLOUT_STALLED,
+        Reason.MEMORY_TOO_LOW,
         Reason.CHILD_CONFLICT,
         Reason.CHILD_REFUSED,
         Reason.INTERNAL_ERROR,

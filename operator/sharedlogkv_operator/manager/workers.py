@@ -137,6 +137,7 @@ class Controller:
             return
         if result.conditions is None:
             self._metrics.reconciles.labels("success").inc()
+            self._metrics.topics_kept.inc(result.has_kept_topic)
             self._conditions.pop(key, None)
             self.queue.forget(key)
             return

@@ -31,7 +31,7 @@ from sharedlogkv_operator.core.topic_conflicts import find_sharer, parse_valid_r
 from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.report import Reporter
-from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
+from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS, Result
 
 DELETION_DEADLINE: Final = timedelta(seconds=120)
 """After failing for this long, the operator keeps the topic. A finalizer must not block a namespace for ever."""
@@ -70,8 +70,8 @@ class Deletion:
             return resource
         return resource.after_write(await self._write_finalizer(resource.identity, present=is_wanted))
 
-    async def finalize(self, resource: Resource) -> Outcome | None:
-        """Delete or keep the topic of a deleted resource. Return None once the finalizer is removed."""
+    async def finalize(self, resource: Resource) -> Outcome | Result:
+        """Delete or keep the topic of a deleted resource. Return the final result once the finalizer is removed."""
         identity, binding = resource.identity, resource.binding
         if constants.TOPIC_FINALIZER not in identity.finalizers:
             return Outcome(None, binding, Finding(Reason.DELETING, "waiting for other finalizers"))
@@ -82,18 +82,16 @@ class Deletion:
             except (KafkaUnavailable, KafkaRefused, KubeUnavailable, KubeRefused, ReplicaUnreachable) as error:
                 problem = Finding(Reason.DELETING, f"topic {binding.name} can't be deleted: {error}")
                 return await self.retry_or_give_up(identity, problem)
-        await self._release(identity, events)
-        return None
+        return await self._release(identity, events)
 
-    async def retry_or_give_up(self, identity: Identity, problem: Finding) -> Outcome | None:
-        """Return the outcome of a failed pass. If a deletion is overdue, remove the finalizer and return None."""
+    async def retry_or_give_up(self, identity: Identity, problem: Finding) -> Outcome | Result:
+        """Return the outcome of a failed pass, or the final result if a deletion is overdue and was given up."""
         if identity.deletion_time is None or constants.TOPIC_FINALIZER not in identity.finalizers:
             return Outcome(None, None, problem)
         if self._now() < self._first_failures.setdefault(identity.uid, self._now()) + DELETION_DEADLINE:
             return Outcome(None, None, problem, requeue_seconds=SOON_SECONDS)
         text = f"given up after {int(DELETION_DEADLINE.total_seconds())} s, the topic stays: {problem.message}"
-        await self._release(identity, (Event(True, EventReason.TOPIC_KEPT.value, text),))
-        return None
+        return await self._release(identity, (Event(True, EventReason.TOPIC_KEPT.value, text),))
 
     async def _delete_topic(self, resource: Resource, binding: TopicBinding) -> Event:
         """Delete the topic if it belongs to this resource alone. Return the event that reports the result."""
@@ -150,10 +148,14 @@ class Deletion:
             raise ReplicaUnreachable("the log names no owner yet")
         return None if topic_owner.is_ours else "the log names another owner"
 
-    async def _release(self, identity: Identity, events: tuple[Event, ...]) -> None:
+    async def _release(self, identity: Identity, events: tuple[Event, ...]) -> Result:
+        kept = [event for event in events if event.reason == EventReason.TOPIC_KEPT.value]
         await self._reporter.post(identity, events)
+        for event in kept:  # The store's namespace may be being deleted, and then takes no events.
+            await self._reporter.post_for_operator(identity, event)
         await self._write_finalizer(identity, present=False)
         self._first_failures.pop(identity.uid, None)
+        return Result(None, has_kept_topic=bool(kept))
 
     async def _write_finalizer(self, identity: Identity, *, present: bool) -> JsonObject | None:
         others = [finalizer for finalizer in identity.finalizers if finalizer != constants.TOPIC_FINALIZER]

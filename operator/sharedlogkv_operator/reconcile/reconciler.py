@@ -78,7 +78,9 @@ class Reconciler:
         self._prefixes = config.topic_prefixes
         self._children = Children(kube, config=config, now=now)
         self._observer = ReplicaObserver(kube, replica_client)
-        self._reporter = Reporter(kube, scaling_registry=scaling_registry, instance=instance, now=now)
+        self._reporter = Reporter(
+            kube, scaling_registry=scaling_registry, instance=instance, now=now, lease=config.lease
+        )
         self._topic = TopicStep(kube, access, self._observer, prefixes=self._prefixes, now=now)
         self._leader_transfer = LeaderTransfer(self._observer, replica_client, now=now)
         self._take_over = TakeOver(self._observer, replica_client, now=now)
@@ -175,10 +177,10 @@ class Reconciler:
         """Report a problem that prevents the whole pass."""
         return await self._report(resource, await self._deletion.retry_or_give_up(resource.identity, problem))
 
-    async def _report(self, resource: PartialResource, outcome: Outcome | None) -> Result:
-        """Write status and events, and schedule the next pass. `outcome` is None after a finished deletion."""
-        if outcome is None:
-            return Result(None)
+    async def _report(self, resource: PartialResource, outcome: Outcome | Result) -> Result:
+        """Write status and events, and schedule the next pass. A finished deletion already has its result."""
+        if isinstance(outcome, Result):
+            return outcome
         conditions = await self._reporter.conclude(resource, outcome)
         for annotation in outcome.finished_annotations:
             await self._kube.remove_annotation(resource.identity, annotation, value=resource.annotations[annotation])

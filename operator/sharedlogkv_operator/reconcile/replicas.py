@@ -97,6 +97,7 @@ class ReplicaObserver:
             awaited_mode=resource.spec.write_mode if write_mode is not resource.spec.write_mode else None,
             topic_owner=await self._find_topic_owner(resource, statuses.values()),
             warnings=select_warnings(_collect_warnings(resource, pods, statuses), ready_pods=ready),
+            unready={name: (status.reason, status.message) for name, status in statuses.items() if not status.is_ready},
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:

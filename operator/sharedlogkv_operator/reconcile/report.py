@@ -1,13 +1,16 @@
 """The last step of a pass: writes the status and posts the events."""
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime
 
 from sharedlogkv_operator.clients.kube import KubeClient
+from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.conditions import Condition, Event, Finding, Outcome, parse_conditions
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.events import build_event, derive_events
+from sharedlogkv_operator.core.events import build_event, derive_events, move_to_lease
 from sharedlogkv_operator.core.health import derive_conditions
+from sharedlogkv_operator.core.manifests import Manifest
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Identity, PartialResource, Resource, ScalingMode
 from sharedlogkv_operator.core.scaling import (
@@ -27,7 +30,13 @@ class Reporter:
     """Writes statuses and events. A failed write of a status raises `KubeUnavailable` or `KubeRefused`."""
 
     def __init__(
-        self, kube: KubeClient, *, scaling_registry: ScalingRegistry, instance: str, now: Callable[[], datetime]
+        self,
+        kube: KubeClient,
+        *,
+        scaling_registry: ScalingRegistry,
+        instance: str,
+        now: Callable[[], datetime],
+        lease: tuple[str, str] | None = None,
     ) -> None:
         """Create a reporter.
 
@@ -36,11 +45,13 @@ class Reporter:
             scaling_registry: the autoscaler's latest decisions.
             instance: the name of this process, for events.
             now: returns the current time in UTC.
+            lease: namespace and name of the operator's Lease, if it has one.
         """
         self._kube = kube
         self._scaling_registry = scaling_registry
         self._instance = instance
         self._now = now
+        self._lease = lease
 
     async def acknowledge(self, resource: Resource) -> Resource:
         """Show in the status that work on a new generation has begun. Return the updated resource."""
@@ -90,10 +101,20 @@ class Reporter:
         for event in events:
             write_log = log.warning if event.is_warning else log.info
             write_log("a resource changed", resource=identity.key, reason=event.reason, text=event.message)
-            try:
-                await self._kube.post_event(build_event(event, identity, now=self._now(), instance=self._instance))
-            except (KubeUnavailable, KubeRefused) as error:
-                log.warning("an event was not posted", resource=identity.key, reason=event.reason, error=str(error))
+            await self._send(identity, build_event(event, identity, now=self._now(), instance=self._instance))
+
+    async def post_for_operator(self, identity: Identity, event: Event) -> None:
+        """Post a store's event for the operator's Lease, where it outlives the store's namespace."""
+        if self._lease is not None:
+            event = replace(event, message=f"{constants.KIND} {identity.key}: {event.message}")
+            manifest = build_event(event, identity, now=self._now(), instance=self._instance)
+            await self._send(identity, move_to_lease(manifest, *self._lease))
+
+    async def _send(self, identity: Identity, event: Manifest) -> None:
+        try:
+            await self._kube.post_event(event)
+        except (KubeUnavailable, KubeRefused) as error:
+            log.warning("an event was not posted", resource=identity.key, reason=event["reason"], error=str(error))
 
 
 def _find_hold(outcome: Outcome) -> Finding | None:

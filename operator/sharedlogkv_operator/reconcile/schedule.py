@@ -43,12 +43,14 @@ class Result:
         backs_off: True to retry after a growing delay.
         after_seconds: otherwise, the delay until the next pass; None for the resync interval.
         was_tried: False if the pass yielded to other passes. It then does not reset the back-off.
+        has_kept_topic: True if the resource is gone, and its topic stays despite `reclaimPolicy: Delete`.
     """
 
     conditions: tuple[Condition, ...] | None
     backs_off: bool = False
     after_seconds: float | None = None
     was_tried: bool = True
+    has_kept_topic: bool = False
 
 
 def schedule(outcome: Outcome, conditions: tuple[Condition, ...]) -> Result:

@@ -252,6 +252,23 @@ tests:
               runbook_url: docs/operations.md#sharedlogkvoperatordown
     promql_expr_test: *alone
 
+  - name: SharedLogKVTopicKept fires for an hour
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_topics_kept_total
+        values: 0x4 1x70
+    alert_rule_test:
+      - {alertname: SharedLogKVTopicKept, eval_time: 4m, exp_alerts: []}
+      - alertname: SharedLogKVTopicKept
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: A store with reclaimPolicy Delete was deleted, but its topic was not.
+              runbook_url: docs/operations.md#sharedlogkvtopickept
+      - {alertname: SharedLogKVTopicKept, eval_time: 70m, exp_alerts: []}
+
   - name: SharedLogKVOperatorFailing fires in time, and alone
     interval: 1m
     input_series:

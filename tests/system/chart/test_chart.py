@@ -123,7 +123,7 @@ def test_with_namespaces_the_operator_has_rights_there_and_nowhere_else(cluster:
     bindings = [m for m in manifests if m["kind"] == "RoleBinding"]
     assert [m["metadata"]["namespace"] for m in bindings] == ["a", "b", "ops"]
     (lease,) = [m for m in manifests if m["kind"] == "Role" and m["metadata"]["namespace"] == "ops"]
-    assert {resource for rule in lease["rules"] for resource in rule["resources"]} == {"leases"}
+    assert {resource for rule in lease["rules"] for resource in rule["resources"]} == {"leases", "events"}
     account = one(manifests, "ServiceAccount")["metadata"]
     for binding in bindings:
         assert binding["subjects"] == [

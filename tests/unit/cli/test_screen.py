@@ -208,3 +208,19 @@ def test_every_problem_that_the_operator_reports_has_a_step_and_a_section_in_the
 
 def test_the_runbook_keeps_the_section_to_which_released_plugins_link() -> None:
     assert "take-over-a-topic" in list_anchors("docs/operations.md")
+
+
+@pytest.mark.parametrize("reason", ["RollingOut", "ReplicasNotReady", "RolloutStalled"])
+@pytest.mark.parametrize(
+    ("error", "words"),
+    [
+        ("is forbidden: exceeded quota: q, requested: pods=1", "maxSurge 0"),
+        ("is invalid: must be less than or equal to memory limit of 200Mi", "LimitRange"),
+        ("is forbidden: maximum memory usage per Container is 200Mi", "LimitRange"),
+        ('is forbidden: violates PodSecurity "restricted:latest"', "the policy in the message"),
+    ],
+)
+def test_pods_that_cannot_be_created_get_a_remedy_instead_of_the_advice_to_wait(reason, error, words):
+    store = build_store(Ready=("False", reason, f'0 of 1 replicas serve; FailedCreate: pods "s" {error}'))
+    [step] = choose_next_steps(report_on(store))
+    assert words in step.text

@@ -314,3 +314,13 @@ async def test_deletion_does_not_trust_a_replica_that_may_have_missed_a_take_ove
     world.report_owner()
     await world.reconcile()
     assert world.kafka.topics == {}
+
+
+async def test_a_kept_topic_is_counted_and_reported_in_the_operator_s_namespace():
+    world = await settled(spec={"topic": {"reclaimPolicy": "Delete", "allowDataLoss": True}})
+    world.restart_operator(lease=("ops", "operator"))
+    world.kube.delete("demo", "store")
+    assert (await world.reconcile()).has_kept_topic
+    event = world.last_event
+    assert (event["metadata"]["namespace"], event["involvedObject"]["namespace"]) == ("ops", "ops")
+    assert event["message"].startswith("SharedLogKV demo/store: topic demo.store stays")

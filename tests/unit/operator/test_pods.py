@@ -29,7 +29,9 @@ def test_a_running_ready_pod_has_an_address_and_no_trouble() -> None:
         "conditions": [{"type": "Ready", "status": "True"}],
         "containerStatuses": [{"state": {"running": {}}}],
     }
-    assert view(**status) == PodView("store-7d9f-abcde", "10.0.0.1", is_ready=True, trouble="")
+    assert view(**status) == PodView(
+        "store-7d9f-abcde", "10.0.0.1", is_ready=True, trouble="", replica_set="store-7d9f"
+    )
 
 
 def test_the_deletion_cost_is_read_from_the_annotation() -> None:
@@ -39,7 +41,7 @@ def test_the_deletion_cost_is_read_from_the_annotation() -> None:
 
 
 def test_a_pod_without_a_status_is_just_not_ready() -> None:
-    assert view() == PodView("store-7d9f-abcde", None, is_ready=False, trouble="")
+    assert view() == PodView("store-7d9f-abcde", None, is_ready=False, trouble="", replica_set="store-7d9f")
 
 
 @pytest.mark.parametrize(

@@ -15,6 +15,7 @@ SCHEMA = json.loads((CHART / "values.schema.json").read_text())
 
 # Checked by the API server: their grammar is Kubernetes', and deep. `global` is Helm's.
 OPEN = {
+    "extraEnv.[]",
     "affinity.nodeAffinity",
     "affinity.podAffinity",
     "affinity.podAntiAffinity",

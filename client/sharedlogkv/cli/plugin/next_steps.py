@@ -1,5 +1,6 @@
 """Says what to do about the state of a store. The advice is a short form of the runbook in docs/operations.md."""
 
+import re
 import shlex
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
@@ -102,6 +103,8 @@ STEPS: Final = {
     "TopicOwnedElsewhere": Step(
         "Use another topic, or stop the other store and take the topic over.", None, _TAKE_OVER
     ),
+    "RolloutStalled": Step("Solve the problem in the message. The rollout then continues by itself.", _LOGS),
+    "MemoryTooLow": Step("Raise spec.resources.limits.memory to the amount in the message.", _EDIT),
     "ChildConflict": Step("Delete or rename the object in the message, or give the store another name."),
     "ChildRefused": Step("Solve the problem in the API server's error: a quota, a policy, or a field of the spec."),
     "InternalError": Step("Report this bug with the traceback from the operator's log.", _OPERATOR),
@@ -114,10 +117,32 @@ _IMAGE: Final = Step(
 _POD_STEPS: Final = {
     "ErrImagePull": _IMAGE,
     "ImagePullBackOff": _IMAGE,
-    "Unschedulable": Step("No node suits a pod. Lower spec.resources, relax spec.podTemplate, or add nodes.", _EDIT),
+    "Unschedulable": Step(
+        "No node suits a pod. Lower spec.resources, relax spec.podTemplate, or add nodes. If only an additional pod "
+        "has no room, set spec.rollout to maxSurge 0 and maxUnavailable 1.",
+        _EDIT,
+    ),
     "OOMKilled": Step("A replica ran out of memory. Raise spec.resources.limits.memory.", _EDIT),
     "CrashLoopBackOff": Step("A replica ends after each start. Its log has the cause.", f"{_LOGS} --previous"),
+    "CreateContainerConfigError": Step("A pod lacks a Secret or a setting. Correct what its state names.", _EDIT),
+    "InvalidImageName": _IMAGE,
 }
+
+_CREATION_STEPS: Final = {
+    "quota": Step(
+        "A quota refuses a pod. Raise the quota, or fit spec.resources to it. If only an additional pod has no room, "
+        "set spec.rollout to maxSurge 0 and maxUnavailable 1.",
+        "{kubectl} describe resourcequotas",
+    ),
+    "(cpu|memory) limit|usage per|limit to request": Step(
+        "A LimitRange refuses the pods. Set requests and limits in spec.resources that it allows.",
+        "{kubectl} describe limitranges",
+    ),
+    "": Step("Kubernetes refuses the pods. Correct spec.podTemplate, or the policy in the message.", _EDIT),
+}
+"""The advice for pods that can't be created, by a pattern in Kubernetes' error. The first match counts."""
+
+_WAITING_REASONS: Final = ("ReplicasNotReady", "RollingOut", "RolloutStalled")
 
 _SCALING_PROBLEMS: Final = frozenset(
     {("ScalingActive", "False"), ("ScalingLimited", "True"), ("ScalingEffective", "False")}
@@ -141,8 +166,9 @@ def choose_next_steps(report: Report, *, options: Sequence[str] = ()) -> list[St
 
 def _find_steps(report: Report) -> Iterator[Step]:
     pod_steps = [_POD_STEPS[replica.state] for replica in report.replicas or () if replica.state in _POD_STEPS]
+    pod_steps += _find_creation_steps(report)
     for reason in _find_reasons(report):
-        if not (pod_steps and reason in ("ReplicasNotReady", "RollingOut")):  # Waiting would not help.
+        if not (pod_steps and reason in _WAITING_REASONS):  # Waiting would not help.
             yield replace(STEPS[reason], runbook=STEPS[reason].runbook or f"{RUNBOOK}#{reason.lower()}")
     yield from (replace(step, runbook=f"{RUNBOOK}#replicasnotready") for step in pod_steps)
     if _is_ready_outdated(report):
@@ -151,6 +177,14 @@ def _find_steps(report: Report) -> Iterator[Step]:
     for condition in report.conditions:
         if (condition.type, condition.status) in _SCALING_PROBLEMS and condition.reason not in STEPS:
             yield Step(f"Scaling is restricted ({condition.reason}). Look this reason up.", None, _SCALING)
+
+
+def _find_creation_steps(report: Report) -> list[Step]:
+    """Return the step for pods that do not exist. The operator quotes the cause in `Ready`."""
+    ready = report.find_condition("Ready")
+    _, found, error = (ready.message if ready and report.reconciled else "").partition("FailedCreate: ")
+    cause = error.partition("; ")[0]
+    return [step for pattern, step in _CREATION_STEPS.items() if re.search(pattern, cause)][:1] if found else []
 
 
 def _is_ready_outdated(report: Report) -> bool:
