@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
@@ -25,7 +26,9 @@ class Pod:
     def __init__(self, broker: MemoryBroker) -> None:
         self.limit_bytes, self.other_bytes, self.peak_bytes = 256 * MIB, 50 * MIB, 0
         loop, memory = asyncio.get_running_loop(), MemoryGuard(lambda: self.limit_bytes, self._read_used_bytes)
-        self.follower = Follower(FaultyLog(broker), memory=memory, now=lambda: Moment(loop.time(), 0))
+        self.follower = Follower(
+            FaultyLog(broker), memory=memory, now=lambda: Moment(loop.time(), time.time_ns() // 1_000_000)
+        )
         self.follower.recorder.history.limit_bytes = 8 * MIB
 
     def _read_used_bytes(self) -> int:
