@@ -39,6 +39,7 @@ class TcpProxy:
         lose_answers_to: number of a request (API key) whose answers are dropped; None to drop none.
         answers_to_cut: number of answers still to drop, each by closing its connection. Works with any protocol.
         is_closing: while True, the proxy closes each new connection at once.
+        connections_to_freeze: number of new connections whose data is still to be dropped.
         lost_answers: number of dropped answers.
         damaged_answers: number of answers with a damaged byte.
     """
@@ -50,10 +51,21 @@ class TcpProxy:
         self.lose_answers_to: int | None = None
         self.answers_to_cut = 0
         self.is_closing = False
+        self.connections_to_freeze = 0
         self.lost_answers = 0
         self.damaged_answers = 0
         self._replacements: dict[bytes, bytes] = {}  # in answers
         self._damaged_word = b""
+
+    @property
+    def accepted_connections(self) -> int:
+        """Number of all connections that were forwarded."""
+        return len(self._passages)
+
+    @property
+    def open_connections(self) -> int:
+        """Number of the connections that still lead to a server."""
+        return sum(not passage.to_server.is_closing() for passage in self._passages)
 
     @property
     def held_bytes(self) -> int:
@@ -107,7 +119,8 @@ class TcpProxy:
                 to_client.close()
                 return
             from_server, to_server = await asyncio.open_connection(host, port)
-            passage = _Passage(to_client, to_server)
+            passage = _Passage(to_client, to_server, is_frozen=self.connections_to_freeze > 0)
+            self.connections_to_freeze -= passage.is_frozen
             self._passages.append(passage)
             passage.tasks = [
                 asyncio.create_task(self._forward_requests(from_client, passage)),

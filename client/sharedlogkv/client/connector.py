@@ -1,4 +1,4 @@
-"""The pool of connections. Unlike aiohttp's own, it leaves no TLS connection open when it is closed."""
+"""A connector for aiohttp. Unlike aiohttp's own, it leaves no TLS connection open when it is closed."""
 
 import asyncio
 import contextlib
@@ -40,12 +40,16 @@ class Connector(aiohttp.TCPConnector):
         if not closed.cancelled():
             closed.exception()  # Retrieve the error, or asyncio logs it. The request has raised it already.
 
-    async def close(self, **settings: Any) -> None:
-        """Close all connections, including those that are still shutting down."""
-        await super().close(**settings)
+    def abort(self) -> None:
+        """Close all sockets without waiting for the other side. Later requests open new connections."""
         for transport in list(self._open_transports):
             # Python 3.11.2 raises AttributeError if both sides have ended TLS. The socket then closes without help.
             with contextlib.suppress(AttributeError):
                 transport.abort()
+
+    async def close(self, **settings: Any) -> None:
+        """Close all connections, including those that are still shutting down."""
+        await super().close(**settings)
+        self.abort()
         if self._open_transports:
             await asyncio.wait(self._open_transports.values(), timeout=CLOSE_SECONDS)

@@ -9,7 +9,10 @@ class StoreError(Exception):
 
     Attributes:
         problem: the store's problem document (RFC 9457); empty if the store sent none.
+        retry_after_seconds: the pause that the store asks for before the next attempt; 0 if it names none.
     """
+
+    retry_after_seconds = 0.0
 
     def __init__(self, message: str, problem: Mapping[str, Any] | None = None) -> None:
         super().__init__(message)
@@ -39,6 +42,10 @@ class LeaseLost(StoreError):
 
 class Unavailable(NotDone):
     """No replica served the request in time. The same request may succeed later."""
+
+
+class TooManyWatches(NotDone):
+    """The watch needs a connection of its own, and the client has reached its limit of such connections."""
 
 
 class Refused(NotDone):

@@ -4,17 +4,13 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
-from typing import Final
 
 from sharedlogkv.client.errors import LeaseLost, LeaseNotFound, OutcomeUnknown, StoreError
+from sharedlogkv.client.keepalives import Keepalives, Renewal, lease_path
+from sharedlogkv.client.messages import Answer, Request
 from sharedlogkv.client.model import parse_key
-from sharedlogkv.client.transport import Request, Transport, backoff_seconds, logger, percent_encode
-
-KEEPALIVE_FRACTION: Final = 1 / 3
-"""Fraction of the TTL between two keepalives, as in etcd's client."""
-
-TRUSTED_FRACTION: Final = 0.9
-"""Fraction of the TTL for which the holder relies on a keepalive. The rest is a margin in which the holder stops."""
+from sharedlogkv.client.retries import backoff_seconds, logger
+from sharedlogkv.client.transport import Transport
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,30 +37,65 @@ class HeldLease:
         ttl_seconds: the time to live.
     """
 
-    def __init__(self, lease: Lease, granted_at: float) -> None:
-        self.id = lease.id
-        self.ttl_seconds = lease.ttl_seconds
-        self._confirmed_at = granted_at  # loop time at which the last confirmed grant or keepalive was sent
-        self._error: StoreError | None = None
-        self._has_ended = False
+    def __init__(self, transport: Transport, keepalives: Keepalives, renewal: Renewal) -> None:
+        self.id = renewal.lease_id
+        self.ttl_seconds = renewal.ttl_seconds
+        self._transport = transport
+        self._keepalives = keepalives
+        self._renewal = renewal
+        self._timeout = asyncio.timeout_at(renewal.trusted_until)  # interrupts the block
+        self._is_in_block = False
+        renewal.on_change = self._reschedule_timeout
 
     @property
     def remaining_seconds(self) -> float:
         """Lower bound of the time until the lease expires. 0 means that the lease may be lost."""
-        if self._has_ended:
+        if self._renewal.has_ended or self._timeout.expired():
             return 0.0
-        return max(0.0, self._trusted_until - asyncio.get_running_loop().time())
+        return max(0.0, self._renewal.trusted_until - asyncio.get_running_loop().time())
 
-    @property
-    def _trusted_until(self) -> float:
-        return self._confirmed_at + self.ttl_seconds * TRUSTED_FRACTION
+    async def release(self) -> None:
+        """Revoke the lease now, and let the block go on. A failure is only logged, because the lease then expires."""
+        remaining_seconds = self.remaining_seconds
+        if self._is_in_block and not self._timeout.expired():
+            self._timeout.reschedule(None)
+        self._is_in_block = False
+        self._renewal.end()
+        if not remaining_seconds:
+            return
+        try:
+            timeout_seconds = min(remaining_seconds, self._transport.timeout_seconds)
+            await self._transport.call(Request("DELETE", lease_path(self.id)), timeout_seconds)
+        except LeaseNotFound:
+            pass
+        except StoreError as error:
+            logger.warning("the lease %s was not revoked, and will expire: %s", self.id, error)
+
+    @contextlib.asynccontextmanager
+    async def _interrupt_on_loss(self) -> AsyncIterator[None]:
+        try:
+            async with self._timeout:
+                self._is_in_block = True
+                yield
+        except TimeoutError:
+            if not self._timeout.expired():
+                raise
+            reason = self._renewal.error or self._keepalives.explain_delay()
+            raise LeaseLost(f"the lease {self.id} may be lost: {reason}") from self._renewal.error
+        finally:
+            self._is_in_block = False
+
+    def _reschedule_timeout(self) -> None:
+        if self._is_in_block and not self._timeout.expired():
+            self._timeout.reschedule(asyncio.get_running_loop().time() + self.remaining_seconds)
 
 
 class Leases:
     """The leases of a store: `Store.leases`. Methods with an id raise `LeaseNotFound` if the lease has ended."""
 
-    def __init__(self, transport: Transport) -> None:
+    def __init__(self, transport: Transport, keepalives: Keepalives) -> None:
         self._transport = transport
+        self._keepalives = keepalives
 
     @contextlib.asynccontextmanager
     async def hold(self, ttl_seconds: int) -> AsyncIterator[HeldLease]:
@@ -74,41 +105,22 @@ class Leases:
             LeaseLost: the lease was revoked, or no keepalive was confirmed in time. The block is cancelled, as by
                 `asyncio.timeout`, before the lease can expire.
         """
-        granted_at = asyncio.get_running_loop().time()
-        lease = HeldLease(await self.grant(ttl_seconds), granted_at)
+        renewal = _parse_renewal(await self._grant(ttl_seconds))
+        if asyncio.get_running_loop().time() >= renewal.due_at:
+            # A slow grant counts from its first attempt, so little of the TTL may be certain.
+            try:
+                await self._keepalives.renew(renewal)
+            except LeaseNotFound as error:
+                raise LeaseLost(f"the lease {renewal.lease_id} has expired during its grant") from error
+        lease = HeldLease(self._transport, self._keepalives, renewal)
         if not lease.remaining_seconds:
             raise LeaseLost(f"the lease {lease.id} may be lost: the grant took most of its time to live")
-        timeout = asyncio.timeout_at(lease._trusted_until)
-        keepalives = asyncio.create_task(self._postpone_timeout(lease, timeout))
+        self._keepalives.add(renewal)
         try:
-            async with timeout:
+            async with lease._interrupt_on_loss():
                 yield lease
-        except TimeoutError:
-            if not timeout.expired():
-                raise
-            reason = lease._error or "no keepalive was confirmed in time"
-            raise LeaseLost(f"the lease {lease.id} may be lost: {reason}") from lease._error
         finally:
-            keepalives.cancel()
-            remaining_seconds = lease.remaining_seconds  # Read it first: it is 0 once the lease has ended.
-            lease._has_ended = True
-            await asyncio.wait([keepalives])
-            if remaining_seconds > 0:
-                await self._try_revoke(lease, remaining_seconds)
-
-    async def _postpone_timeout(self, lease: HeldLease, timeout: asyncio.Timeout) -> None:
-        """Postpone `timeout` after each confirmed keepalive. Trigger it at once if the renewal fails for good."""
-        try:
-            while True:
-                await self._renew(lease)
-                if timeout.expired():
-                    break
-                timeout.reschedule(lease._trusted_until)
-        except StoreError as error:
-            lease._error = error
-        lease._has_ended = True
-        if not timeout.expired():
-            timeout.reschedule(asyncio.get_running_loop().time())
+            await lease.release()
 
     async def renewals(self, lease_id: str) -> AsyncIterator[Lease]:
         """Keep an existing lease alive while the caller iterates, and yield it after each confirmed keepalive.
@@ -120,62 +132,41 @@ class Leases:
             StoreError: the first keepalive failed, or none was confirmed for the TTL or the client's timeout, whichever
                 is longer.
         """
-        sent_at = asyncio.get_running_loop().time()
-        lease = await self.keep_alive(lease_id)
-        held = HeldLease(lease, sent_at)
+        renewal = _parse_renewal(await self._keepalives.send(lease_id, self._transport.timeout_seconds))
         while True:
-            yield lease
-            await self._renew(held)
+            yield Lease(renewal.lease_id, renewal.ttl_seconds)
+            await self._renew_when_due(renewal)
 
-    async def _renew(self, lease: HeldLease) -> None:
-        """Wait until the next keepalive is due, and send it until it is confirmed. Raises as `renewals` does."""
-        loop, timeout_seconds = asyncio.get_running_loop(), self._transport.timeout_seconds
-        await asyncio.sleep(lease._confirmed_at + lease.ttl_seconds * KEEPALIVE_FRACTION - loop.time())
+    async def _renew_when_due(self, renewal: Renewal) -> None:
+        loop = asyncio.get_running_loop()
+        await asyncio.sleep(renewal.due_at - loop.time())
         # A failover extends leases, so keep trying after a short TTL.
-        deadline = lease._confirmed_at + max(lease.ttl_seconds, timeout_seconds)
+        deadline = renewal.confirmed_at + max(renewal.ttl_seconds, self._transport.timeout_seconds)
         for pause_seconds in backoff_seconds():
-            sent_at = loop.time()
             try:
-                await self._keep_alive(lease.id, min(lease.ttl_seconds, timeout_seconds))
+                await self._keepalives.renew(renewal)
+                return
             except StoreError as error:
                 if isinstance(error, LeaseNotFound) or loop.time() >= deadline:
                     raise
-                lease._error = error
                 logger.debug("retrying a request: %s", error)
-                await asyncio.sleep(pause_seconds)
-            else:
-                lease._confirmed_at, lease._error = sent_at, None
-                return
-
-    async def _try_revoke(self, lease: HeldLease, remaining_seconds: float) -> None:
-        """Revoke a lease. A failure is only logged, because the lease then expires."""
-        request = Request("DELETE", _lease_path(lease.id))
-        try:
-            await self._transport.call_unqueued(request, min(remaining_seconds, self._transport.timeout_seconds))
-        except LeaseNotFound:
-            pass
-        except StoreError as error:
-            logger.warning("the lease %s was not revoked, and will expire: %s", lease.id, error)
+                await asyncio.sleep(error.retry_after_seconds + pause_seconds)
 
     async def grant(self, ttl_seconds: int) -> Lease:
         """Create a lease. The caller must keep it alive."""
-        request = Request("POST", "/v1/leases", {"ttl": ttl_seconds}).with_idempotency_key()
-        document = (await self._transport.call(request)).json()
-        return Lease(document["id"], document["ttl"])
+        return _parse_lease(await self._grant(ttl_seconds))
+
+    async def _grant(self, ttl_seconds: int) -> Answer:
+        return await self._transport.call(Request("POST", "/v1/leases", {"ttl": ttl_seconds}).with_idempotency_key())
 
     async def keep_alive(self, lease_id: str) -> Lease:
         """Give a lease its full time to live again."""
-        return await self._keep_alive(lease_id, self._transport.timeout_seconds)
-
-    async def _keep_alive(self, lease_id: str, timeout_seconds: float) -> Lease:
-        request = Request("POST", f"{_lease_path(lease_id)}/keepalive")
-        document = (await self._transport.call_unqueued(request, timeout_seconds)).json()
-        return Lease(document["id"], document["ttl"])
+        return _parse_lease(await self._keepalives.send(lease_id, self._transport.timeout_seconds))
 
     async def revoke(self, lease_id: str) -> None:
         """End a lease, and delete its keys at one revision."""
         try:
-            await self._transport.call(Request("DELETE", _lease_path(lease_id)).with_idempotency_key())
+            await self._transport.call(Request("DELETE", lease_path(lease_id)).with_idempotency_key())
         except OutcomeUnknown as error:
             # If a retry did not find the lease, the lease has ended, whichever attempt ended it.
             if not isinstance(error.__cause__, LeaseNotFound):
@@ -183,7 +174,7 @@ class Leases:
 
     async def get(self, lease_id: str) -> LeaseStatus:
         """Return the remaining time and the keys of a lease."""
-        document = (await self._transport.call(Request("GET", _lease_path(lease_id)))).json()
+        document = (await self._transport.call(Request("GET", lease_path(lease_id)))).json()
         keys = tuple(map(parse_key, document["keys"]))
         return LeaseStatus(document["id"], document["ttl"], document["remainingSeconds"], keys)
 
@@ -198,5 +189,11 @@ class Leases:
                 return tuple(leases)
 
 
-def _lease_path(lease_id: str) -> str:
-    return f"/v1/leases/{percent_encode(lease_id)}"
+def _parse_lease(answer: Answer) -> Lease:
+    document = answer.json()
+    return Lease(document["id"], document["ttl"])
+
+
+def _parse_renewal(answer: Answer) -> Renewal:
+    lease = _parse_lease(answer)
+    return Renewal(lease.id, lease.ttl_seconds, answer.sent_at)

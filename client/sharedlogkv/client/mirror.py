@@ -9,7 +9,7 @@ from typing import Self
 
 from sharedlogkv.client.errors import LogChanged, StoreError, Unavailable
 from sharedlogkv.client.model import Change, Snapshot, parse_token, to_bytes, to_key
-from sharedlogkv.client.transport import backoff_seconds, logger
+from sharedlogkv.client.retries import backoff_seconds, logger
 from sharedlogkv.client.watch import Watch
 
 
@@ -121,7 +121,7 @@ class Mirror(Mapping[str, bytes]):
                 logger.warning("loading a mirror again: %s", error)
                 self.error = error
                 await self._watch_stack.aclose()
-                await asyncio.sleep(next(pauses))
+                await asyncio.sleep(error.retry_after_seconds + next(pauses))
 
     def _apply(self, change: Change) -> None:
         if change.revision <= self.revision:

@@ -1,5 +1,6 @@
 """`Store`, the client's entry point."""
 
+import asyncio
 import json
 import os
 import ssl
@@ -8,9 +9,12 @@ from dataclasses import replace
 from typing import Final, Self, TypeAlias
 
 from sharedlogkv.client.errors import HistoryGone, Refused, Unavailable, Unsupported
+from sharedlogkv.client.keepalives import Keepalives
 from sharedlogkv.client.leases import Leases
+from sharedlogkv.client.messages import Request, percent_encode
 from sharedlogkv.client.mirror import Mirror
 from sharedlogkv.client.model import NO_VERSION, Consistency, Item, Snapshot, Written, parse_item, to_bytes, to_key
+from sharedlogkv.client.multiplexer import Multiplexer
 from sharedlogkv.client.transactions import (
     Compare,
     Operation,
@@ -19,8 +23,9 @@ from sharedlogkv.client.transactions import (
     has_writes,
     parse_transaction_result,
 )
-from sharedlogkv.client.transport import Request, Transport, percent_encode
+from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch import Watch
+from sharedlogkv.client.watch_connection import Selection
 from sharedlogkv.inputs.addresses import complete_store_url, split_list
 from sharedlogkv.inputs.files import Content, create_client_context, load_key_pair, read_file
 from sharedlogkv.inputs.typed import parse_path
@@ -87,7 +92,9 @@ class Store:
             timeout_seconds=timeout_seconds,
         )
         self._accepts_idempotency_keys = True
-        self.leases = Leases(self._transport)
+        self._keepalives = Keepalives(self._transport)
+        self._multiplexer = Multiplexer(self._transport)
+        self.leases = Leases(self._transport, self._keepalives)
 
     @classmethod
     def from_environment(cls, *, timeout_seconds: float = 20.0) -> Self:
@@ -102,7 +109,10 @@ class Store:
         return self
 
     async def __aexit__(self, *_: object) -> None:
-        await self._transport.close()
+        try:
+            await asyncio.gather(self._keepalives.close(), self._multiplexer.close())
+        finally:
+            await self._transport.close()
 
     @property
     def token(self) -> str | None:
@@ -257,7 +267,7 @@ class Store:
             answer = await self._transport.call(request.with_idempotency_key() if is_write else request)
             document = answer.json()
             branch = then if document["succeeded"] else else_
-            is_replayed = "Idempotency-Replayed" in answer.headers and bool(branch)
+            is_replayed = answer.is_replayed and bool(branch)
             # A replayed answer has no results. If its branch only read, nothing has happened, so run it anew.
             if not is_replayed or has_writes(branch):
                 return parse_transaction_result(document, is_replayed=is_replayed)
@@ -291,16 +301,10 @@ class Store:
             progress_seconds: that interval, 1 to 60. After two intervals and a second of silence, the watch reconnects.
             consistency: which writes the replica must have before the watch begins, as for `get`.
         """
-        query = {
-            "prefix": prefix or None,
-            "key": key,
-            "start": start,
-            "end": end,
-            "from": after,
-            "previous": "true" if previous else None,
-            "consistency": consistency,
-        }
-        return Watch(self._transport, query, progress=progress, progress_seconds=progress_seconds)
+        selection = Selection.build(prefix, key, start, end, previous=previous, progress_seconds=progress_seconds)
+        return Watch(
+            self._transport, self._multiplexer, selection, after=after, consistency=consistency, progress=progress
+        )
 
     def mirror(self, prefix: str | bytes = "", *, progress_seconds: int = 1) -> Mirror:
         """Return a local copy of the keys with a prefix: `async with store.mirror("flags/") as flags: flags["dark"]`.

@@ -73,7 +73,7 @@ def serve_progress(token: str, revision: int, *, staleness_ms: int) -> RawTestSe
 
 
 async def test_a_watch_leaves_a_stale_replica(replica: Running, store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sharedlogkv.client.watch.STALE_REPLICA_SECONDS", 0.0)
+    monkeypatch.setattr("sharedlogkv.client.stream.STALE_REPLICA_SECONDS", 0.0)
     written = await store.put("left/k", "")
     assert store.token is not None
     async with (

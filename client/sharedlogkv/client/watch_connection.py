@@ -1,0 +1,147 @@
+"""One answer to `GET /v1/watch`, read line by line."""
+
+import asyncio
+import json
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, Self
+
+import aiohttp
+
+from sharedlogkv.client.errors import Unavailable, build_error
+from sharedlogkv.client.key_ranges import KeyRange
+from sharedlogkv.client.messages import Answer, Request
+from sharedlogkv.client.model import Json, parse_token, to_bytes
+from sharedlogkv.client.transport import Transport
+
+PROGRESS_TOLERANCE: Final = 1.1
+"""Factor by which the replica's interval between progress lines may exceed the requested one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """The events that a watch or a stream asks for.
+
+    Attributes:
+        keys: the range.
+        prefix: all keys of the range begin with it.
+        query: the parameters that name the range.
+        previous: True if events have the previous item.
+        progress_seconds: the interval of progress lines.
+    """
+
+    keys: KeyRange
+    prefix: bytes
+    query: Mapping[str, bytes]
+    previous: bool
+    progress_seconds: int
+
+    @classmethod
+    def build(
+        cls,
+        prefix: str | bytes = "",
+        key: str | bytes | None = None,
+        start: str | bytes | None = None,
+        end: str | bytes | None = None,
+        *,
+        previous: bool,
+        progress_seconds: int,
+    ) -> Self:
+        """Return the selection for the arguments of `Store.watch`. The replica checks them."""
+        given = {"prefix": prefix or None, "key": key, "start": start, "end": end}
+        query = {name: to_bytes(value) for name, value in given.items() if value is not None}
+        if "key" in query:
+            return cls(KeyRange(query["key"], query["key"] + b"\0"), query["key"], query, previous, progress_seconds)
+        keys = KeyRange.select(to_bytes(prefix), query.get("start"), query.get("end"))
+        return cls(keys, to_bytes(prefix), query, previous, progress_seconds)
+
+
+class WatchConnection:
+    """The lines of one answer.
+
+    Attributes:
+        endpoint: the index of the URL.
+        sent_at: monotonic time of the request.
+        log_id: the log of the replica.
+        access_filter: identifies the readable part of the range; None if that is the whole range.
+        first_line: the line that names the revision after which the events begin.
+    """
+
+    def __init__(self, answer: Answer, progress_seconds: int) -> None:
+        assert answer.rest is not None
+        self.endpoint = answer.endpoint
+        self.sent_at = time.monotonic() - (asyncio.get_running_loop().time() - answer.sent_at)
+        self.log_id, _ = parse_token(answer.headers["SLKV-Token"])
+        self.access_filter = answer.headers.get("SLKV-Filter")
+        self.first_line = _parse_line(answer.body)
+        self._body = answer.rest
+        self._is_closed = False
+        self._progress_seconds = progress_seconds
+        self._last_progress_at = self.sent_at
+        if "stalenessMs" not in self.first_line:  # The first progress line is due at once.
+            self._last_progress_at -= progress_seconds * PROGRESS_TOLERANCE
+        self._buffer = bytearray()
+
+    @classmethod
+    async def open(
+        cls, transport: Transport, selection: Selection, *, after: int | str | None, consistency: str | None = None
+    ) -> Self:
+        """Return a connection whose first line has arrived. The caller must close it."""
+        query = {
+            **selection.query,
+            "from": after,
+            "previous": "true" if selection.previous else None,
+            "consistency": consistency,
+            "progress": f"{selection.progress_seconds}s",
+        }
+        answer = await transport.open_stream(Request("GET", "/v1/watch", query))
+        try:
+            return cls(answer, selection.progress_seconds)
+        except BaseException:
+            answer.close()
+            raise
+
+    async def read_line(self) -> tuple[Json, int]:
+        """Return the next line, of any length, and its size in bytes.
+
+        Raises:
+            Unavailable: the connection has ended, or two progress lines are missing.
+            StoreError: the line is the replica's last line, with an error.
+        """
+        searched = 0
+        while (end := self._buffer.find(b"\n", searched)) < 0:
+            searched = len(self._buffer)
+            try:
+                async with asyncio.timeout(2 * self._progress_seconds + 1):
+                    chunk = await self._body.content.readany()
+            except (aiohttp.ClientError, OSError) as cause:
+                raise Unavailable(f"the connection of the watch failed: {str(cause) or 'it is silent'}") from cause
+            if not chunk:
+                raise Unavailable("the replica ended the watch")
+            self._buffer += chunk
+        text = self._buffer[:end]
+        del self._buffer[: end + 1]
+        return _parse_line(text), end
+
+    def estimate_progress_time(self) -> float:
+        """Return the estimated monotonic time at which the replica sent the progress line that was just read.
+
+        Call it once for each progress line. A late line may have waited in a buffer, so it counts from its due time.
+        """
+        due_at = self._last_progress_at + self._progress_seconds * PROGRESS_TOLERANCE
+        self._last_progress_at = min(time.monotonic(), due_at)
+        return self._last_progress_at
+
+    def close(self) -> None:
+        """Close the connection. Idempotent."""
+        if not self._is_closed:
+            self._is_closed = True
+            self._body.close()
+
+
+def _parse_line(text: bytes | bytearray) -> Json:
+    line: Json = json.loads(text)
+    if "error" in line:
+        raise build_error(line["error"].get("status", 500), line["error"])
+    return line
