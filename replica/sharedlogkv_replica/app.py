@@ -26,28 +26,33 @@ from pathlib import Path
 
 from sharedlogkv.inputs.files import Content
 from sharedlogkv_replica.aio.file_reloader import FileReloader
+from sharedlogkv_replica.aio.loop_lag import measure_loop_lag
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.config import Config
 from sharedlogkv_replica.core.access_policy import OPEN_POLICY, parse_access_policy
+from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, default_transfer_bytes
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_api.audit import AuditLog
 from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import HttpCounters
+from sharedlogkv_replica.http_api.counters import Histogram, HttpCounters
 from sharedlogkv_replica.http_api.guard import Guard
 from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.http_api.server import HttpServer
 from sharedlogkv_replica.http_api.server_state import ServerState
+from sharedlogkv_replica.http_api.transfers import Transfers
 from sharedlogkv_replica.log.open import open_log
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, own_address
 from sharedlogkv_replica.peers.endpoint import PeerEndpoint
 from sharedlogkv_replica.peers.server import PeerServer
+from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.memory_keeper import MemoryKeeper
 from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 
@@ -106,10 +111,15 @@ class App:
         self._admin_guard = Guard(OPEN_POLICY, clock=CoarseClock(), audit=audit)
         if config.access_file is not None:
             self._reloader.watch("access", [config.access_file], self._load_access)
+        budget = MemoryBudget(read_memory_limit_bytes(), max_transfer_bytes=default_transfer_bytes(config.max_bytes))
+        self._memory_keeper = MemoryKeeper(budget, self.replica.store, self.replica.history, self.replica.window)
+        self._loop_lag = Histogram()
         metrics = Metrics(
             self.replica,
             self._log.counters,
             counters,
+            budget=budget,
+            loop_lag=self._loop_lag,
             audit=audit,
             reloader=self._reloader,
             tls=self._tls.values(),
@@ -119,9 +129,13 @@ class App:
             config.read_timeout_seconds, config.default_consistency, round(config.default_max_lag_seconds * 1000)
         )
         data = DataHandler(self.replica, counters=counters, guard=self._data_guard, read_defaults=read_defaults)
-        self.data = HttpServer(ServerState(data, Limits(connections=config.max_connections), clock, counters))
+        data_limits = Limits(connections=config.max_connections)
+        self.data = HttpServer(ServerState(data, data_limits, clock, counters, transfers=Transfers(budget)))
         admin = AdminHandler(self.replica, metrics=metrics.exposition, guard=self._admin_guard)
-        self.admin = HttpServer(ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, HttpCounters()))
+        # The admin port has a small budget of its own, so that probes are answered in any shortage.
+        admin_state = ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, HttpCounters())
+        admin_state.transfers = Transfers(MemoryBudget(max_transfer_bytes=MIN_TRANSFER_BYTES))
+        self.admin = HttpServer(admin_state)
         self._stop = asyncio.Event()
         self._stop_now = asyncio.Event()
 
@@ -229,6 +243,8 @@ class App:
     async def _run_parts(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reloader.run(), name="file reloader")
+            tasks.create_task(self._memory_keeper.run(self.data.follow_budget), name="memory keeper")
+            tasks.create_task(measure_loop_lag(self._loop_lag.observe), name="loop lag")
             await self.replica.run()
 
     async def _until_stopped(self, replica_task: "asyncio.Task[None]") -> None:

@@ -21,6 +21,7 @@ from prometheus_client.registry import Collector
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.core.leader_view import Role
+from sharedlogkv_replica.core.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.http_api.audit import AuditLog
@@ -130,6 +131,13 @@ counter http_accepted_connections: Connections accepted, refused ones included.
 counter http_refused_connections: Connections refused because too many were open.
 counter http_slow_client_aborts: Connections closed because the client did not read its responses.
 gauge http_held_body_bytes: Size of the request bodies in memory.
+counter http_overloads: Requests refused and connections ended for lack of memory, or after a long wait in a queue.
+gauge memory_used_bytes: Memory of the replica as its budget measures it.
+gauge memory_limit_bytes: Memory that the replica may use.
+gauge memory_shortage: How short of memory the replica is: 0 (not), 1 (mild), 2 (severe) or 3 (critical).
+gauge memory_transfer_bytes: Memory of incomplete requests and unread responses.
+gauge memory_transfer_limit_bytes: Size of the transfers from which new ones wait or are refused.
+histogram event_loop_lag_seconds: Time by which the event loop was late for a timer, measured 20 times a second.
 counter access_refusals{reason}: Requests that access control refused on the data port or the admin port, by reason.
 counter audit_dropped_lines: Refusals that the audit log left out because of its rate limit.
 counter shed_reads: Reads refused so that the map keeps up with the log.
@@ -201,7 +209,7 @@ def _read_replica(replica: Replica, http: HttpCounters) -> dict[str, Value]:
         "http_requests": {(method, status): count for method, status, count in http.requests()},
         "http_connections": http.open_connections,
         **_select(http, "received_bytes", "sent_bytes", "held_body_bytes", "slow_client_aborts", prefix="http_"),
-        **_select(http, "accepted_connections", "refused_connections", prefix="http_"),
+        **_select(http, "accepted_connections", "refused_connections", "overloads", prefix="http_"),
         **_select(http, "shed_reads", "read_waits", "read_timeouts"),
         "write_duration_seconds": http.write_seconds,
         "read_wait_duration_seconds": http.read_wait_seconds,
@@ -308,6 +316,8 @@ class Metrics(Collector):
         log: LogCounters,
         http: HttpCounters,
         *,
+        budget: MemoryBudget,
+        loop_lag: Histogram,
         audit: AuditLog,
         reloader: FileReloader,
         tls: Collection[TlsServer] = (),
@@ -316,6 +326,8 @@ class Metrics(Collector):
         self._replica = replica
         self._log = log
         self._http = http
+        self._budget = budget
+        self._loop_lag = loop_lag
         self._audit = audit
         self._reloader = reloader
         self._tls = tls
@@ -330,6 +342,9 @@ class Metrics(Collector):
         values = _read_replica(self._replica, self._http) | _read_writes(self._replica)
         values |= _read_leader_mode(self._replica) | _read_tls(self._tls)
         values |= {f"log_{name}": value for name, value in asdict(self._log).items()}
+        values |= _select(self._budget, "used_bytes", "limit_bytes", "shortage", prefix="memory_")
+        values |= _select(self._budget, "transfer_bytes", "transfer_limit_bytes", prefix="memory_")
+        values["event_loop_lag_seconds"] = self._loop_lag
         values["access_refusals"] = {reason.value: count for reason, count in self._audit.refusals.items()}
         values["audit_dropped_lines"] = self._audit.dropped_lines
         values["file_reload_failures"] = self._reloader.failures

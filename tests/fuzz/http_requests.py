@@ -91,6 +91,7 @@ class _Target:
             assert _HIDDEN_VALUE not in output
             assert base64.b64encode(_HIDDEN_VALUE) not in output
             assert (server.state.counters.open_connections, server.state.counters.held_body_bytes) == (0, 0)
+            assert server.state.transfers.budget.transfer_bytes == 0
         entries = self._service.replica.store.scan(b"", None)
         others = {key: value for key, (_, value) in entries if not key.startswith(b"shop/")}
         assert others == {_HIDDEN_KEY.encode(): _HIDDEN_VALUE}

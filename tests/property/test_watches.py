@@ -15,7 +15,7 @@ from unittest.mock import patch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core import feeds
+from sharedlogkv_replica.core import feeds, history_index, past_view
 from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.feeds import Changes, Ranges
 from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
@@ -284,7 +284,8 @@ class World:
             self._check_read(replica, gone.oldest_revision, start, end)
 
     def _check_read(self, replica: Replica, revision: int, start: bytes, end: bytes | None) -> None:
-        view = replica.follower.recorder.past_views.at(Revision(revision), now=0.0)
+        while (view := replica.follower.recorder.past_views.at(Revision(revision))) is None:
+            pass
         state, skipped = self.log.visible_state_at(revision), set(self.uncertain_keys)
         if self.log.state_at(revision) is self.log.state_at(replica.history.revision):
             # The replica may not have read all foreign records after its last transaction yet.
@@ -295,7 +296,7 @@ class World:
         place = f"at revision {revision} of {replica.history.revision}"
         assert [view.get_visible(key) for key in keys] == [state.get(key) for key in keys], place
         page = [(key, state[key]) for key in keys if key in state and start <= key and (end is None or key < end)]
-        assert [item for item in view.scan_visible(start, end) if item[0] not in skipped] == page, place
+        assert [item for item in view.scan_visible(start, end) if item[1] and item[0] not in skipped] == page, place
 
     def check_end(self) -> None:
         """Check that the replicas have equal maps and a history since the last gap, and the watches have all events."""
@@ -352,7 +353,12 @@ async def run(random: Random, scenario: Scenario) -> None:
 
 def check(random: Random, scenario: Scenario) -> None:
     """Run a scenario. With small limits, even a short run fills the feeds, and a watch needs several reads."""
-    with patch.multiple(feeds, FEED_EVENTS=random.choice((2, 256)), READ_EVENTS=random.choice((1, 3, 1000))):
+    limits = {"FEED_EVENTS": (2, 256), "READ_BYTES": (1, 200, 65_536), "SEARCH_BLOCKS": (1, 2, 256)}
+    with (
+        patch.multiple(feeds, **{name: random.choice(values) for name, values in limits.items()}),
+        patch.object(history_index, "BLOCK_EVENTS", random.choice((1, 3, 1024))),
+        patch.object(past_view, "STEP_EVENTS", random.choice((2, 2000))),
+    ):
         virtual_time.run(run(random, scenario))
 
 

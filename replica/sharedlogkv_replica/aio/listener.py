@@ -1,7 +1,9 @@
 """A port with its open connections. All servers of a replica use it."""
 
 import asyncio
+import contextlib
 import socket
+import struct
 from collections.abc import Callable, Iterator
 from typing import Final, Generic, Protocol, TypeVar
 
@@ -9,6 +11,19 @@ from sharedlogkv_replica.aio.tls_server import TlsServer
 
 _BACKLOG: Final = 4096
 """All clients may reconnect at once after a rollout. The kernel lowers this value to net.core.somaxconn."""
+
+_UNSENT_BYTES: Final = 64 * 1024
+"""Limit of the bytes that wait in the kernel for a client that does not read. By default they grow to 4 MiB, and the
+kernel counts them against the memory limit of the container."""
+
+
+def reset(transport: asyncio.Transport) -> None:
+    """Abort a connection, and make the kernel drop its unsent bytes instead of keeping them for minutes."""
+    connection = transport.get_extra_info("socket")
+    if connection is not None and not transport.is_closing():
+        with contextlib.suppress(OSError):  # the client has closed it already
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+    transport.abort()
 
 
 class Connection(Protocol):
@@ -25,7 +40,7 @@ class Listener(Generic[Member]):
     """Listens on one port, keeps a set of the open connections, and waits until all are closed."""
 
     def __init__(self) -> None:
-        self._members: set[Member] = set()
+        self._members: dict[Member, None] = {}  # the oldest first
         self._server: asyncio.Server | None = None
         self._tls: TlsServer | None = None
         self._all_gone = asyncio.Event()
@@ -35,7 +50,7 @@ class Listener(Generic[Member]):
         return len(self._members)
 
     def __iter__(self) -> Iterator[Member]:
-        """Iterate over a copy of the set, so that connections can open and close meanwhile."""
+        """Iterate over a copy of the set, the oldest first, so that connections can open and close meanwhile."""
         return iter(tuple(self._members))
 
     def __contains__(self, member: Member) -> bool:
@@ -72,15 +87,19 @@ class Listener(Generic[Member]):
             self._server = await loop.create_server(accept, sock=port, backlog=_BACKLOG)
         else:
             self._server = await loop.create_server(accept, host, port, backlog=_BACKLOG)
+        if hasattr(socket, "TCP_NOTSENT_LOWAT"):
+            for listening in self._server.sockets:  # accepted sockets inherit the option
+                with contextlib.suppress(OSError):  # some sandboxes lack it
+                    listening.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, _UNSENT_BYTES)
 
     def add(self, member: Member) -> None:
         """Add a new connection."""
-        self._members.add(member)
+        self._members[member] = None
         self._all_gone.clear()
 
     def discard(self, member: Member) -> None:
         """Remove a closed connection."""
-        self._members.discard(member)
+        self._members.pop(member, None)
         if not self._members:
             self._all_gone.set()
 

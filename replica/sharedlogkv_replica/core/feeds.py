@@ -5,7 +5,7 @@ A watch has no queue. It stores only the last revision that it has read, like a 
 | revision of the watch | it reads |
 |---|---|
 | at least `Feed.oldest_revision` | its feed, which has only the events of its ranges |
-| lower, but within the history | the history, in slices |
+| lower, but within the history | the history, with an index (`core/history_index.py`) |
 | lower than both | nothing: it gets `HistoryGone` |
 
 So a slow watch costs no memory. A watch of a quiet range survives any number of other writes, because its feed loses no
@@ -13,20 +13,26 @@ event when the history drops some.
 """
 
 from bisect import bisect_right
+from collections.abc import Iterable
 from typing import Final, NamedTuple, TypeAlias, final
 
 from sharedlogkv_replica.core.authorization import KeyRange
 from sharedlogkv_replica.core.history import History, index_after, is_undo_only, revision_of_event
+from sharedlogkv_replica.core.history_index import HistoryIndex
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Event
 from sharedlogkv_replica.errors import Overloaded
 
 FEED_EVENTS: Final = 256
-"""A feed keeps between this number of events and twice as many."""
+"""A feed keeps up to twice this number of events. Then it drops the older ones, and keeps about this number."""
 
-READ_EVENTS: Final = 1000
 READ_BYTES: Final = 64 << 10
-"""A read stops at the first end of a transaction after this many events or bytes."""
+SEARCH_BLOCKS: Final = 256
+SEARCH_NEW_BLOCKS: Final = 4
+"""A read stops at the first end of a transaction after this many bytes, blocks of the history, or blocks that were not
+indexed yet."""
+
+_EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
 MAX_INDEX_ENTRIES: Final = 1_000_000
 """Limit of the size of the index. Only very many different ranges that overlap each other reach it."""
@@ -62,13 +68,24 @@ class Feed:
         self.events: Final[list[Event]] = []
         self.oldest_revision = revision
 
-    def contains(self, key: bytes) -> bool:
-        """Return whether `key` is in one of the ranges."""
-        return any(start <= key and (end is None or key < end) for start, end in self.ranges)
+    def add(self, events: list[Event], groups: list[list[int]]) -> None:
+        """Append the events with the indexes in `groups`. If they are too many, they are only in the history."""
+        count = 0
+        for group in groups:
+            count += len(group)
+        if count > 2 * FEED_EVENTS:
+            self.events.clear()
+            last = events[max([group[-1] for group in groups])]
+            self.oldest_revision = max(self.oldest_revision, revision_of_event(last))
+            return
+        for at in groups[0] if len(groups) == 1 else sorted([at for group in groups for at in group]):
+            self.events.append(events[at])
+        if len(self.events) > 2 * FEED_EVENTS:
+            self.forget_through(revision_of_event(self.events[-FEED_EVENTS]))
 
     def forget_through(self, revision: Revision) -> None:
         """Drop the events up to and including `revision`."""
-        count = index_after(self.events, revision)
+        count = index_after(self.events, revision) if self.events else 0
         if count:
             self.oldest_revision = max(self.oldest_revision, revision_of_event(self.events[count - 1]))
             del self.events[:count]
@@ -89,6 +106,8 @@ class Feeds:
         self._bounds: list[bytes] = [b""]
         self._segments: list[set[Feed]] = [set()]
         self._index_entries = 0
+        self._history_index = HistoryIndex(history)
+        self._last_read: tuple[tuple[object, ...], list[Changes], Revision] | None = None  # arguments and result
 
     def open(self, ranges: Ranges) -> Feed:
         """Return the feed of these ranges. Create it if there is none.
@@ -113,6 +132,7 @@ class Feeds:
     def close(self, feed: Feed) -> None:
         """Remove a feed that no watch uses any more."""
         del self._feeds[feed.ranges]
+        self._last_read = None
         feed.events.clear()  # a cache of encoded lines may still refer to the feed
         for start, end in feed.ranges:
             first = bisect_right(self._bounds, start) - 1
@@ -141,31 +161,39 @@ class Feeds:
 
     def add(self, events: list[Event]) -> set[Feed]:
         """Add new events of the history to their feeds. Return the feeds that got any."""
-        changed: set[Feed] = set()
-        for event in events:
-            if is_undo_only(event):
-                continue
-            for feed in self._segments[bisect_right(self._bounds, event[0]) - 1]:
-                feed.events.append(event)
-                changed.add(feed)
-        for feed in changed:
-            if len(feed.events) > 2 * FEED_EVENTS:
-                feed.forget_through(revision_of_event(feed.events[-FEED_EVENTS]))
-        return changed
+        self._last_read = None
+        by_segment: dict[int, list[int]] = {}  # indexes of `events`
+        for at, event in enumerate(events):
+            segment = bisect_right(self._bounds, event[0]) - 1
+            if self._segments[segment] and not is_undo_only(event):
+                by_segment.setdefault(segment, []).append(at)
+        by_feed: dict[Feed, list[list[int]]] = {}
+        for segment, indexes in by_segment.items():
+            for feed in self._segments[segment]:
+                by_feed.setdefault(feed, []).append(indexes)
+        for feed, groups in by_feed.items():
+            feed.add(events, groups)
+        return set(by_feed)
 
     def trim(self) -> None:
         """Drop the events that the history has dropped for lack of room, so that their values are freed."""
+        self._last_read = None
+        self._history_index.trim()
         for feed in self._feeds.values():
             feed.forget_through(self._history.oldest_revision)
 
     def restart(self) -> None:
         """Drop all events. Call it when the history may have missed events, which may belong to any feed."""
+        self._last_read = None
+        self._history_index.trim()
         for feed in self._feeds.values():
             feed.events.clear()
             feed.oldest_revision = self._history.revision
 
     def read(self, feed: Feed, after: Revision, *, with_previous: bool) -> tuple[list[Changes], Revision]:
         """Return the next changes after the revision `after`, and the revision up to which they are complete.
+
+        Watches that read the same changes one after the other get the same list, so the caller must not change it.
 
         Raises:
             HistoryGone: some events after this revision are no longer known.
@@ -176,29 +204,84 @@ class Feeds:
             history.require_events(after, with_previous=with_previous)
         elif with_previous:
             history.require_previous(after)
-        events = feed.events if is_in_feed else history.events
-        found: list[Changes] = []
-        first, size_bytes, reached = index_after(events, after), 0, after
-        for at in range(first, len(events)):
-            event = events[at]
-            own_revision = revision_of_event(event)
-            revision = history.visible_at(own_revision)
-            if revision != reached and (at - first >= READ_EVENTS or size_bytes >= READ_BYTES):
-                break
-            reached = revision
-            if is_in_feed or (feed.contains(event[0]) and not is_undo_only(event)):
-                if not found or found[-1].revision != revision:
-                    found.append(Changes(own_revision, revision, []))
-                found[-1].events.append(event)
-                size_bytes += _sent_bytes(event, with_previous)
-        else:
+        arguments = (feed, after, with_previous, history.revision)
+        if self._last_read is not None and self._last_read[0] == arguments:
+            return self._last_read[1], self._last_read[2]
+        collector = _Collector(history, with_previous=with_previous)
+        if is_in_feed:
+            collector.add(feed.events, index_after(feed.events, after))
             reached = max(after, history.revision)
-        return found if history.has_every_change else [_merge_events(changes) for changes in found], reached
+        else:
+            reached = self._search(feed.ranges, after, collector)
+        found = collector.found if history.has_every_change else [_merge_events(each) for each in collector.found]
+        self._last_read = (arguments, found, found[-1].revision if collector.is_full else reached)
+        return self._last_read[1], self._last_read[2]
+
+    def _search(self, ranges: Ranges, after: Revision, collector: "_Collector") -> Revision:
+        """Pass the history's events in `ranges` to `collector`. Return the revision up to which the search got."""
+        history, index = self._history, self._history_index
+        events, blocks = history.events, 0
+        end = index_after(events, after)
+        for found, block_end in index.search(ranges, end, max_new_blocks=SEARCH_NEW_BLOCKS):
+            collector.add(found, 0)
+            end, blocks = block_end, blocks + 1
+            if collector.is_full or blocks == SEARCH_BLOCKS:
+                break
+        if collector.is_full or end == len(events):
+            return max(after, history.revision)
+        reached = history.visible_at(revision_of_event(events[end - 1]))
+        last = index_after(events, reached)  # the rest of this transaction is in the next blocks
+        for found in _until(index.search(ranges, end, max_new_blocks=last - end), last):
+            collector.add(found[: index_after(found, reached)], 0)
+        return reached
 
 
-def _sent_bytes(event: Event, with_previous: bool) -> int:
+def _until(blocks: Iterable[tuple[list[Event], int]], last: int) -> Iterable[list[Event]]:
+    """Yield the events of a search, up to the block with the index `last`."""
+    for found, end in blocks:
+        yield found
+        if end >= last:
+            return
+
+
+@final
+class _Collector:
+    """Groups consecutive events into changes, until they have `READ_BYTES`.
+
+    Attributes:
+        found: the changes.
+        is_full: True once an event was left out. The last of the changes is then complete.
+    """
+
+    def __init__(self, history: History, *, with_previous: bool) -> None:
+        self.found: Final[list[Changes]] = []
+        self.is_full = False
+        self._history = history
+        self._with_previous = with_previous
+        self._size_bytes = 0
+
+    def add(self, events: list[Event], first: int) -> None:
+        """Add the events from the index `first` on."""
+        found = self.found
+        for at in range(first, len(events)):
+            if self._size_bytes >= READ_BYTES:  # only the rest of the last transaction, which may be long
+                end = index_after(events, found[-1].revision)
+                found[-1].events.extend(events[at:end])
+                self.is_full = self.is_full or end < len(events)
+                return
+            own_revision = revision_of_event(events[at])
+            revision = self._history.visible_at(own_revision)
+            if not found or found[-1].revision != revision:
+                found.append(Changes(own_revision, revision, []))
+            found[-1].events.append(events[at])
+            self._size_bytes += sent_bytes(events[at], self._with_previous)
+
+
+def sent_bytes(event: Event, with_previous: bool) -> int:
+    """Return the approximate size of an event in a watch."""
     key, _, value, previous = event
-    return len(key) + len(value or b"") + (len(previous[1]) if with_previous and previous is not None else 0)
+    previous_bytes = len(previous[1]) if with_previous and previous is not None else 0
+    return _EVENT_JSON_BYTES + len(key) + len(value or b"") + previous_bytes
 
 
 def _merge_events(changes: Changes) -> Changes:

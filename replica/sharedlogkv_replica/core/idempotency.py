@@ -25,8 +25,11 @@ from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.transactions import RequestId, RequestMismatch, TransactionResult, WriteResult
 
 MAX_REQUESTS: Final = 10_000_000
-"""Limit of the remembered requests. They take about 256 MiB. At the limit, a leader refuses new requests that have an
-id, until old ones expire."""
+"""Limit of the remembered requests. At the limit, a leader refuses new requests that have an id, until old ones
+expire."""
+
+REQUEST_BYTES: Final = 38
+"""Memory of a request, with its share of the bucket."""
 
 BUCKETS: Final = 1 << 17  # 1 MiB of references; a full bucket has 76 requests
 _REQUEST: Final = struct.Struct(">IqIQ")
@@ -34,6 +37,7 @@ _REQUEST: Final = struct.Struct(">IqIQ")
 of one second of the log's time form a group, and are forgotten together."""
 _ID_AT: Final = 4  # place of the id's hash in a request
 _FINGERPRINT_MASK: Final = (1 << 32) - 1
+_SWEEP_BUCKETS: Final = 2048  # about a millisecond
 
 
 class IdempotencyWindow:
@@ -41,11 +45,12 @@ class IdempotencyWindow:
 
     Attributes:
         window_ms: time for which a request is remembered.
+        max_requests: number of requests at which the window is full.
     """
 
     def __init__(self, *, max_requests: int = MAX_REQUESTS) -> None:
         self.window_ms = 0.0
-        self._max_requests = max_requests
+        self.max_requests = max_requests
         self.clear()
 
     def clear(self) -> None:
@@ -53,6 +58,7 @@ class IdempotencyWindow:
         self._buckets = [b""] * BUCKETS
         self._begin = b""  # requests up to this group are forgotten; encoded as in `_REQUEST`
         self._added = self._forgotten = 0  # numbers of requests
+        self._next_swept = self._unswept = 0  # index of a bucket, and number of buckets
         self._group = 0  # number of the newest group
         # For each group: its second of the log's time, the time of the last `add`, its number, and the value of
         # `_added`. So small batches take no additional memory.
@@ -64,7 +70,7 @@ class IdempotencyWindow:
     @property
     def is_full(self) -> bool:
         """True if there is no room for another request."""
-        return len(self) >= self._max_requests
+        return len(self) >= self.max_requests
 
     def add(self, batch_header: BatchHeader, *, timestamp_ms: int, now: float) -> None:
         """Add the requests of a batch.
@@ -84,9 +90,7 @@ class IdempotencyWindow:
         buckets, begin = self._buckets, self._begin
         for request in batch_header.requests:
             id_hash = hash(request.id)
-            bucket = buckets[id_hash % BUCKETS]
-            while bucket and bucket[:_ID_AT] <= begin:  # the first request has expired
-                bucket = bucket[_REQUEST.size :]
+            bucket = _drop_expired(buckets[id_hash % BUCKETS], begin)
             result = 2 * request.revision + request.succeeded
             packed = _REQUEST.pack(self._group, id_hash, hash(request.fingerprint) & _FINGERPRINT_MASK, result)
             buckets[id_hash % BUCKETS] = bucket + packed
@@ -110,9 +114,24 @@ class IdempotencyWindow:
     def forget_expired(self, log_ms: int, *, now: float) -> None:
         """Forget the requests whose time is over by both clocks. Call it regularly.
 
-        Their memory becomes free when later requests are added to the same buckets.
+        Each call also frees the memory of the forgotten requests in some buckets.
         """
         seconds, oldest_second, oldest = self._seconds, (log_ms - self.window_ms) // 1000, now - self.window_ms / 1000
         while seconds and seconds[0][0] < oldest_second and seconds[0][1] < oldest:
             _, _, group, self._forgotten = seconds.popleft()
             self._begin = group.to_bytes(_ID_AT, "big")
+            self._unswept = BUCKETS
+        if self._unswept:
+            buckets, first = self._buckets, self._next_swept
+            for at in range(first, first + _SWEEP_BUCKETS):
+                buckets[at] = _drop_expired(buckets[at], self._begin)
+            self._next_swept = (first + _SWEEP_BUCKETS) % BUCKETS
+            self._unswept -= _SWEEP_BUCKETS
+
+
+def _drop_expired(bucket: bytes, begin: bytes) -> bytes:
+    """Return `bucket` without its requests up to the group `begin`."""
+    at = 0
+    while at < len(bucket) and bucket[at : at + _ID_AT] <= begin:
+        at += _REQUEST.size
+    return bucket[at:] if at else bucket

@@ -4,29 +4,33 @@ A request goes through two queues. Both keep the order of arrival:
 
     parser --complete--> `_waiting` --`may_begin`--> `_in_progress` --the response is ready--> client
 
-Every event ends in `_advance`, which does all that has become possible.
+Every event ends in `_advance`, which does all that has become possible. Long work waits in a queue of `Transfers`: a
+`Deferred` answer, a large response, and a long run of pipelined requests.
 
 A request with a streamed response stays in progress until its stream ends. Streams and long polls end early when the
 client has closed its side of the connection, and when the server stops.
 
 Invariants:
-    1. No request begins, and no stream is read, while the client does not read its responses (`_write_paused`).
+    1. No request begins, and no stream is read, while an earlier response waits for the client (`Output.is_blocked`).
     2. Reading pauses while the client does not read its responses, or while too many requests wait. The connection then
        keeps the rest of the input in `_unparsed`.
-    3. All responses made in one turn of the event loop leave in one write. It is split after `_MAX_UNSENT_PARTS`, and
-       after large bodies.
+    3. All small responses made in one turn of the event loop leave in one write. It is split after `LARGE_BYTES`.
     4. After the last response (`Connection: close`), nothing more is written, and further input is dropped.
+    5. The memory budget knows the input and the output that the connection holds (`_count_memory`).
 """
 
 import asyncio
-from collections.abc import Mapping
+import functools
+from collections.abc import Iterable, Mapping
 from typing import Final, cast
 
-from sharedlogkv_replica.aio.listener import Listener
+from sharedlogkv_replica.aio.listener import Listener, reset
+from sharedlogkv_replica.core.memory_budget import Shortage
 from sharedlogkv_replica.http_api import cors
 from sharedlogkv_replica.http_api.header_cache import HeaderCache
 from sharedlogkv_replica.http_api.messages import (
     Answer,
+    Deferred,
     FutureLike,
     PendingResponse,
     Request,
@@ -34,21 +38,24 @@ from sharedlogkv_replica.http_api.messages import (
     Stream,
     render_head,
 )
+from sharedlogkv_replica.http_api.output import LARGE_BYTES, Output
 from sharedlogkv_replica.http_api.parser import BODY, CHUNK_BYTES, CLOSED, HEAD, IDLE, RequestParser
 from sharedlogkv_replica.http_api.problems import problem, report_error
 from sharedlogkv_replica.http_api.server_state import ServerState
 from sharedlogkv_replica.http_api.session import Session
 
-_MAX_UNSENT_PARTS: Final = 64
-"""Limit of the heads and bodies that are collected for one write. Each one has less than `_SEPARATE_BODY_BYTES`."""
-_SEPARATE_BODY_BYTES: Final = 32 * 1024
-"""A body of this size or more is written at once, without copying it."""
+MIN_CONNECTIONS: Final = 256
+"""Number of connections that a server keeps and accepts in any shortage of memory."""
+_UNCOUNTED_BYTES: Final = 4096
+"""A connection that holds less has no transfer. Most requests arrive and leave without touching the budget."""
 _MAX_REFUSED: Final = 1000
 """Number of refused connections that get a response at the same time. Further ones are closed without a response."""
 _MAX_PIPELINED_PUTS: Final = 64
 _PIPELINED_BODY_BYTES: Final = 16 * 1024
 """Size limit of a body that is pipelined behind another one. So one connection has at most a megabyte of bodies in
 progress, or one large body."""
+
+_NO_MEMORY: Final = "the replica is short of memory; retry later, or on another replica"
 
 
 def may_begin(request: Request, in_progress: Mapping[bytes, Request]) -> bool:
@@ -69,6 +76,10 @@ def may_begin(request: Request, in_progress: Mapping[bytes, Request]) -> bool:
     )
 
 
+def _size_bytes(requests: Iterable[Request]) -> int:
+    return sum(request.head_bytes + len(request.body) for request in requests)
+
+
 class HttpConnection(asyncio.Protocol):
     """Protocol object of one accepted connection.
 
@@ -81,6 +92,8 @@ class HttpConnection(asyncio.Protocol):
         self._server = server
         self._clock = server.clock
         self._counters = server.counters
+        self._transfers = server.transfers
+        self._budget = server.transfers.budget
         self._connections = connections
         self._is_refused = False  # too many connections are open
         self._transport: asyncio.Transport
@@ -92,13 +105,18 @@ class HttpConnection(asyncio.Protocol):
         self._in_progress: dict[bytes, Request] = {}  # by target
         self._parser = RequestParser(server, self._waiting)
         self._unparsed = b""  # input held back from the parser
-        self._out: list[bytes] = []  # unsent responses
+        self._output: Output
         self._stream: Stream | None = None  # of the only request in progress
         self._is_ending = False  # no request may wait for long
 
-        self._read_paused = self._write_paused = False
+        self._held_bytes = 0  # as counted in the budget, without the backlog of the output
+        self._is_holder = False
+        self._reserved_bytes = 0  # for the only request in progress
+        self._deferred_at: float | None = None  # when this request first got a deferred answer
+
+        self._read_paused = False
         self._client_closed = False  # the client sends no more, but may still read responses
-        self._unread_bytes = 0  # bytes that the client had not read at the last sweep
+        self._taken_bytes = 0  # `Output.taken_bytes` at the last sweep
         self._unread_since = 0.0
 
     # --- the transport's events ---
@@ -106,27 +124,34 @@ class HttpConnection(asyncio.Protocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Accept the connection, or refuse it if too many are open."""
         self._transport = cast("asyncio.Transport", transport)
+        self._output = Output(self._transport, self._budget, self._counters)
         self._session = self._parser.session = Session(self._transport)
         self._connections.add(self)
         counters = self._counters
         counters.accepted_connections += 1
-        if counters.open_connections < self._server.limits.connections or self._guard.evict_unauthenticated():
+        is_short = self._budget.shortage is not Shortage.NONE and counters.open_connections >= MIN_CONNECTIONS
+        has_room = counters.open_connections < self._server.limits.connections and not is_short
+        if has_room or self._guard.evict_unauthenticated():
             self._guard.add(self._session)
             counters.open_connections += 1
             return
         self._is_refused = True
         counters.refused_connections += 1
-        if len(self._connections) - counters.open_connections > _MAX_REFUSED:
+        if len(self._connections) - counters.open_connections > (MIN_CONNECTIONS // 4 if is_short else _MAX_REFUSED):
             self.abort()
             return
-        self._parser.refuse(problem("overloaded", "too many connections are open; retry on another replica"))
+        detail = _NO_MEMORY if is_short else "too many connections are open; retry on another replica"
+        self._parser.refuse(problem("overloaded", detail))
         self._advance()
 
     def data_received(self, data: bytes) -> None:
         """Answer what can be answered now."""
         counters, parser = self._counters, self._parser
         counters.received_bytes += len(data)
-        is_idle = parser.phase == IDLE and not (self._in_progress or self._write_paused or self._server.draining)
+        if self._budget.transfer_bytes:
+            self._transfers.end_overdraft()
+        is_busy = bool(self._in_progress) or self._output.is_blocked or self._read_paused or self._server.draining
+        is_idle = parser.phase == IDLE and not is_busy
         if is_idle and data[:5] == b"GET /":
             response = self._header_cache.answer_get(data)
             if response is not None:
@@ -150,6 +175,9 @@ class HttpConnection(asyncio.Protocol):
         self._client_closed = True
         has_requests = self._mark_last_request()
         self._end_long_waits()
+        if self._output.has_backlog and not has_requests:
+            self._close()
+            return True
         return has_requests
 
     def connection_lost(self, _: Exception | None) -> None:
@@ -158,64 +186,69 @@ class HttpConnection(asyncio.Protocol):
         self._guard.discard(self._session)
         if not self._is_refused:
             self._counters.open_connections -= 1
-        for request in self._in_progress.values():
-            answer = request.answer
-            if isinstance(answer, PendingResponse) and answer.abandonable:
-                answer.future.cancel()
-        self._close_stream()
-        self._drop_requests()
-        self._out.clear()
+        self._drop_everything()
 
     def pause_writing(self) -> None:
         """Begin no more requests until the client has read its responses."""
-        self._write_paused = True
+        self._output.set_paused(True)
         self._pause_or_resume_reading()
+        self._count_memory()
 
     def resume_writing(self) -> None:
-        """Continue in the next turn of the loop, because the transport may call this from within a write."""
-        self._write_paused = False
-        asyncio.get_running_loop().call_soon(self._resume)
+        """Continue in a later turn of the loop, because the transport may call this from within a write."""
+        self._output.set_paused(False)
+        self._transfers.for_processor.add(self._resume)
 
     # --- from the input to the handler ---
 
     def _resume(self) -> None:
+        self._output.write_backlog()
+        self._parser.phase_began_at = self._clock.now
         self._send_stream_part()
         self._respond_in_order()
         self._advance()
 
     def _advance(self) -> None:
         """Parse input and begin requests, as far as possible now, and send the responses."""
-        waiting, parser = self._waiting, self._parser
+        waiting, parser, output = self._waiting, self._parser, self._output
+        parsed_bytes = 0  # without bodies, which are quick to parse
         while True:
             if waiting:
                 self._begin_requests()
             if parser.phase == CLOSED:
                 self._unparsed = b""
-            if not self._unparsed or self._write_paused or (waiting and self._is_full()):
+            if not self._unparsed or output.is_blocked or (waiting and self._is_full()):
+                break
+            if parsed_bytes >= CHUNK_BYTES and parser.phase != BODY:
+                self._transfers.for_processor.add(self._resume)
                 break
             data, self._unparsed = self._unparsed[:CHUNK_BYTES], self._unparsed[CHUNK_BYTES:]
             may_learn = data[:5] in (b"GET /", b"PUT /") and parser.phase == IDLE and not waiting
             parser.feed(data)
             if may_learn and len(waiting) == 1:
                 self._header_cache.learn(data, waiting[0])
-        if self._out:
+            if waiting:
+                parsed_bytes += len(data)
+            if parser.phase == BODY and self._lacks_room_for_body():
+                self._counters.overloads += 1
+                parser.refuse(problem("overloaded", _NO_MEMORY))
+        if output.collected_bytes or output.is_blocked:
             self._flush()
         if self._unparsed or self._read_paused:
             self._pause_or_resume_reading()
+        if self._is_holder or self._read_paused or waiting or parser.phase != IDLE:
+            self._count_memory()
         if self._is_ending:
             self._end_long_waits()
 
     def _is_full(self) -> bool:
         """Return whether so many requests wait that no further ones should be parsed."""
-        limits, waiting = self._server.limits, self._waiting
-        return (
-            len(waiting) >= limits.pipelined_requests
-            or sum(len(request.body) for request in waiting) > limits.pipelined_bytes
-        )
+        limits = self._server.limits
+        return len(self._waiting) >= limits.pipelined_requests or _size_bytes(self._waiting) > limits.pipelined_bytes
 
     def _pause_or_resume_reading(self) -> None:
         """Pause reading while input is held back or the client does not read its responses."""
-        pause = bool(self._unparsed) or self._write_paused
+        pause = bool(self._unparsed) or self._output.is_paused
         if pause == self._read_paused or self._transport.is_closing():
             return
         self._read_paused = pause
@@ -228,16 +261,17 @@ class HttpConnection(asyncio.Protocol):
     def _begin_requests(self) -> None:
         """Pass requests to the handler as long as `may_begin` allows it. Send the responses that are ready at once."""
         waiting, in_progress = self._waiting, self._in_progress
-        while waiting and not self._write_paused and may_begin(waiting[0], in_progress):
+        while waiting and not self._output.is_blocked and may_begin(waiting[0], in_progress):
             request = waiting.pop(0)
             self._counters.held_body_bytes -= len(request.body)
-            if request.answer is None:  # otherwise the parser has answered
-                request.answer = self._ask_handler(request)
-            answer = request.answer
             in_progress[request.target] = request
-            if isinstance(answer, PendingResponse):
-                answer.future.add_done_callback(self._continue)
+            if request.answer is not None:  # the parser has answered
+                self._set_answer(request, request.answer)
+            elif len(request.body) >= LARGE_BYTES:
+                self._set_answer(request, Deferred(functools.partial(self._ask_handler, request), may_refuse=False))
             else:
+                self._set_answer(request, self._ask_handler(request))
+            if not isinstance(request.answer, PendingResponse):
                 self._respond_in_order()
 
     def _ask_handler(self, request: Request) -> Answer:
@@ -250,6 +284,34 @@ class HttpConnection(asyncio.Protocol):
 
     # --- from the handler to the client ---
 
+    def _set_answer(self, request: Request, answer: Answer) -> None:
+        """Give `request` its answer. If this is no response yet, arrange to continue later."""
+        request.answer = answer
+        if isinstance(answer, PendingResponse):
+            answer.future.add_done_callback(self._continue)
+        elif isinstance(answer, Deferred):
+            transfers = self._transfers
+            queue = transfers.for_reservation if answer.reserved_bytes else transfers.for_room
+            (queue if answer.may_refuse else transfers.for_processor).add(self._make_deferred)
+            if self._deferred_at is None:
+                self._deferred_at = self._clock.now
+            self._count_memory()
+
+    def _make_deferred(self) -> None:
+        """Make the deferred answer. Its request is the first one in progress, and no later one is deferred."""
+        request = next(iter(self._in_progress.values()))
+        deferred = request.answer
+        assert isinstance(deferred, Deferred), "the job leaves its queue with the answer"
+        self._reserve(self._reserved_bytes + deferred.reserved_bytes)
+        try:
+            answer = deferred.make()
+        except Exception as error:  # noqa: BLE001 # as in `_ask_handler`
+            answer = report_error(error)
+        self._set_answer(request, answer)
+        self._respond_in_order()
+        self._output.write_backlog()
+        self._advance()
+
     def _continue(self, _: FutureLike) -> None:
         """Continue after a pending response has become ready: send responses in order, and begin further requests."""
         if self._respond_in_order():
@@ -257,7 +319,7 @@ class HttpConnection(asyncio.Protocol):
 
     def _respond_in_order(self) -> bool:
         """Respond to the requests in progress, up to the first pending one. Return whether anything has changed."""
-        has_responded = False
+        has_changed = False
         while self._in_progress and self._stream is None:
             request = next(iter(self._in_progress.values()))
             answer = request.answer
@@ -265,22 +327,26 @@ class HttpConnection(asyncio.Protocol):
                 if not answer.future.done():
                     break
                 try:
-                    answer = request.answer = answer.finish(request, answer)
+                    answer = answer.finish(request, answer)
                 except Exception as error:  # noqa: BLE001 # as in `_ask_handler`
                     answer = report_error(error)
-                if isinstance(answer, PendingResponse):
-                    answer.future.add_done_callback(self._continue)
-                    return True  # `_advance` may have to end this wait
+                self._set_answer(request, answer)
+                has_changed = True
+            if isinstance(answer, (PendingResponse, Deferred)):
+                break
             assert answer is not None, "a request in progress has an answer"
             self._respond(request, answer)
-            has_responded = True
-        return has_responded
+            has_changed = True
+        return has_changed
 
     def _respond(self, request: Request, answer: Response | bytes) -> None:
         """Append a response to the unsent ones. If it is the connection's last one, end the connection."""
-        out = self._out
+        output = self._output
+        if self._deferred_at is not None:
+            self._deferred_at = None
+            self._reserve(0)
         if isinstance(answer, bytes):
-            out.append(answer)
+            output.add(answer)
         else:
             request.keep_alive = request.keep_alive and not answer.close
             if answer.stream is not None and request.http_1_0:  # without chunks, the body ends with the connection
@@ -289,9 +355,9 @@ class HttpConnection(asyncio.Protocol):
             if request.headers:
                 state += cors.response_headers(self._guard.policy, request)
             self._counters.count_response(request.method, answer.status)
-            out.append(render_head(answer, request, state=state, date_line=self._clock.date_line))
+            output.add(render_head(answer, request, state=state, date_line=self._clock.date_line))
             if answer.body and request.method != b"HEAD":
-                out.append(answer.body)
+                output.add(answer.body)
             if answer.stream is not None:
                 self._stream = answer.stream
                 answer.stream.start(self._send_stream_part)
@@ -301,40 +367,46 @@ class HttpConnection(asyncio.Protocol):
     def _complete(self, request: Request) -> None:
         """Remove a request whose whole response is among the unsent ones."""
         del self._in_progress[request.target]
-        out = self._out
         if not request.keep_alive:
             self._end()
-        elif len(out) >= _MAX_UNSENT_PARTS or len(out[-1]) >= _SEPARATE_BODY_BYTES:
+        elif self._output.collected_bytes >= LARGE_BYTES:
             self._flush()
 
     def _flush(self) -> None:
-        """Write all unsent responses."""
-        out, self._out = self._out, []
-        if len(out[-1]) < _SEPARATE_BODY_BYTES:
-            out = [b"".join(out)]
+        """Write the small responses now, and large ones as long work."""
+        output = self._output
+        output.flush()
         self._parser.phase_began_at = self._clock.now
-        if not self._transport.is_closing():
-            self._counters.sent_bytes += sum(map(len, out))
-            self._transport.writelines(out)
+        if output.has_backlog:
+            self._count_memory()
+            if not output.is_paused:
+                self._transfers.for_processor.add(self._resume)
 
     # --- streams ---
 
     def _send_stream_part(self) -> None:
-        """Send the next part of the stream as a chunk (RFC 9112 section 7.1), unless the client is behind."""
-        stream = self._stream
-        if stream is None or self._write_paused:
+        """Send the next parts of the stream as a chunk (RFC 9112 section 7.1), unless the client is behind."""
+        stream, output = self._stream, self._output
+        if stream is None or output.is_blocked:
+            return
+        if not self._budget.has_room():
+            self._transfers.for_room.add(self._send_stream_part)
             return
         try:
-            part = stream.read()
+            parts = stream.read()
         except Exception as error:  # noqa: BLE001 # as in `_ask_handler`; it is too late for an error response
             report_error(error)
-            self._close_stream()
-            self._drop_requests()
+            self._drop_everything()
             self.abort()
             return
-        if part:
+        if parts:
             is_chunked = not next(iter(self._in_progress.values())).http_1_0
-            self._out.append(b"%x\r\n%b\r\n" % (len(part), part) if is_chunked else part)
+            if is_chunked:
+                output.add(b"%x\r\n" % sum([len(part) for part in parts]))
+            for part in parts:
+                output.add(part)
+            if is_chunked:
+                output.add(b"\r\n")
             self._flush()
         if stream.is_ended:
             self._end_stream()
@@ -344,7 +416,7 @@ class HttpConnection(asyncio.Protocol):
         self._close_stream()
         request = next(iter(self._in_progress.values()))
         if not request.http_1_0:
-            self._out.append(b"0\r\n\r\n")
+            self._output.add(b"0\r\n\r\n")
         self._complete(request)
         self._advance()
 
@@ -353,13 +425,65 @@ class HttpConnection(asyncio.Protocol):
             self._stream.close()
             self._stream = None
 
+    # --- memory ---
+
+    def _count_memory(self) -> None:
+        """Tell the budget what this connection holds. The output counts its backlog itself."""
+        output, transfers = self._output, self._transfers
+        deferred = [request for request in self._in_progress.values() if isinstance(request.answer, Deferred)]
+        held_bytes = len(self._unparsed) + self._parser.held_bytes + _size_bytes(self._waiting + deferred)
+        if output.is_paused:
+            held_bytes += self._transport.get_write_buffer_size()
+        if held_bytes < _UNCOUNTED_BYTES or self._transport.is_closing():
+            held_bytes = 0
+        self._budget.transfer_bytes += held_bytes - self._held_bytes
+        self._held_bytes = held_bytes
+        self._is_holder = held_bytes > 0 or output.has_backlog
+        if self._is_holder:
+            transfers.add_holder(self, self._clock.now)
+        else:
+            transfers.remove_holder(self)
+        transfers.resume()
+
+    def _lacks_room_for_body(self) -> bool:
+        """Return whether other connections leave no room for the incomplete body."""
+        others_bytes = self._budget.transfer_bytes - self._held_bytes
+        return others_bytes >= self._budget.transfer_limit_bytes and self._parser.held_bytes >= _UNCOUNTED_BYTES
+
+    def _reserve(self, size_bytes: int) -> None:
+        if size_bytes != self._reserved_bytes:
+            self._transfers.reserve(size_bytes - self._reserved_bytes)
+            self._reserved_bytes = size_bytes
+
+    def end_transfer(self) -> None:
+        """See `Holder`. Only a client that waits for no other response can be told the reason."""
+        self._counters.overloads += 1
+        if self._parser.phase in (HEAD, BODY) and not (self._in_progress or self._waiting or self._output.is_blocked):
+            self._parser.refuse(problem("overloaded", _NO_MEMORY))
+            self._advance()
+        else:
+            self._cut()
+
+    def _refuse_deferred(self) -> None:
+        """Answer 503 if the deferred request has had no effect yet."""
+        request = next(iter(self._in_progress.values()))
+        if isinstance(request.answer, Deferred) and request.answer.may_refuse:
+            self._counters.overloads += 1
+            self._transfers.discard(self._make_deferred)
+            detail = "too many lists, large values and past reads wait; retry later, or on another replica"
+            request.answer = problem("overloaded", detail if self._budget.has_room() else _NO_MEMORY)
+            self._respond_in_order()
+            self._advance()
+
     # --- ending ---
 
     def _end_long_waits(self) -> None:
         """End the stream or the long poll in progress, and all later ones."""
         self._is_ending = True
         if self._stream is not None:
-            self._end_stream()
+            self._stream.end()
+            if self._stream.is_ended:
+                self._end_stream()
         for request in self._in_progress.values():
             answer = request.answer
             if isinstance(answer, PendingResponse) and answer.interrupt is not None:
@@ -380,24 +504,41 @@ class HttpConnection(asyncio.Protocol):
         self._waiting.clear()
         self._in_progress.clear()
         self._unparsed = b""
+        self._transfers.discard(self._make_deferred)
+        self._deferred_at = None
+        self._reserve(0)
+
+    def _drop_everything(self) -> None:
+        """Forget all input and output. Reads in progress are cancelled."""
+        for request in self._in_progress.values():
+            answer = request.answer
+            if isinstance(answer, PendingResponse) and answer.abandonable:
+                answer.future.cancel()
+        self._close_stream()
+        self._drop_requests()
+        self._output.clear()
+        self._transfers.discard(self._resume)
+        self._transfers.discard(self._send_stream_part)
+        self._count_memory()
 
     def _end(self) -> None:
         """Send the last response and the end of the stream, then drop further input until the client closes.
 
         Closing a socket with unread input would reset the connection, and the reset may overtake the response.
         """
-        if self._out:
-            self._flush()
+        self._flush()
         self._drop_requests()
-        if self._client_closed:
-            self._transport.close()
-        elif not self._transport.is_closing():
-            self._transport.write_eof()
+        self._output.end(closes=self._client_closed)
 
     def _close(self) -> None:
-        """Close an idle connection."""
+        """Close a connection without requests, after its unsent responses."""
         self._parser.close()
-        self._transport.close()
+        self._output.end(closes=True)
+
+    def _cut(self) -> None:
+        """Close the connection of a slow client, and free its memory at once, also in the kernel."""
+        reset(self._transport)
+        self._drop_everything()
 
     def abort(self) -> None:
         """Close the connection immediately, and drop unsent responses."""
@@ -412,6 +553,14 @@ class HttpConnection(asyncio.Protocol):
             self._close()
         self._end_long_waits()
 
+    def shed(self) -> None:
+        """End the connection to free its memory. It is cut if it is still open at the next call."""
+        if self._is_ending or self._is_refused:
+            self._cut()
+        else:
+            self._counters.overloads += 1
+            self.finish()
+
     def sweep(self) -> None:
         """End the connection if its client exceeded a timeout; called every `Limits.sweep_seconds`."""
         now, parser, limits = self._clock.now, self._parser, self._server.limits
@@ -419,15 +568,17 @@ class HttpConnection(asyncio.Protocol):
         if unauthenticated_seconds > limits.authentication_timeout_seconds + limits.sweep_seconds:
             self.abort()
             return
-        unread_bytes = self._transport.get_write_buffer_size()
-        if unread_bytes == 0 or unread_bytes != self._unread_bytes:
-            self._unread_bytes, self._unread_since = unread_bytes, now
+        if self._deferred_at is not None and now - self._deferred_at > limits.queue_timeout_seconds:
+            self._refuse_deferred()
+        unread_bytes, taken_bytes = self._transport.get_write_buffer_size(), self._output.taken_bytes
+        if unread_bytes == 0 or taken_bytes != self._taken_bytes:
+            self._taken_bytes, self._unread_since = taken_bytes, now
         elif now - self._unread_since > limits.stall_timeout_seconds:
             self._counters.slow_client_aborts += 1
-            self.abort()
+            self._cut()
         if unread_bytes:
             parser.phase_began_at = now  # the client's time starts after the last byte was sent
-        if unread_bytes or self._in_progress or self._waiting or self._read_paused:
+        if unread_bytes or self._in_progress or self._waiting or self._read_paused or self._output.is_blocked:
             return  # the client waits for the replica, not the replica for the client
         timeout_seconds = {
             IDLE: limits.idle_timeout_seconds,

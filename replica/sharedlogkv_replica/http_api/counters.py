@@ -52,15 +52,16 @@ class HttpCounters:
         watch_deliveries: times that events were sent to a watch.
         watches_behind: watches that ended with `HistoryGone`.
         slow_client_aborts: connections closed because the client stopped reading its responses.
+        overloads: requests that were refused and connections that were ended for lack of memory or processor time.
         held_body_bytes: size of the request bodies in memory now that no handler has got yet, complete or not.
         write_seconds: time from a complete write to its response, whatever the status.
         read_wait_seconds: time from a complete request to its response, for the reads that waited.
     """
 
     __slots__ = (
-        "_requests", "accepted_connections", "fast_gets", "held_body_bytes", "open_connections", "read_timeouts",
-        "read_wait_seconds", "read_waits", "received_bytes", "refused_connections", "sent_bytes", "shed_reads",
-        "slow_client_aborts", "watch_deliveries", "watches_behind", "write_seconds",
+        "_requests", "accepted_connections", "fast_gets", "held_body_bytes", "open_connections", "overloads",
+        "read_timeouts", "read_wait_seconds", "read_waits", "received_bytes", "refused_connections", "sent_bytes",
+        "shed_reads", "slow_client_aborts", "watch_deliveries", "watches_behind", "write_seconds",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -77,6 +78,7 @@ class HttpCounters:
         self.watch_deliveries = 0
         self.watches_behind = 0
         self.slow_client_aborts = 0
+        self.overloads = 0
         self.held_body_bytes = 0
         self.write_seconds = Histogram()
         self.read_wait_seconds = Histogram()

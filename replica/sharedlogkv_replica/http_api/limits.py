@@ -13,8 +13,7 @@ class Limits:
             listing. Larger ones get 414.
         head_bytes: size of the names and values of all header fields. Larger ones get 431.
         pipelined_requests: queued requests of one connection. At this number, reading pauses.
-        pipelined_bytes: size of the bodies of these requests. Above it, reading pauses.
-        bodies_bytes: size of the request bodies in memory, of all connections. Above it, new ones get 503 `overloaded`.
+        pipelined_bytes: size of these requests. Above it, reading pauses.
         head_timeout_seconds: time from the first byte of a request to the end of its header. After it, the response is
             408.
         body_timeout_seconds: time from the end of the header to the end of the body. After it, the response is 408.
@@ -24,6 +23,10 @@ class Limits:
             port is open. After it, the connection is cut.
         stall_timeout_seconds: time in which a client must read some bytes of its response. After it, the connection is
             cut.
+        hold_timeout_seconds: time for which a connection may hold memory while the memory budget has no room. After it,
+            an incomplete body gets 503 `overloaded`, and any other connection is cut.
+        queue_timeout_seconds: time for which a long request waits for the processor and for memory. After it, the
+            response is 503 `overloaded`.
         linger_seconds: time in which input is still read and dropped after the last response. Closing earlier could
             reset the connection, and the client would lose the response.
     """
@@ -33,12 +36,13 @@ class Limits:
     head_bytes: int = 16 * 1024
     pipelined_requests: int = 64
     pipelined_bytes: int = 2 * 1024 * 1024
-    bodies_bytes: int = 256 * 1024 * 1024
     head_timeout_seconds: float = 10.0
     body_timeout_seconds: float = 30.0
     idle_timeout_seconds: float = 120.0
     authentication_timeout_seconds: float = 10.0
     stall_timeout_seconds: float = 20.0
+    hold_timeout_seconds: float = 1.0
+    queue_timeout_seconds: float = 10.0
     linger_seconds: float = 2.0
 
     @property
@@ -50,6 +54,7 @@ class Limits:
             self.idle_timeout_seconds,
             self.authentication_timeout_seconds,
             self.stall_timeout_seconds,
+            self.queue_timeout_seconds,
             self.linger_seconds,
         )
         return min(0.5, shortest / 4)

@@ -9,7 +9,7 @@ import binascii
 import hashlib
 import itertools
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 import orjson
@@ -28,6 +28,7 @@ PARAMETERS: Final = RANGE_PARAMETERS | {"limit", "cursor", "revision"}
 DEFAULT_LIMIT: Final = 100
 MAX_LIMIT: Final = 1000
 PAGE_BYTES: Final = 1 << 20  # limit for keys and values; a page has at least one item, whatever its size
+MAX_SKIPPED_KEYS: Final = 2000  # keys that were created after the revision of the page
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,17 +111,29 @@ def filter_header(caller: Caller, key_range: KeyRange) -> bytes:
     return b"SLKV-Filter: %b\r\n" % hashlib.sha256(repr(ranges).encode()).hexdigest()[:16].encode()
 
 
-def render_page(store: Store | PastView, page: KeyPageQuery, caller: Caller, *, revision: Revision) -> bytes:
+def render_page(
+    store: Store | PastView, page: KeyPageQuery, caller: Caller, *, revision: Revision
+) -> bytes | KeyPageQuery:
     """Return one page of the store at `revision` as JSON: `revision`, `items`, and `cursor` if there may be more.
 
+    A page ends early after `MAX_SKIPPED_KEYS`. If it has no item yet, return the query with which to continue instead.
     Keys that `caller` may not read are not scanned, so they affect neither the items nor the cursor.
     """
     scans = (store.scan_visible(start, end) for start, end in allowed_ranges(caller, Action.READ, page.start, page.end))
     items: list[JsonObject] = []
-    size = 0
+    size = skipped = 0
     last = b""
     document: dict[str, object] = {"revision": revision, "items": items}
-    for key, (rev, value) in itertools.chain.from_iterable(scans):
+    for key, found in itertools.chain.from_iterable(scans):
+        if found is None:
+            skipped += 1
+            if skipped < MAX_SKIPPED_KEYS:
+                continue
+            if not items:
+                return replace(page, start=key_end(key), revision=revision)
+            document["cursor"] = encode_cursor(revision, key)
+            break
+        rev, value = found
         size += len(key) + len(value)
         if len(items) == page.limit or (items and size > PAGE_BYTES):
             document["cursor"] = encode_cursor(revision, last)

@@ -47,8 +47,12 @@ class Stream(Protocol):
         """Begin the stream. From the next turn of the loop on, call `on_ready` whenever `read` may return a part."""
         ...
 
-    def read(self) -> bytes:
-        """Return the next part; nothing if there is none at the moment."""
+    def read(self) -> list[bytes]:
+        """Return the next parts; none if there are none at the moment. A large part is sent without a copy."""
+        ...
+
+    def end(self) -> None:
+        """End the stream at the next place where its content may end. If this is now, `is_ended` becomes True."""
         ...
 
     def close(self) -> None:
@@ -120,7 +124,26 @@ class PendingResponse:
         self.began_at = time.monotonic()
 
 
-Answer: TypeAlias = Response | PendingResponse | bytes
+@final
+class Deferred:
+    """An answer that takes long to make, or much memory. The connection makes it as long work (`aio/long_work.py`).
+
+    Attributes:
+        make: returns the answer. It may raise an error, or return another deferred answer to continue later.
+        may_refuse: True if the request has had no effect yet. It then waits for room in the memory budget, and gets 503
+            if it waits for too long.
+        reserved_bytes: memory to reserve from the call of `make` until the response, for a result of the leader.
+    """
+
+    __slots__ = ("make", "may_refuse", "reserved_bytes")
+
+    def __init__(self, make: Callable[[], "Answer"], *, may_refuse: bool = True, reserved_bytes: int = 0) -> None:
+        self.make = make
+        self.may_refuse = may_refuse
+        self.reserved_bytes = reserved_bytes
+
+
+Answer: TypeAlias = Response | PendingResponse | Deferred | bytes
 """Answer to a request. Bytes are a complete response, and are sent as they are."""
 
 
@@ -133,6 +156,7 @@ class Request:
         target: the request target as sent, percent-encoded.
         headers: values of `Handler.fields` by lower-case name. Repeated fields are joined by commas.
         body: the content; empty if there is none.
+        head_bytes: size of the target and the header fields, as the parser has counted it.
         token: value of `SLKV-Token`; None if there is none.
         authorization: value of `Authorization`; None if there is none.
         session: the client's connection; None until the header is complete.
@@ -147,8 +171,8 @@ class Request:
     """
 
     __slots__ = (
-        "answer", "authorization", "body", "caller", "headers", "http_1_0", "is_counted", "is_head_complete",
-        "keep_alive", "method", "session", "target", "token",
+        "answer", "authorization", "body", "caller", "head_bytes", "headers", "http_1_0", "is_counted",
+        "is_head_complete", "keep_alive", "method", "session", "target", "token",
     )  # fmt: skip
 
     def __init__(
@@ -163,6 +187,7 @@ class Request:
         self.target = target
         self.headers: dict[bytes, bytes] = {} if headers is None else headers
         self.body = body
+        self.head_bytes = 0
         self.token = token
         self.authorization: bytes | None = None
         self.session: Session | None = None

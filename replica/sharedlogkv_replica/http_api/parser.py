@@ -85,6 +85,11 @@ class RequestParser:
         self._body_limit_bytes = 0
         self._upgrade_with_body = False
 
+    @property
+    def held_bytes(self) -> int:
+        """Approximate size of the incomplete request."""
+        return self._body_bytes + max(self._buffered_bytes, self._head_bytes + len(self._request.target))
+
     def feed(self, data: bytes) -> None:
         """Parse at most `CHUNK_BYTES` bytes, and pass on every request that is complete."""
         upgrade_end = -1
@@ -186,7 +191,7 @@ class RequestParser:
         self._body_limit_bytes = self._server.handler.body_limit_bytes
         if not self._guard.is_open:
             self._server.handler.authorize(request)
-            if request.caller is None:  # requests without credentials must not use up `Limits.bodies_bytes`
+            if request.caller is None:  # requests without credentials must not use up the memory budget
                 self._body_limit_bytes = 0
         coding, length = fields.get(b"transfer-encoding"), fields.get(b"content-length", b"0")
         if coding is not None and (coding.lower() != b"chunked" or request.http_1_0):
@@ -205,15 +210,12 @@ class RequestParser:
 
     def on_body(self, data: bytes) -> None:
         """Append a part of the body."""
-        counters = self._server.counters
         self._buffered_bytes = -CHUNK_BYTES  # the current call of `feed` does not count
         self._body.append(data)
         self._body_bytes += len(data)
-        counters.held_body_bytes += len(data)
+        self._server.counters.held_body_bytes += len(data)
         if self._body_bytes > self._body_limit_bytes:
             raise self._value_too_large()
-        if counters.held_body_bytes > self._server.limits.bodies_bytes:
-            raise RequestRefused("overloaded", "too many request bodies are being received; retry a little later")
 
     def on_message_complete(self) -> None:
         """Pass on the complete request."""
@@ -235,6 +237,7 @@ class RequestParser:
         """Append the current request to the complete ones, and prepare for the next one."""
         request, self._request = self._request, Request()
         request.keep_alive = request.keep_alive and not self._server.draining
+        request.head_bytes = self._head_bytes + len(request.target)
         self._requests.append(request)
         self.phase = IDLE if request.keep_alive else CLOSED
         self.phase_began_at = self._server.clock.now

@@ -12,11 +12,10 @@ from typing import Final
 
 from sharedlogkv_replica import legacy
 from sharedlogkv_replica.core.authorization import Action, KeyRange
-from sharedlogkv_replica.core.past_view import PastView
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.store import Versioned
 from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import WaitTimeout
@@ -38,12 +37,14 @@ from sharedlogkv_replica.http_api.items import JSON_TYPE
 from sharedlogkv_replica.http_api.messages import (
     UNESCAPED_BYTES,
     Answer,
+    Deferred,
     PendingResponse,
     Request,
     Response,
     begin_head,
     render_head,
 )
+from sharedlogkv_replica.http_api.output import LARGE_BYTES
 from sharedlogkv_replica.http_api.problems import problem, refuse_fields
 from sharedlogkv_replica.http_api.router import READ_METHODS, Endpoint, Permission, Router, Scope
 from sharedlogkv_replica.http_api.state_headers import lag_header, state_headers
@@ -56,7 +57,6 @@ from sharedlogkv_replica.replication.replica import Replica
 KEY_PATH: Final = b"/v1/kv/"
 
 _FAST_TARGET_BYTES: Final = len(KEY_PATH) + KEY_LIMIT_BYTES
-_FAST_VALUE_BYTES: Final = 32 * 1024
 _LISTING_PARAMETERS: Final = read_options.PARAMETERS | listing.PARAMETERS
 _VALUE_PARAMETERS: Final = read_options.PARAMETERS | {"format", "revision", "wait"}
 _FIELDS: Final = frozenset(
@@ -162,7 +162,7 @@ class DataHandler:
             poll = functools.partial(self._poll_value, request, key, formats, wait_seconds)
             # A replica that has not reached the client's version would report an older value as a change.
             return self._admit_read(request, parameters, poll, values.newest_known_version(request))
-        render = functools.partial(self._render_value, request, key, formats, revision)
+        render = functools.partial(self._answer_value, request, key, formats, revision)
         return self._admit_read(request, parameters, render, revision)
 
     def _route_watch(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
@@ -176,7 +176,7 @@ class DataHandler:
         parameters = parse_query(query, _LISTING_PARAMETERS)
         page = listing.parse_key_page_query(parameters)
         render = functools.partial(self._render_page, request, page, listing.parse_range(parameters))
-        return self._admit_read(request, parameters, render, page.revision)
+        return self._admit_read(request, parameters, functools.partial(self._defer, request, render), page.revision)
 
     def _route_lease_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
@@ -187,7 +187,8 @@ class DataHandler:
         }
         page = leases.parse_lease_page_query(parameters)
         self._writes.require_leader("leases")
-        return self._admit_read(request, parameters, functools.partial(self._render_lease_page, request, page))
+        render = functools.partial(self._render_lease_page, request, page)
+        return self._admit_read(request, parameters, functools.partial(self._defer, request, render))
 
     def _render_lease_page(self, request: Request, page: leases.LeasePageQuery) -> Response:
         body = leases.render_lease_page(self._replica.store.leases, page, request.require_caller())
@@ -247,19 +248,38 @@ class DataHandler:
         self._replica.require_ready()  # the map may have been dropped during the wait
         return render()
 
-    def _render_value(
-        self, request: Request, key: bytes, formats: values.Formats, revision: Revision | None
+    def _defer(self, request: Request, render: Callable[[], Answer]) -> Deferred:
+        """Return an answer that calls `render` as long work. The map is then at least as new as now."""
+        return Deferred(functools.partial(self._render_deferred, request, render))
+
+    def _render_deferred(self, request: Request, render: Callable[[], Answer]) -> Answer:
+        self.authorize(request)  # as in `_finish_read`
+        self._replica.require_ready()
+        return render()
+
+    def _answer_value(self, request: Request, key: bytes, formats: values.Formats, revision: Revision | None) -> Answer:
+        """Return the response for a key. A large value and a past revision are long work."""
+        found = self._get(key)
+        if revision is None and (found is None or len(found[1]) < LARGE_BYTES):
+            return self._render_found(request, found, formats, is_foreign=key in self._foreign)
+        return self._defer(request, functools.partial(self._render_value, request, key, formats, revision))
+
+    def _render_value(self, request: Request, key: bytes, formats: values.Formats, revision: Revision | None) -> Answer:
+        if revision is None or revision == self._replica.revision:
+            return self._render_found(request, self._get(key), formats, is_foreign=key in self._foreign)
+        store = self._replica.past_views.at(revision)
+        if store is None:
+            return self._answer_value(request, key, formats, revision)
+        found = store.get_visible(key)
+        return self._render_found(request, found, formats, is_foreign=found is not None and found[0] == FOREIGN_REV)
+
+    def _render_found(
+        self, request: Request, found: Versioned | None, formats: values.Formats, *, is_foreign: bool
     ) -> Response:
-        replica, state = self._replica, state_headers(self._replica)
-        is_present = revision is None or revision == replica.revision
-        found = self._get(key) if revision is None or is_present else self._store_at(revision).get_visible(key)
+        state = state_headers(self._replica)
         if found is None:
             return values.render_missing(is_unchanged=False, state=state)
-        is_foreign = key in self._foreign if is_present else found[0] == FOREIGN_REV
         return values.render_value(request, found, formats, is_foreign=is_foreign, state=state)
-
-    def _store_at(self, revision: Revision) -> Store | PastView:
-        return self._replica.past_views.at(revision, now=time.monotonic())
 
     def _poll_value(self, request: Request, key: bytes, formats: values.Formats, wait_seconds: float) -> Answer:
         """Return the value of a key as soon as it differs from the version that the client knows."""
@@ -270,25 +290,28 @@ class DataHandler:
         def keeps_waiting() -> bool:
             return self.guard.is_still_admitted(request) and is_unchanged()
 
-        def finish(*_: object) -> Response:
+        def finish(*_: object) -> Answer:
             self.authorize(request)  # as in `_finish_read`
             replica.require_ready()
             if self._get(key) is None:
                 return values.render_missing(is_unchanged=is_unchanged(), state=state_headers(replica))
-            return self._render_value(request, key, formats, None)
+            return self._answer_value(request, key, formats, None)
 
         replica = self._replica
         if not is_unchanged():
-            return self._render_value(request, key, formats, None)
+            return self._answer_value(request, key, formats, None)
         poll = long_poll.LongPoll(
             replica.watches, key, revision=replica.revision, wait_seconds=wait_seconds, keeps_waiting=keeps_waiting
         )
         return PendingResponse(poll.ended, finish, abandonable=True, interrupt=poll.end)
 
-    def _render_page(self, request: Request, page: listing.KeyPageQuery, whole_range: KeyRange) -> Response:
+    def _render_page(self, request: Request, page: listing.KeyPageQuery, whole_range: KeyRange) -> Answer:
         replica, caller = self._replica, request.require_caller()
         revision = replica.revision if page.revision is None else page.revision
-        body = listing.render_page(self._store_at(revision), page, caller, revision=revision)
+        store = replica.past_views.at(revision)
+        body = page if store is None else listing.render_page(store, page, caller, revision=revision)
+        if isinstance(body, listing.KeyPageQuery):
+            return self._defer(request, functools.partial(self._render_page, request, body, whole_range))
         headers = state_headers(replica) + listing.filter_header(caller, whole_range)
         return Response(200, FRESHNESS + JSON_TYPE + headers, body)
 
@@ -314,7 +337,7 @@ class DataHandler:
             not (self._follower.readiness.ready and self._allows_fast_get)
             or (self._foreign and key in self._foreign)
             or lease_of(rev)
-            or len(value) > _FAST_VALUE_BYTES
+            or len(value) >= LARGE_BYTES
             or len(target) > _FAST_TARGET_BYTES
         ):
             return None

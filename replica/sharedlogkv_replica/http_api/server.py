@@ -12,10 +12,12 @@ import socket
 
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.aio.tls_server import TlsServer
-from sharedlogkv_replica.http_api.connection import HttpConnection
+from sharedlogkv_replica.core.memory_budget import Shortage
+from sharedlogkv_replica.http_api.connection import MIN_CONNECTIONS, HttpConnection
 from sharedlogkv_replica.http_api.server_state import ServerState
 
 _SWEEP_CONNECTIONS = 500  # connections checked in one turn of the loop, about a microsecond each
+_SHED_CONNECTIONS = 32  # connections closed for each measurement of the memory; with TLS, they free about 2 MiB
 
 
 class HttpServer:
@@ -50,7 +52,11 @@ class HttpServer:
 
     def _sweep(self) -> None:
         """Advance the clock and check the timeouts of all connections. One timer serves all of them."""
-        self.state.clock.tick()
+        state = self.state
+        state.clock.tick()
+        # The coarse clock may have been late by a sweep when a transfer began.
+        hold_seconds = state.limits.hold_timeout_seconds + state.limits.sweep_seconds
+        state.transfers.end_slow_holders(began_before=state.clock.now - hold_seconds)
         self._sweep_some(list(self._connections))
 
     def _sweep_some(self, connections: list[HttpConnection]) -> None:
@@ -69,6 +75,14 @@ class HttpServer:
         if self._sweeper is not None:
             self._sweeper.cancel()
             self._sweeper = None
+
+    def follow_budget(self) -> None:
+        """Apply a new measurement in the memory budget: continue waiting requests, or close the newest connections."""
+        transfers = self.state.transfers
+        transfers.resume()
+        if transfers.budget.shortage >= Shortage.SEVERE:
+            for connection in list(self._connections)[MIN_CONNECTIONS:][-_SHED_CONNECTIONS:]:
+                connection.shed()
 
     def drain(self) -> None:
         """Close each connection after the next request that it receives. New connections are still accepted."""

@@ -54,7 +54,7 @@ class TransactionEndpoint:
         self._writes.require_leader("transactions")
         return functools.partial(self._begin, request)
 
-    def _begin(self, request: Request) -> PendingResponse:
+    def _begin(self, request: Request) -> Answer:
         transaction, has_else = parse_transaction(request)
         check_transaction(transaction)
         for condition in transaction.conditions:

@@ -8,7 +8,8 @@
 | `{"revision":9,"stalenessMs":730}` | when the watch has first caught up with the map, and then at regular intervals |
 | `{"error":{...}}` | last, if the watch can't continue |
 
-A progress line is made in the same call as the events before it, so it never overtakes an event.
+A progress line is made only after all events before it, so it never overtakes an event. A long line is sent in several
+parts (`watch_lines.py`), and is completed before the watch ends.
 """
 
 import asyncio
@@ -19,25 +20,22 @@ from typing import Final
 import orjson
 
 from sharedlogkv_replica.core.authorization import Action, allowed_ranges
-from sharedlogkv_replica.core.feeds import Changes, Feed, Ranges
+from sharedlogkv_replica.core.feeds import READ_BYTES, Changes, Ranges
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.store import Event
 from sharedlogkv_replica.core.token import Token
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, HistoryGone, ReplicaError, TokenOfAnotherLog
 from sharedlogkv_replica.http_api.counters import HttpCounters
 from sharedlogkv_replica.http_api.handler import Handler
-from sharedlogkv_replica.http_api.items import JsonObject, add_value, describe_key
+from sharedlogkv_replica.http_api.items import JsonObject
 from sharedlogkv_replica.http_api.listing import filter_header
 from sharedlogkv_replica.http_api.messages import NO_STORE, Request, Response
 from sharedlogkv_replica.http_api.problems import report_error
 from sharedlogkv_replica.http_api.state_headers import state_headers
+from sharedlogkv_replica.http_api.watch_lines import Piece, PieceCache, encode_notice, frame
 from sharedlogkv_replica.http_api.watch_options import WatchOptions
 from sharedlogkv_replica.replication.replica import Replica
 
 PATH: Final = "/v1/watch"
-
-LINE_CACHE_BYTES: Final = 4 << 20
-_LINE_OVERHEAD_BYTES: Final = 200
 
 _NO_BUFFERING: Final = NO_STORE + b"X-Accel-Buffering: no\r\n"  # nginx would hold the lines back
 _JSON_LINES_TYPE: Final = b"Content-Type: application/x-ndjson\r\n"
@@ -45,20 +43,20 @@ _EVENT_STREAM_TYPE: Final = b"Content-Type: text/event-stream\r\n"
 
 
 class WatchEndpoint:
-    """Starts watches, and keeps their latest lines, so that a line is encoded once for all watches of a range.
+    """Starts watches.
 
     Attributes:
         replica: the replica.
         handler: checks the permission of an open watch again.
         counters: counters for the metrics.
+        pieces: the encoded events that the watches share.
     """
 
     def __init__(self, replica: Replica, handler: Handler, counters: HttpCounters) -> None:
         self.replica = replica
         self.handler = handler
         self.counters = counters
-        self._lines: dict[tuple[Feed, int, Revision, bool, bool], bytes] = {}
-        self._lines_bytes = 0
+        self.pieces = PieceCache(replica.history)
 
     def respond(self, request: Request, options: WatchOptions) -> Response:
         """Return the response whose body is the watch.
@@ -89,20 +87,6 @@ class WatchEndpoint:
             return history.oldest_exact_revision if options.with_previous else history.oldest_revision
         return after
 
-    def encode(self, feed: Feed, changes: Changes, options: WatchOptions) -> bytes:
-        """Return the line of a transaction."""
-        restarts = self.replica.history.restarts
-        key = (feed, restarts, changes.first_revision, options.with_previous, options.is_event_stream)
-        line = self._lines.get(key)
-        if line is None:
-            events = [_describe_event(event, with_previous=options.with_previous) for event in changes.events]
-            line = _encode_line({"revision": changes.revision, "events": events}, options)
-            if self._lines_bytes > LINE_CACHE_BYTES:
-                self._lines, self._lines_bytes = {}, 0
-            self._lines[key] = line
-            self._lines_bytes += _LINE_OVERHEAD_BYTES + len(line)
-        return line
-
 
 class WatchStream:
     """The body of one watch. It implements `Stream`."""
@@ -119,6 +103,10 @@ class WatchStream:
         self._watch = self._watches.open(
             ranges, after=after, with_previous=options.with_previous, on_ready=lambda: None
         )
+        self._unsent: list[Changes] = []  # of the last read of the watch
+        self._next_changes = self._next_event = 0  # the place in `_unsent` up to which the client has got the events
+        self._last_piece: Piece | None = None  # the connection may still be sending it
+        self._is_ending = False
         self._is_first_line_due = self._is_progress_due = True
         self._revision_due_at = time.monotonic() + options.progress_seconds
         self._timer: asyncio.TimerHandle | None = None
@@ -128,28 +116,70 @@ class WatchStream:
         self._watch.on_ready = on_ready
         self._watches.wake(self._watch)
 
-    def read(self) -> bytes:
+    def read(self) -> list[bytes]:
         """See `Stream`."""
         endpoint, watch, options = self._endpoint, self._watch, self._options
-        first_line = self._make_first_line() if self._is_first_line_due else b""
+        parts = [self._make_first_line()] if self._is_first_line_due else []
+        self._use(None)
         try:
-            if not self._guard.is_still_admitted(self._request):
+            if not (self._next_event or self._guard.is_still_admitted(self._request)):
                 self._check_access()
-            changes = self._watches.read(watch)
+            if not self._unsent:
+                self._unsent = self._watches.read(watch)
+                endpoint.counters.watch_deliveries += bool(self._unsent)
         except ReplicaError as error:
             self.is_ended = True
             endpoint.counters.watches_behind += isinstance(error, HistoryGone)
-            return first_line + _encode_line({"error": orjson.Fragment(report_error(error).body)}, options)
-        part = first_line + b"".join([endpoint.encode(watch.feed, each, options) for each in changes])
-        endpoint.counters.watch_deliveries += bool(changes)
-        if not self._watches.is_current(watch):
-            return part or self._report_revision()
-        if self._is_progress_due:
-            part += _encode_line(self._take_progress(), options)
-        return part
+            return [*parts, encode_notice({"error": orjson.Fragment(report_error(error).body)}, options)]
+        was_inside_line = self._next_event > 0
+        self._take_events(parts)
+        self.is_ended = self._is_ending and not self._next_event
+        if self._unsent or was_inside_line:  # the next read checks what this one has skipped
+            self._watches.wake(watch)
+        elif not self._watches.is_current(watch):
+            return parts or self._report_revision()
+        elif self._is_progress_due:
+            parts.append(encode_notice(self._take_progress(), options))
+        return parts
+
+    def _take_events(self, parts: list[bytes]) -> None:
+        """Append about `READ_BYTES` of the unsent events to `parts`. A line that was begun earlier is the last one."""
+        was_inside_line, size_bytes = self._next_event > 0, 0
+        while self._unsent and size_bytes < READ_BYTES:
+            changes, start = self._unsent[self._next_changes], self._next_event
+            piece = self._endpoint.pieces.find(self._watch.feed, changes, start, self._options)
+            self._next_event += piece.event_count
+            size_bytes += len(piece.data)
+            if piece.is_framed:
+                parts.append(piece.data)
+            else:
+                before, after = frame(changes, start, self._next_event, self._options)
+                parts += (before, piece.data, after)
+                self._use(piece)
+            if self._next_event < len(changes.events):
+                continue
+            self._next_changes, self._next_event = self._next_changes + 1, 0
+            if self._next_changes == len(self._unsent):
+                self._unsent, self._next_changes = [], 0
+            if was_inside_line:
+                return
+
+    def _use(self, piece: Piece | None) -> None:
+        if self._last_piece is not None:
+            self._last_piece.users -= 1
+        if piece is not None:
+            piece.users += 1
+        self._last_piece = piece
+
+    def end(self) -> None:
+        """See `Stream`."""
+        self._is_ending = True
+        self.is_ended = not self._next_event
 
     def close(self) -> None:
         """See `Stream`."""
+        self._use(None)
+        self._unsent = []
         self._watches.close(self._watch)
         if self._timer is not None:
             self._timer.cancel()
@@ -162,18 +192,18 @@ class WatchStream:
         }
         if self._watches.is_current(self._watch) and not self._watch.has_lost_map:
             line |= self._take_progress()
-        return _encode_line(line, self._options)
+        return encode_notice(line, self._options)
 
-    def _report_revision(self) -> bytes:
+    def _report_revision(self) -> list[bytes]:
         """Return a line with only the revision, if one is due.
 
         A search of the history can take long. Without lines, a client would time out, and begin the search again.
         """
         now = time.monotonic()
         if now < self._revision_due_at:
-            return b""
+            return []
         self._revision_due_at = now + self._options.progress_seconds
-        return _encode_line({"revision": self._watch.revision}, self._options)
+        return [encode_notice({"revision": self._watch.revision}, self._options)]
 
     def _take_progress(self) -> JsonObject:
         """Return the progress line, and start the timer of the next one."""
@@ -200,24 +230,3 @@ class WatchStream:
 
 def _readable_ranges(request: Request, options: WatchOptions) -> Ranges:
     return tuple(allowed_ranges(request.require_caller(), Action.READ, *options.key_range))
-
-
-def _describe_event(event: Event, *, with_previous: bool) -> JsonObject:
-    key, rev, value, previous = event
-    document = {"type": "delete" if value is None else "put", **describe_key(key)}
-    if value is not None:
-        add_value(document, rev, value)
-    if with_previous:
-        document["previous"] = None if previous is None else add_value({}, *previous)
-    return document
-
-
-def _encode_line(line: JsonObject, options: WatchOptions) -> bytes:
-    """Return a JSON line, or a server-sent event (the HTML Standard, section 9.2)."""
-    text = orjson.dumps(line)
-    if not options.is_event_stream:
-        return text + b"\n"
-    if "error" in line:
-        return b"event: problem\ndata: %b\n\n" % text
-    kind = b"" if "events" in line else b"event: progress\n"
-    return b"%bid: %b\ndata: %b\n\n" % (kind, orjson.dumps(line["revision"]), text)

@@ -9,11 +9,13 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.core.authorization import Action, is_allowed
+from sharedlogkv_replica.core.batch_planner import READ_LIMIT_BYTES
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
 from sharedlogkv_replica.core.revisions import revision_of
 from sharedlogkv_replica.core.transactions import (
     Condition,
     Delete,
+    DescribeLease,
     Get,
     Operation,
     Put,
@@ -27,7 +29,8 @@ from sharedlogkv_replica.errors import ReplicaError, StoreFull
 from sharedlogkv_replica.http_api import lease_options, preconditions
 from sharedlogkv_replica.http_api.clock import CoarseClock
 from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.messages import PendingResponse, Request, Response
+from sharedlogkv_replica.http_api.messages import Answer, Deferred, PendingResponse, Request, Response
+from sharedlogkv_replica.http_api.output import LARGE_BYTES
 from sharedlogkv_replica.http_api.problems import RequestRefused, problem, refuse_fields
 from sharedlogkv_replica.http_api.state_headers import etag_header, lag_header, later, lease_header, token_header
 from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, parse_query
@@ -68,10 +71,11 @@ class Writes:
 
     def send(
         self, request: Request, transaction: Transaction, finish: Callable[[Request, PendingResponse], Response]
-    ) -> PendingResponse:
+    ) -> Answer:
         """Carry out `transaction` for the caller of `request`. `finish` makes the response with `take_result`.
 
-        A read-only transaction gets no request id, so each repetition reads again.
+        A read-only transaction gets no request id, so each repetition reads again. A transaction whose result may be
+        large waits for room in the memory budget, and its response is long work.
         """
         caller, request_id = request.require_caller(), None
         idempotency_key = preconditions.parse_idempotency_key(request.headers)
@@ -81,7 +85,32 @@ class Writes:
         transaction = Transaction(
             transaction.then, transaction.conditions, transaction.otherwise, request_id, caller.name, is_admin
         )
-        return PendingResponse(self._replica.write(transaction), finish, abandonable=False)
+        result_bytes = self._estimate_result_bytes(transaction)
+        if result_bytes < LARGE_BYTES:
+            return PendingResponse(self._replica.write(transaction), finish, abandonable=False)
+        return Deferred(
+            functools.partial(self._send_deferred, request, transaction, finish), reserved_bytes=result_bytes
+        )
+
+    def _estimate_result_bytes(self, transaction: Transaction) -> int:
+        """Return the size that the result may have, judged by the values in this replica's map."""
+        size_bytes = 0
+        for operation in transaction.then + transaction.otherwise:
+            if isinstance(operation, DescribeLease) or (isinstance(operation, Get) and operation.is_prefix):
+                return READ_LIMIT_BYTES
+            if isinstance(operation, Get) and not operation.keys_only:
+                found = self._replica.store.get(operation.key)
+                size_bytes += 0 if found is None else len(found[1])
+        return min(size_bytes, READ_LIMIT_BYTES)
+
+    def _send_deferred(
+        self, request: Request, transaction: Transaction, finish: Callable[[Request, PendingResponse], Response]
+    ) -> PendingResponse:
+        def defer_finish(_: Request, pending: PendingResponse) -> Deferred:
+            return Deferred(functools.partial(finish, request, pending), may_refuse=False)
+
+        self._replica.require_ready()
+        return PendingResponse(self._replica.write(transaction), defer_finish, abandonable=False)
 
     def take_result(self, request: Request, pending: PendingResponse) -> TransactionResult:
         """Return the result of a write that is done.
@@ -112,7 +141,7 @@ class Writes:
 
     # --- PUT and DELETE of a key ---
 
-    def route(self, request: Request, query: bytes, key: bytes) -> Callable[[], PendingResponse]:
+    def route(self, request: Request, query: bytes, key: bytes) -> Callable[[], Answer]:
         """Return the function that starts the write, after all checks that need no body.
 
         Raises:
@@ -128,7 +157,7 @@ class Writes:
             raise RequestRefused("read-only", "this replica serves a log that others write; write there")
         return begin
 
-    def _parse_options(self, request: Request, query: bytes, key: bytes) -> Callable[[], PendingResponse]:
+    def _parse_options(self, request: Request, query: bytes, key: bytes) -> Callable[[], Answer]:
         """Check the query and the header fields, and return the function that starts the write."""
         parameters = parse_query(query, lease_options.PARAMETERS if request.method == b"PUT" else NO_PARAMETERS)
         mode = self._replica.write_mode
@@ -151,7 +180,7 @@ class Writes:
 
     def _begin(
         self, request: Request, key: bytes, condition: Condition | None, lease_id: LeaseId, ttl_seconds: int
-    ) -> PendingResponse:
+    ) -> Answer:
         operation: Operation = (
             Put(key, request.body, lease_id, ttl_seconds) if request.method == b"PUT" else Delete(key)
         )

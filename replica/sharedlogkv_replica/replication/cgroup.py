@@ -56,6 +56,29 @@ def read_used_memory_bytes() -> int:
     return (int(resident) - int(shared)) * os.sysconf("SC_PAGE_SIZE")
 
 
+class SocketMemory:
+    """The kernel's buffers of the sockets in this control group. Only version 2 counts them against the limit.
+
+    Args:
+        root: directory that contains `proc` and `sys`.
+    """
+
+    def __init__(self, root: Path = Path("/")) -> None:
+        self._statistics: Path | None = None
+        for directory in _find_directories(root, "memory"):
+            with contextlib.suppress(OSError):
+                if (directory / "memory.max").read_text().strip() != "max":
+                    self._statistics = directory / "memory.stat"
+                    break
+
+    def read_bytes(self) -> int:
+        """Return the size of the buffers; 0 if they count against no limit."""
+        if self._statistics is not None:
+            with contextlib.suppress(OSError, ValueError):
+                return int(self._statistics.read_text().partition("\nsock ")[2].partition("\n")[0])
+        return 0
+
+
 def _find_directories(root: Path, controller: str) -> Iterator[Path]:
     """Yield the directories that may contain the limit of `controller`.
 

@@ -1,8 +1,8 @@
 """The open watches of a replica. Tells each one when it has something to read (`core/feeds.py`).
 
-Watches are served in *rounds*. A round calls every watch that has something to read, in slices, so that requests run in
-between. After a long round there is a pause of the same length. So watches take at most about half of the processor:
-under load, each one gets several transactions at once.
+Watches are served in *rounds*. A round calls every watch that has something to read, as long work (`aio/long_work.py`).
+After a long round there is a pause of the same length. So watches take at most about half of the processor: under load,
+each one gets several transactions at once.
 """
 
 import asyncio
@@ -10,14 +10,13 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
 from sharedlogkv_replica.core.feeds import Changes, Feed, Feeds, Ranges
 from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Event
 from sharedlogkv_replica.errors import NotReady
 
-SLICE_SECONDS: Final = 0.002
-"""Time after which a round lets other work run."""
 MIN_PAUSE_SECONDS: Final = 0.001
 """A shorter round is not followed by a pause."""
 
@@ -54,6 +53,7 @@ class Watches:
         self._woken: dict[Watch, None] = {}
         self._round: list[Watch] = []  # the watches that the current round has not called yet, the next one last
         self._round_seconds = 0.0
+        self._work = WorkQueue()
         self._is_scheduled = False  # a round is scheduled, runs, or pauses
 
     def __len__(self) -> int:
@@ -143,7 +143,7 @@ class Watches:
     def _schedule(self) -> None:
         if not self._is_scheduled:
             self._is_scheduled = True
-            asyncio.get_running_loop().call_soon(self._begin_round)
+            self._work.add(self._begin_round)
 
     def _begin_round(self) -> None:
         for feed in self._changed_feeds:
@@ -161,10 +161,11 @@ class Watches:
             if self._is_open(watch):
                 watch.on_ready()
         self._round_seconds += time.perf_counter() - began
-        loop = asyncio.get_running_loop()
         if self._round:
-            loop.call_soon(self._continue_round)
-        elif self._round_seconds < MIN_PAUSE_SECONDS:
-            loop.call_soon(self._begin_round)
+            self._work.add(self._continue_round)
         else:
-            loop.call_later(self._round_seconds, self._begin_round)
+            self._is_scheduled = self._round_seconds >= MIN_PAUSE_SECONDS
+            if self._is_scheduled:
+                asyncio.get_running_loop().call_later(self._round_seconds, self._work.add, self._begin_round)
+            elif self._woken or self._changed_feeds:
+                self._schedule()

@@ -39,6 +39,7 @@ def test_the_limits_are_those_of_the_server() -> None:
         f"| time between two requests | {limits.idle_timeout_seconds:g} s |",
         f"| time in which the client reads nothing of an answer | {limits.stall_timeout_seconds:g} s |",
         f"| open connections of a replica | {limits.connections:,} (`--max-connections`) |",
-        f"| request bodies that a replica receives at the same time | {limits.bodies_bytes >> 20} MiB |",
+        f"| time that a list, a past read or a large value waits for its turn | {limits.queue_timeout_seconds:g} s |",
+        f"| time for which a client may hold memory that others wait for | {limits.hold_timeout_seconds:g} s |",
     ):
         assert row in page

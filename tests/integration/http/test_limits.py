@@ -108,16 +108,16 @@ async def test_the_refusal_of_a_large_value_reaches_a_client_that_goes_on_sendin
 
 
 async def test_bodies_of_all_clients_together_are_bounded() -> None:
-    async with serving(limits=Limits(bodies_bytes=1000)) as service:
-        head = b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 900\r\n\r\n"
+    async with serving(transfer_bytes=5000, limits=Limits(hold_timeout_seconds=60)) as service:
+        head = b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 9000\r\n\r\n"
         first, second = await service.connect(), await service.connect()
-        await first.send(head + b"x" * 600)
-        await eventually(lambda: service.counters.held_body_bytes == 600)
-        await second.send(head + b"x" * 600)
+        await first.send(head + b"x" * 6000)
+        await eventually(lambda: service.counters.held_body_bytes == 6000)
+        await second.send(head + b"x" * 6000)
         reply = await second.reply()
         assert (reply.problem, reply.header("retry-after")) == ("overloaded", "1")
-        await eventually(lambda: service.counters.held_body_bytes == 600)
-        await first.send(b"x" * 300)
+        await eventually(lambda: service.counters.held_body_bytes == 6000)
+        await first.send(b"x" * 3000)
         assert (await first.reply()).status == 204
         assert service.counters.held_body_bytes == 0
 
@@ -258,7 +258,7 @@ async def test_responses_are_not_made_faster_than_the_client_reads_them() -> Non
         await service.put("large", b"x" * (1 << 20))
         client, other = await service.connect(read_limit_bytes=1 << 10), await service.connect()
         client.writer.write(request("GET", "/v1/kv/large") * 200)
-        await eventually(lambda: service.counters.sent_bytes > 1 << 20)
+        await eventually(lambda: service.counters.sent_bytes > 1 << 16)
         for _ in range(50):
             assert (await other.ask("GET", "/v1/kv/missing")).status == 404
         assert service.counters.sent_bytes < 30 << 20  # what the kernel's buffers took, and no more

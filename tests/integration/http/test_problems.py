@@ -61,9 +61,9 @@ async def shedding(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
 async def crowded(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
     """Another client has sent half a body."""
     await (await service.connect()).send(
-        b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 900\r\n\r\n" + b"x" * 600
+        b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 9000\r\n\r\n" + b"x" * 6000
     )
-    await eventually(lambda: service.counters.held_body_bytes == 600)
+    await eventually(lambda: service.counters.held_body_bytes == 6000)
 
 
 async def full(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -154,7 +154,13 @@ CASES: Final = [
     Case("outcome-unknown", "DELETE", settings={"write_timeout_seconds": 0.2}, breaks=failing(Fault.REQUEST_LOST)),
     Case("overloaded", breaks=shedding),
     Case("overloaded", target="/v1/kv", breaks=shedding),
-    Case("overloaded", "PUT", body=b"x" * 600, settings={"limits": Limits(bodies_bytes=1000)}, breaks=crowded),
+    Case(
+        "overloaded",
+        "PUT",
+        body=b"x" * 60_000,
+        settings={"transfer_bytes": 5000, "limits": Limits(hold_timeout_seconds=60)},
+        breaks=crowded,
+    ),
     Case("precondition-failed", "PUT", body=b"1", headers={"If-None-Match": "*"}, mode=LEADER),
     Case("precondition-failed", "DELETE", "/v1/kv/missing", headers={"If-Match": "*"}, mode=LEADER),
     Case("precondition-failed", "POST", "/v1/txn", body=b'{"if":[{"key":"a","exists":false}]}', mode=LEADER),

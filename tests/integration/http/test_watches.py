@@ -6,7 +6,8 @@ import socket
 import orjson
 import pytest
 
-from sharedlogkv_replica.core.feeds import READ_EVENTS
+from sharedlogkv_replica.core.feeds import SEARCH_NEW_BLOCKS
+from sharedlogkv_replica.core.history_index import BLOCK_EVENTS
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.limits import Limits
@@ -118,7 +119,7 @@ async def test_watches_that_begin_during_writes_miss_nothing(leader: Service, cl
 async def test_a_watch_reports_its_revision_while_it_searches_the_history(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharedlogkv_replica.http_api.watch_options.DEFAULT_PROGRESS_SECONDS", 1e-9)
     async with serving(write_mode=WriteMode.READ_ONLY) as service:
-        service.broker.append([Entry(b"other", b"")] * 2 * READ_EVENTS)
+        service.broker.append([Entry(b"other", b"")] * 2 * SEARCH_NEW_BLOCKS * BLOCK_EVENTS)
         await service.put("a", b"1")
         watch = await open_watch(await service.connect(), "key=a&from=0")
         line = await watch.line() or {}
@@ -318,3 +319,36 @@ async def test_a_new_replica_does_not_pass_off_a_compacted_log_as_history() -> N
         await eventually(lambda: service.replica.readiness.ready)
         for target in ("/v1/watch?from=1", "/v1/watch?from=2&previous=true", "/v1/kv/b?revision=2"):
             assert (await service.ask("GET", target)).problem == "history-gone", target
+
+
+@pytest.mark.parametrize("accept", ["*/*", SSE])
+async def test_a_long_line_has_all_its_small_and_large_events_in_order(accept: str) -> None:
+    values = ["s" * 9000, "L" * 100_000, *["s" * 9000] * 20, "L" * 40_000, "L" * 40_000]
+    async with serving(write_mode=WriteMode.LEADER) as service:
+        client = await service.connect()
+        await client.send(request("GET", "/v1/watch?progress=60s", accept=accept))
+        watch, separator = WatchStream(client, await client.reply()), b"\n\n" if accept == SSE else b"\n"
+        await watch.read_until(separator)
+        puts = [{"put": f"k{number:02}", "value": value} for number, value in enumerate(values)]
+        revision = (await (await service.connect()).transact({"then": puts})).revision
+        while b'"events"' not in (text := await watch.read_until(separator)):
+            pass
+        assert text.startswith(b"id: %d\ndata: {" % revision if accept == SSE else b"{")
+        line = orjson.loads(text[text.index(b"{") :])
+        assert changes_of([line]) == [(revision, put["put"], put["value"]) for put in puts]
+
+
+async def test_watches_of_different_ranges_share_a_large_event_and_complete_its_line_before_a_stop() -> None:
+    value = "x" * 900_000
+    async with serving(write_mode=WriteMode.LEADER) as service:
+        clients = [await service.connect(read_limit_bytes=1 << 10) for _ in range(10)]
+        watches = [await open_watch(client, f"end=z{number}") for number, client in enumerate(clients)]
+        await (await service.connect()).transact({"then": [{"put": "a", "value": value}, {"put": "b", "value": ""}]})
+        await eventually(lambda: service.counters.watch_deliveries == len(watches))
+        assert len(value) < service.server.state.transfers.budget.transfer_bytes < 2 * len(value)
+        stop = asyncio.create_task(service.server.stop(timeout_seconds=60))
+        for watch in watches:
+            lines, error = await watch.rest()
+            assert ([change[1:] for change in changes_of(lines)], error) == ([("a", value), ("b", "")], None)
+            await watch.client.close()
+        await stop

@@ -17,6 +17,7 @@ import uvloop
 
 from sharedlogkv_replica.core.access_policy import AccessPolicy
 from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
+from sharedlogkv_replica.core.memory_budget import MAX_TRANSFER_BYTES, MemoryBudget
 from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
@@ -28,6 +29,7 @@ from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.http_api.server import HttpServer
 from sharedlogkv_replica.http_api.server_state import ServerState
+from sharedlogkv_replica.http_api.transfers import Transfers
 from sharedlogkv_replica.replication.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import Replica
@@ -268,6 +270,7 @@ async def serving(
     policy: AccessPolicy | None = None,
     ready: bool = True,
     tls: TlsPort | None = None,
+    transfer_bytes: int = MAX_TRANSFER_BYTES,
 ) -> AsyncIterator[Service]:
     """A service on free ports of loopback.
 
@@ -285,6 +288,7 @@ async def serving(
         policy: content of the access file; None if there is no such file.
         ready: the log can be reached, and the replica is ready; False: neither.
         tls: encrypts both ports.
+        transfer_bytes: limit of the transfers of the data port.
     """
     broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
     if not ready:
@@ -305,7 +309,8 @@ async def serving(
     clock, counters = CoarseClock(), HttpCounters()
     read_defaults = ReadOptions(read_timeout_seconds, default_level, default_max_lag_ms)
     data = DataHandler(replica, counters=counters, guard=open_guard(clock), read_defaults=read_defaults)
-    server = HttpServer(ServerState(handler or data, limits or Limits(), clock, counters))
+    transfers = Transfers(MemoryBudget(max_transfer_bytes=transfer_bytes))
+    server = HttpServer(ServerState(handler or data, limits or Limits(), clock, counters, transfers=transfers))
     metrics = b"# TYPE slkv_replica_up gauge\nslkv_replica_up 1.0\n"
     admin_handler = AdminHandler(replica, metrics=lambda: metrics, guard=open_guard())
     admin = HttpServer(ServerState(admin_handler, Limits(), admin_handler.guard.clock, HttpCounters()))

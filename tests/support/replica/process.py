@@ -6,7 +6,7 @@ import subprocess
 import threading
 import urllib.error
 import urllib.request
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from types import MappingProxyType
@@ -40,11 +40,14 @@ class Running:
 
 @contextmanager
 def running(
-    *options: str, log: str = "memory:", variables: Mapping[str, str] = MappingProxyType({})
+    *options: str,
+    log: str = "memory:",
+    variables: Mapping[str, str] = MappingProxyType({}),
+    launcher: Sequence[str] = (),
 ) -> Iterator[Running]:
-    """Start a replica, yield it after its replay, and kill it."""
+    """Start a replica, yield it after its replay, and kill it. `launcher` has words to put before its command."""
     ports = ("--host", "127.0.0.1", "--http-port", "0", "--admin-port", "0")
-    command = ["setpriv", "--pdeathsig", "KILL", *replica_program(), "--log", log, *ports, *options]
+    command = ["setpriv", "--pdeathsig", "KILL", *launcher, *replica_program(), "--log", log, *ports, *options]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, env={**ENVIRONMENT, **variables}) as process:
         assert process.stdout is not None
         lines: list[dict[str, object]] = []

@@ -8,7 +8,7 @@ from sharedlogkv_replica.http_api.clock import CoarseClock
 from sharedlogkv_replica.http_api.connection import HttpConnection
 from sharedlogkv_replica.http_api.counters import HttpCounters
 from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.messages import Answer, PendingResponse, Request, Response
+from sharedlogkv_replica.http_api.messages import Answer, Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.http_api.problems import problem
 from sharedlogkv_replica.http_api.server import HttpServer
 from sharedlogkv_replica.http_api.server_state import ServerState
@@ -42,13 +42,17 @@ class ScriptedStream:
         """See `Stream`."""
         self._on_ready = on_ready
 
-    def read(self) -> bytes:
+    def read(self) -> list[bytes]:
         """See `Stream`."""
         self.reads += 1
         part, self.is_ended = self._parts.pop(0) if self._parts else (b"", False)
         if isinstance(part, Exception):
             raise part
-        return part
+        return [part] if part else []
+
+    def end(self) -> None:
+        """See `Stream`."""
+        self.is_ended = True
 
     def close(self) -> None:
         """See `Stream`."""
@@ -66,6 +70,8 @@ class ScriptedHandler:
     | `/stream` | a streamed body from a new stream in `streams` |
     | `/poll` | as `/later`, or with the body `interrupted` when the connection is about to end |
     | `/large` | a mebibyte |
+    | `/page` | a new mebibyte, deferred |
+    | `/result` | as `/later`, deferred, with a reservation of a mebibyte |
     | `/bug`, `/fast-bug` | the handler fails |
 
     Attributes:
@@ -119,6 +125,12 @@ class ScriptedHandler:
                 return PendingResponse(future, _respond_later, abandonable=True, interrupt=interrupt)
             case b"/large":
                 return Response(200, b"", b"x" * (1 << 20))
+            case b"/page":
+                return Deferred(lambda: Response(200, b"", bytes(1 << 20)))
+            case b"/result":
+                return Deferred(
+                    lambda: PendingResponse(self._wait(), _respond_later, abandonable=False), reserved_bytes=1 << 20
+                )
             case b"/bug":
                 raise ZeroDivisionError
             case b"/refused":

@@ -10,6 +10,7 @@ class RecordingTransport(asyncio.Transport):
         written: every write, in order.
         ended: the protocol has said that nothing follows.
         closed: closed or aborted.
+        is_stalled: the client reads nothing, so that writes fill the buffer.
     """
 
     def __init__(self, protocol: asyncio.Protocol) -> None:
@@ -17,6 +18,8 @@ class RecordingTransport(asyncio.Transport):
         self._protocol = protocol
         self.written: list[bytes] = []
         self._reading = True
+        self._high_bytes = None
+        self.is_stalled = False
         self.ended = False
         self.closed = False
         self.buffered_bytes = 0
@@ -34,7 +37,7 @@ class RecordingTransport(asyncio.Transport):
 
     def release(self) -> None:
         """The client takes everything again."""
-        self.buffered_bytes = 0
+        self.buffered_bytes, self.is_stalled = 0, False
         self._protocol.resume_writing()
 
     def write(self, data: bytes | bytearray | memoryview) -> None:
@@ -43,6 +46,10 @@ class RecordingTransport(asyncio.Transport):
         assert not self.ended
         assert data
         self.written.append(bytes(data))
+        if self.is_stalled:
+            self.buffered_bytes += len(data)
+            if self.buffered_bytes - len(data) <= self._high_bytes < self.buffered_bytes:
+                self._protocol.pause_writing()
 
     def write_eof(self) -> None:
         """Records the end of all writes."""
@@ -75,6 +82,10 @@ class RecordingTransport(asyncio.Transport):
         """Records that input is wanted again."""
         assert not self._reading
         self._reading = True
+
+    def set_write_buffer_limits(self, high: int | None = None, low: int | None = None) -> None:
+        """Records the size above which the buffer is full."""
+        self._high_bytes = high
 
     def get_write_buffer_size(self) -> int:
         """What the client has not taken."""

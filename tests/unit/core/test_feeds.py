@@ -4,8 +4,9 @@ import itertools
 
 import pytest
 
-from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, READ_EVENTS, Changes, Feed, Feeds, Ranges
+from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, SEARCH_NEW_BLOCKS, Changes, Feed, Feeds, Ranges
 from sharedlogkv_replica.core.history import History, MergedRevisions
+from sharedlogkv_replica.core.history_index import BLOCK_EVENTS
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import HistoryGone, Overloaded
 from tests.unit.core.recorded_store import RecordedStore
@@ -17,6 +18,10 @@ def read(made: RecordedStore, feed: Feed, after: int) -> tuple[dict[int, list[by
     """Return the changed keys by revision, and the revision that one read reaches."""
     found, reached = made.feeds.read(feed, Revision(after), with_previous=False)
     return {changes.revision: [event[0] for event in changes.events] for changes in found}, reached
+
+
+def contains(ranges: Ranges, key: bytes) -> bool:
+    return any(start <= key and (end is None or key < end) for start, end in ranges)
 
 
 def test_the_feed_and_the_history_give_the_same_events_of_a_range() -> None:
@@ -71,7 +76,7 @@ def test_a_watch_behind_a_full_feed_continues_from_the_history() -> None:
     assert read(made, feed, 0) == ({revision + 1: [b"a"] for revision in range(count)}, count)
 
 
-@pytest.mark.parametrize(("keys", "value_bytes"), [(READ_EVENTS + 1, 0), (2, READ_BYTES)], ids=["events", "bytes"])
+@pytest.mark.parametrize(("keys", "value_bytes"), [(3 * BLOCK_EVENTS, 0), (2, READ_BYTES)], ids=["events", "bytes"])
 def test_a_read_that_exceeds_a_limit_ends_after_a_whole_transaction(keys: int, value_bytes: int) -> None:
     made = RecordedStore()
     changes = {b"a%d" % number: bytes(value_bytes) for number in range(keys)}
@@ -105,7 +110,8 @@ def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_c
             assert index.open(ranges) is opened[ranges]
             index.close(opened.pop(ranges))
             for key in (b"0", b"a", b"b", b"c", b"d", b"e"):
-                assert index.add([(key, b"1", b"", None)]) == {feed for feed in opened.values() if feed.contains(key)}
+                expected = {feed for feed in opened.values() if contains(feed.ranges, key)}
+                assert index.add([(key, b"1", b"", None)]) == expected
         assert (index._bounds, index._index_entries) == ([b""], 0)
 
 
@@ -122,3 +128,28 @@ def test_a_closed_feed_keeps_no_values_in_memory() -> None:
     index.add([(b"a", b"1", b"value", None)])
     index.close(feed)
     assert feed.events == []
+
+
+def test_watches_of_different_ranges_share_their_search_of_the_history() -> None:
+    made, revisions = RecordedStore(), 3 * SEARCH_NEW_BLOCKS
+    for revision in range(revisions):
+        made.commit({b"busy/%d/%d" % (revision, number): b"" for number in range(BLOCK_EVENTS)})
+    made.commit({b"a": b""})
+    first, steps, after = made.feeds.open(((b"quiet", None),)), 0, 0
+    while after <= revisions:
+        found, after = read(made, first, after)
+        steps += 1
+        assert found == {}
+    assert steps > 2
+    assert read(made, made.feeds.open(A_KEYS), 0) == ({revisions + 1: [b"a"]}, revisions + 1)
+
+
+def test_a_large_transaction_is_not_copied_for_each_feed_or_watch() -> None:
+    made = RecordedStore()
+    feed = made.feeds.open(A_KEYS)
+    changes = {b"a%d" % number: b"" for number in range(2 * FEED_EVENTS + 1)}
+    made.commit(changes)
+    assert feed.events == []
+    assert read(made, feed, 0) == ({1: list(changes)}, 1)
+    first, second = (made.feeds.read(feed, Revision(0), with_previous=False)[0] for _ in range(2))
+    assert first is second

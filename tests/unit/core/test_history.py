@@ -3,18 +3,17 @@
 import pytest
 
 from sharedlogkv_replica.core.history import EVENT_OVERHEAD_BYTES, MergedRevisions, revision_of_event
-from sharedlogkv_replica.core.past_view import MAX_VIEWS, PastViews
+from sharedlogkv_replica.core.past_view import MAX_VIEWS, STEP_EVENTS, PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.store import Event
-from sharedlogkv_replica.errors import HistoryGone, Overloaded
+from sharedlogkv_replica.errors import HistoryGone
 from tests.unit.core.recorded_store import RecordedStore
 
 
 def content_at(views: PastViews, revision: int, start: bytes = b"", end: bytes | None = None) -> list[bytes]:
     """Return `key=value` for each key of a range, in the order of the scan."""
-    return [
-        b"%b=%b" % (key, value) for key, (_, value) in views.at(Revision(revision), now=0.0).scan_visible(start, end)
-    ]
+    scan = views.at(Revision(revision)).scan_visible(start, end)
+    return [b"%b=%b" % (key, found[1]) for key, found in scan if found is not None]
 
 
 def test_a_full_history_drops_whole_transactions() -> None:
@@ -69,7 +68,7 @@ def test_a_past_view_undoes_writes_creations_and_deletions() -> None:
     assert content_at(views, 2) == [b"a=2", b"b=2", b"d=1"]
     assert content_at(views, 2, b"b", b"d") == [b"b=2"]
     assert content_at(views, 2, b"a", b"b") == [b"a=2"]
-    assert views.at(Revision(1), now=0.0).get_visible(b"a") == (b"1", b"1")
+    assert views.at(Revision(1)).get_visible(b"a") == (b"1", b"1")
 
 
 def test_a_cached_view_stays_the_same_while_the_map_changes() -> None:
@@ -86,11 +85,11 @@ def test_the_cache_drops_the_least_recently_used_view() -> None:
     views = PastViews(made.store, made.history)
     for _ in range(MAX_VIEWS + 1):
         made.commit({b"k": b""})
-    first, second, *_ = [views.at(Revision(revision), now=0.0) for revision in range(MAX_VIEWS)]
-    views.at(Revision(0), now=0.0)
-    views.at(Revision(MAX_VIEWS), now=0.0)
-    assert views.at(Revision(0), now=0.0) is first
-    assert views.at(Revision(1), now=0.0) is not second
+    first, second, *_ = [views.at(Revision(revision)) for revision in range(MAX_VIEWS)]
+    views.at(Revision(0))
+    views.at(Revision(MAX_VIEWS))
+    assert views.at(Revision(0)) is first
+    assert views.at(Revision(1)) is not second
 
 
 def test_no_state_is_known_before_the_history_or_inside_a_step_that_may_lack_records() -> None:
@@ -103,7 +102,7 @@ def test_no_state_is_known_before_the_history_or_inside_a_step_that_may_lack_rec
     assert [content_at(views, revision) for revision in (1, 2, 4)] == [[b"k=1"], [b"k=2"], [b"k=4"]]
     for revision in (0, 3):
         with pytest.raises(HistoryGone):
-            views.at(Revision(revision), now=0.0)
+            views.at(Revision(revision))
 
 
 def write_foreign(made: RecordedStore, key: bytes, value: bytes | None) -> None:
@@ -139,15 +138,20 @@ def test_watches_skip_a_foreign_record_also_as_the_previous_value_of_its_rewrite
     ]
 
 
-def test_reads_far_in_the_past_are_refused_above_their_rate(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("sharedlogkv_replica.core.past_view.UNDO_EVENTS_PER_SECOND", 1000)
+def test_views_far_in_the_past_are_built_in_steps_and_one_after_the_other() -> None:
     made = RecordedStore()
-    views = PastViews(made.store, made.history)
-    for _ in range(2000):
-        made.commit({b"k": b""})
-    views.at(Revision(0), now=10.0)
-    with pytest.raises(Overloaded):
-        views.at(Revision(1), now=10.5)
-    views.at(Revision(0), now=10.5)  # the next page of the same list
-    views.at(Revision(1990), now=10.5)
-    views.at(Revision(1), now=11.5)
+    made.commit({b"a": b"1"})
+    made.commit({b"a": b"2"})
+    for _ in range(4):
+        made.commit({b"k%d" % number: b"" for number in range(STEP_EVENTS)})
+    made.commit({b"a": None})
+    made.history.limit_bytes = 1  # the cache has room for one view
+    views, finished, steps = PastViews(made.store, made.history), {}, 0
+    while len(finished) < 2:
+        steps += 1
+        assert steps < 20
+        for revision in {1, 2} - finished.keys():
+            if (view := views.at(Revision(revision))) is not None:
+                finished[revision] = view.get_visible(b"a")[1]
+    assert steps > 4
+    assert finished == {1: b"1", 2: b"2"}

@@ -141,3 +141,13 @@ def test_the_window_has_room_for_16_000_requests_a_second() -> None:
             assert not window.is_full, f"after {second} s"
             add(window, str(revision), revision, log_minutes=second / 60, now=second)
         window.forget_expired(second * 1000, now=second)
+
+
+def test_the_memory_of_forgotten_requests_is_freed_without_further_requests() -> None:
+    window = IdempotencyWindow()
+    window.window_ms = 10 * MINUTE_MS
+    for revision in range(1, 100):
+        add(window, str(revision), revision, log_minutes=0, now=0)
+    for _ in range(64):
+        window.forget_expired(11 * MINUTE_MS, now=660)
+    assert not any(window._buckets)

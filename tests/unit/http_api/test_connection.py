@@ -6,6 +6,8 @@ import pytest
 
 from sharedlogkv_replica.http_api.clock import CoarseClock
 from sharedlogkv_replica.http_api.limits import Limits
+from sharedlogkv_replica.http_api.output import LARGE_BYTES
+from tests.support.eventually import eventually
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import FAST, LARGE, LATER, NOW, bodies, connect, turn
 
@@ -21,17 +23,20 @@ async def test_all_responses_to_one_read_leave_in_one_write() -> None:
     assert bodies(transport.output) == [b"now", b"fast"] * 2
 
 
-async def test_the_number_of_responses_in_one_write_is_limited() -> None:
+async def test_the_size_of_one_write_is_limited() -> None:
     _, connection, transport = connect()
-    connection.data_received(FAST * 200)
-    assert max(len(bodies(data)) for data in transport.written) <= 64
-    assert len(bodies(transport.output)) == 200
+    connection.data_received(NOW * 400)
+    assert len(transport.written) > 1
+    await eventually(lambda: len(bodies(transport.output)) == 400)
+    assert max(map(len, transport.written)) < LARGE_BYTES + 1000
 
 
 async def test_a_large_body_leaves_before_the_next_response_is_made() -> None:
-    _, connection, transport = connect()
+    handler, connection, transport = connect()
     connection.data_received(LARGE + NOW)
-    assert [len(bodies(data)) for data in transport.written] == [1, 1]
+    assert handler.handled == [b"/large"]
+    await eventually(lambda: transport.output.endswith(b"now"))
+    assert [len(body) for body in bodies(transport.output)] == [1 << 20, 3]
 
 
 async def test_no_request_begins_while_the_client_does_not_read_its_responses() -> None:
@@ -138,8 +143,7 @@ async def test_a_long_read_is_parsed_in_pieces_as_requests_are_answered() -> Non
     connection.data_received(LATER + NOW * 10_000)
     assert not transport.is_reading()
     handler.pending[0].set_result(b"")
-    await turn()
-    assert transport.is_reading()
+    await eventually(transport.is_reading)
     assert len(handler.handled) == 10_001
 
 

@@ -1,11 +1,14 @@
 """The range of keys of one page, and its cursor."""
 
+import orjson
 import pytest
 
 from sharedlogkv_replica.core.access_policy import ANONYMOUS
+from sharedlogkv_replica.core.past_view import PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.http_api.listing import (
+    MAX_SKIPPED_KEYS,
     PAGE_BYTES,
     KeyPageQuery,
     decode_cursor,
@@ -14,6 +17,7 @@ from sharedlogkv_replica.http_api.listing import (
     render_page,
 )
 from sharedlogkv_replica.http_api.problems import RequestRefused
+from tests.unit.core.recorded_store import RecordedStore
 
 
 @pytest.mark.parametrize(
@@ -66,3 +70,21 @@ def test_the_last_page_has_no_cursor_even_if_it_is_full() -> None:
     store.apply([(Offset(0), b"a", b"1", None), (Offset(1), b"b", b"2", None)])
     assert b"cursor" not in render_page(store, KeyPageQuery(b"", None, 2), ANONYMOUS, revision=Revision(9))
     assert b"cursor" in render_page(store, KeyPageQuery(b"", None, 1), ANONYMOUS, revision=Revision(9))
+
+
+def test_a_page_of_the_past_stops_among_many_newer_keys_and_the_next_one_continues() -> None:
+    made = RecordedStore()
+    made.commit({b"a": b"", b"c": b""})
+    made.commit({b"b%05d" % number: b"" for number in range(3 * MAX_SKIPPED_KEYS)})
+    views = PastViews(made.store, made.history)
+    while (view := views.at(Revision(1))) is None:
+        pass
+    query, pages, steps = KeyPageQuery(b"", None, 10), [], 0
+    while query is not None:
+        steps += 1
+        query = render_page(view, query, ANONYMOUS, revision=Revision(1))
+        if isinstance(query, bytes):
+            page = orjson.loads(query)
+            pages.append([item["key"] for item in page["items"]])
+            query = parse_key_page_query({"cursor": page["cursor"].encode()}) if "cursor" in page else None
+    assert (pages, steps) == ([["a"], ["c"]], 4)

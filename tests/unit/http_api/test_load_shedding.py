@@ -9,7 +9,7 @@ import pytest_asyncio
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.messages import PendingResponse, Request, Response
+from sharedlogkv_replica.http_api.messages import Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.reads import ReadOptions
@@ -37,6 +37,8 @@ class Served:
     def read(self, target: bytes = b"/v1/kv/key") -> int:
         """Return the status of the response on the full path."""
         answer = self.handler.route(Request(b"GET", target))()
+        if isinstance(answer, Deferred):
+            answer = answer.make()
         assert isinstance(answer, Response)
         return answer.status
 

@@ -8,10 +8,11 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from sharedlogkv_replica.aio.file_reloader import FileReloader
+from sharedlogkv_replica.core.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, PeerFault
 from sharedlogkv_replica.http_api.audit import AuditLog
-from sharedlogkv_replica.http_api.counters import HttpCounters
+from sharedlogkv_replica.http_api.counters import Histogram, HttpCounters
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
@@ -35,6 +36,10 @@ def peers() -> PeerCollector:
     return PeerCollector(router, client_counters=PeerCounters(), server_counters=answering)
 
 
+def parts() -> dict[str, object]:
+    return {"budget": MemoryBudget(), "loop_lag": Histogram(), "audit": AuditLog(), "reloader": FileReloader()}
+
+
 def exposed(write_mode: WriteMode = WriteMode.LEADERLESS) -> str:
     log = MemoryLog(MemoryBroker())
     leader = LeaderSettings("r", "", lease_seconds=3, jitter=0.5, write_timeout_seconds=5)
@@ -49,11 +54,7 @@ def exposed(write_mode: WriteMode = WriteMode.LEADERLESS) -> str:
     http = HttpCounters()
     http.count_response(b"GET", 404)
     http.write_seconds.observe(0.003)
-    return (
-        Metrics(replica, log.counters, http, audit=AuditLog(), reloader=FileReloader(), peers=peers())
-        .exposition()
-        .decode()
-    )
+    return Metrics(replica, log.counters, http, **parts(), peers=peers()).exposition().decode()
 
 
 def test_the_exposition_is_in_prometheus_text_format() -> None:
@@ -103,7 +104,7 @@ def test_a_read_only_replica_has_no_metrics_of_writing() -> None:
 async def test_acknowledged_queued_and_failed_writes_are_counted_in_every_write_mode(write_mode: WriteMode) -> None:
     async with serving(write_mode=write_mode) as service:
         replica = service.replica
-        metrics = Metrics(replica, LogCounters(), service.counters, audit=AuditLog(), reloader=FileReloader())
+        metrics = Metrics(replica, LogCounters(), service.counters, **parts())
 
         def value(name: str, **labels: str) -> float:
             for family in text_string_to_metric_families(metrics.exposition().decode()):

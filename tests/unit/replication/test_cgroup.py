@@ -1,11 +1,17 @@
 """The limits of the control group, in both versions."""
 
+import mmap
 import os
 from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.replication.cgroup import read_cpu_limit, read_memory_limit_bytes, read_used_memory_bytes
+from sharedlogkv_replica.replication.cgroup import (
+    SocketMemory,
+    read_cpu_limit,
+    read_memory_limit_bytes,
+    read_used_memory_bytes,
+)
 
 NODE_BYTES = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE")
 
@@ -99,5 +105,14 @@ def test_this_machine_has_limits() -> None:
 
 def test_the_used_memory_grows_with_what_the_process_holds():
     before = read_used_memory_bytes()
-    held = b"x" * (64 << 20)
-    assert read_used_memory_bytes() - before > len(held) // 2
+    with mmap.mmap(-1, 64 << 20, flags=mmap.MAP_PRIVATE) as held:  # new pages, unlike those of the heap
+        for at in range(0, len(held), mmap.PAGESIZE):
+            held[at] = 1
+        assert read_used_memory_bytes() - before > len(held) // 2
+
+
+@pytest.mark.parametrize(("limit", "socket_bytes"), [("268435456", 8192), ("max", 0)])
+def test_socket_buffers_count_only_against_a_limit_of_version_2(tmp_path: Path, limit: str, socket_bytes: int) -> None:
+    files = {"memory.max": limit, "memory.stat": "anon 4096\nsock 8192\nvmalloc 0"}
+    write_files(tmp_path, {"proc/self/cgroup": "0::/", **{f"sys/fs/cgroup/{name}": files[name] for name in files}})
+    assert SocketMemory(tmp_path).read_bytes() == socket_bytes

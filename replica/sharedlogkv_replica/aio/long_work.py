@@ -1,0 +1,116 @@
+"""Long work shares the event loop with short work, and short work goes first.
+
+Short work is a commit, a heartbeat, or the read of one key. It runs at once. Long work is a page of a list, a large
+value, or a delivery to many watches. It waits in a `WorkQueue`:
+
+    a slice of one queue -> some turns of the loop without long work -> a slice of the next queue -> ...
+
+So a turn of the loop has one slice at most, however many clients ask for long work. A commit needs several turns, and
+gets them without a slice in between. If there is no short work, these turns take microseconds.
+"""
+
+import asyncio
+import time
+import weakref
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Final, TypeAlias, final
+
+SLICE_SECONDS: Final = 0.002
+"""A slice starts no further job after this time. One job should take no longer than a few slices."""
+
+FREE_TURNS: Final = 8
+"""Turns without long work after a slice. They end early once they have taken as long as the slice. So long work gets
+its share even if short work alone could fill the processor."""
+
+Job: TypeAlias = Callable[[], None]
+
+
+@final
+class WorkQueue:
+    """Jobs that run in the order of their arrival, each one once.
+
+    Args:
+        may_run: jobs wait while this returns False. Call `resume` when the result may have changed.
+    """
+
+    def __init__(self, may_run: Callable[[], bool] = lambda: True) -> None:
+        self._may_run = may_run
+        self._jobs: OrderedDict[Job, None] = OrderedDict()
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    def add(self, job: Job) -> None:
+        """Run `job` in a later turn of the loop. A job that already waits keeps its place."""
+        self._jobs[job] = None
+        self.resume()
+
+    def discard(self, job: Job) -> None:
+        """Remove `job` if it waits."""
+        self._jobs.pop(job, None)
+
+    def resume(self) -> None:
+        """Ask for a slice if there is a job that may run."""
+        if self._jobs and self._may_run():
+            _find_scheduler().add(self)
+
+    def run_until(self, deadline: float) -> None:
+        """Run at least one job, and further ones until `deadline`, a time of `time.perf_counter`."""
+        for _ in range(len(self._jobs)):  # a job that is added meanwhile waits for the next slice
+            if not (self._jobs and self._may_run()):
+                return
+            self._jobs.popitem(last=False)[0]()
+            if time.perf_counter() >= deadline:
+                return
+
+
+@final
+class _Scheduler:
+    """Gives slices to the queues of one event loop, in turns."""
+
+    def __init__(self) -> None:
+        self._queues: dict[WorkQueue, None] = {}
+        self._is_scheduled = False
+        self._free_turns = 0
+        self._free_until = 0.0
+
+    def add(self, queue: WorkQueue) -> None:
+        self._queues[queue] = None
+        if not self._is_scheduled:
+            self._is_scheduled = True
+            asyncio.get_running_loop().call_soon(self._take_turn)
+
+    def _take_turn(self) -> None:
+        began = time.perf_counter()
+        try:
+            if self._free_turns and began < self._free_until:
+                self._free_turns -= 1
+            else:
+                self._run_slice(began)
+        finally:
+            self._is_scheduled = bool(self._queues)
+            if self._is_scheduled:
+                asyncio.get_running_loop().call_soon(self._take_turn)
+
+    def _run_slice(self, began: float) -> None:
+        queue = next(iter(self._queues))
+        try:
+            queue.run_until(began + SLICE_SECONDS)
+        finally:
+            del self._queues[queue]
+            queue.resume()  # behind the other queues
+        ended = time.perf_counter()
+        self._free_turns = FREE_TURNS if ended - began >= SLICE_SECONDS else 0
+        self._free_until = ended + (ended - began)
+
+
+_schedulers: Final["weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Scheduler]"] = weakref.WeakKeyDictionary()
+
+
+def _find_scheduler() -> _Scheduler:
+    loop = asyncio.get_running_loop()
+    scheduler = _schedulers.get(loop)
+    if scheduler is None:
+        scheduler = _schedulers[loop] = _Scheduler()
+    return scheduler

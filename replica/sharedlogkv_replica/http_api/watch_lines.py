@@ -1,0 +1,119 @@
+"""The lines of a watch as bytes. A line is encoded once for all watches that need it.
+
+A transaction can be larger than the memory that is free, so its line is encoded in *pieces*:
+
+| a piece has | it is shared by |
+|---|---|
+| a run of small events; for most transactions, the whole line | the watches of the same ranges |
+| one large event | all watches |
+"""
+
+from typing import Final, final
+
+import orjson
+
+from sharedlogkv_replica.core.feeds import Changes, Feed, sent_bytes
+from sharedlogkv_replica.core.history import History
+from sharedlogkv_replica.core.store import Event
+from sharedlogkv_replica.http_api.items import JsonObject, add_value, describe_key
+from sharedlogkv_replica.http_api.output import LARGE_BYTES
+from sharedlogkv_replica.http_api.watch_options import WatchOptions
+
+CACHE_BYTES: Final = 4 << 20
+_PIECE_OVERHEAD_BYTES: Final = 300
+
+
+@final
+class Piece:
+    """Consecutive events of one line.
+
+    Attributes:
+        data: the encoded events.
+        event_count: their number.
+        is_framed: True if `data` also has the bytes before and after the events (`frame`).
+        users: number of watches that are sending the piece. It stays in the cache while there is one.
+    """
+
+    __slots__ = ("data", "event_count", "is_framed", "users")
+
+    def __init__(self, data: bytes, event_count: int, *, is_framed: bool) -> None:
+        self.data: Final = data
+        self.event_count: Final = event_count
+        self.is_framed: Final = is_framed
+        self.users = 0
+
+
+@final
+class PieceCache:
+    """The latest pieces of the events of one history."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._pieces: dict[tuple[object, ...], Piece] = {}
+        self._added_bytes = 0  # since unused pieces were last dropped
+
+    def find(self, feed: Feed, changes: Changes, start: int, options: WatchOptions) -> Piece:
+        """Return the piece of `changes` that begins with the event at the index `start`."""
+        event, with_previous, restarts = changes.events[start], options.with_previous, self._history.restarts
+        is_large = sent_bytes(event, with_previous) >= LARGE_BYTES
+        name: tuple[object, ...]
+        if is_large:  # with merged revisions, the previous value depends on the first revision of the line
+            name = (event[0], restarts, event[1], with_previous and changes.first_revision)
+        else:
+            name = (feed, restarts, changes.first_revision, start, with_previous, options.is_event_stream)
+        piece = self._pieces.get(name)
+        if piece is None:
+            if is_large:
+                piece = Piece(orjson.dumps(_describe_event(event, with_previous)), 1, is_framed=False)
+            else:
+                piece = _encode_run(changes, start, options)
+            self._add(name, piece)
+        return piece
+
+    def _add(self, name: tuple[object, ...], piece: Piece) -> None:
+        if self._added_bytes > CACHE_BYTES:
+            self._pieces = {each_name: each for each_name, each in self._pieces.items() if each.users}
+            self._added_bytes = 0
+        self._pieces[name] = piece
+        self._added_bytes += _PIECE_OVERHEAD_BYTES + len(piece.data)
+
+
+def frame(changes: Changes, start: int, end: int, options: WatchOptions) -> tuple[bytes, bytes]:
+    """Return the bytes of the line before and after its events from the index `start` up to `end`."""
+    before = b"," if start else b'{"revision":%d,"events":[' % changes.revision
+    if options.is_event_stream and not start:
+        before = b"id: %d\ndata: %b" % (changes.revision, before)
+    if end < len(changes.events):
+        return before, b""
+    return before, b"]}\n\n" if options.is_event_stream else b"]}\n"
+
+
+def encode_notice(line: JsonObject, options: WatchOptions) -> bytes:
+    """Return a line without events as JSON, or as a server-sent event (the HTML Standard, section 9.2)."""
+    text = orjson.dumps(line)
+    if not options.is_event_stream:
+        return text + b"\n"
+    if "error" in line:
+        return b"event: problem\ndata: %b\n\n" % text
+    return b"event: progress\nid: %b\ndata: %b\n\n" % (orjson.dumps(line["revision"]), text)
+
+
+def _encode_run(changes: Changes, start: int, options: WatchOptions) -> Piece:
+    """Return a piece with the events from `start` on, as long as they are small together."""
+    events, with_previous = changes.events, options.with_previous
+    end, size_bytes = start, 0
+    while end < len(events) and (size_bytes := size_bytes + sent_bytes(events[end], with_previous)) < LARGE_BYTES:
+        end += 1
+    array = orjson.dumps([_describe_event(event, with_previous) for event in events[start:end]])
+    before, after = frame(changes, start, end, options)
+    return Piece(b"".join((before, array[1:-1], after)), end - start, is_framed=True)
+
+
+def _describe_event(event: Event, with_previous: bool) -> JsonObject:
+    key, rev, value, previous = event
+    document = {"type": "delete" if value is None else "put", **describe_key(key)}
+    if value is not None:
+        add_value(document, rev, value)
+    if with_previous:
+        document["previous"] = None if previous is None else add_value({}, *previous)
+    return document

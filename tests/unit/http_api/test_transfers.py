@@ -1,0 +1,167 @@
+"""Connections share one memory budget. When it is used up, long requests wait, and slow clients are ended."""
+
+import dataclasses
+
+import pytest
+
+from sharedlogkv_replica.core.memory_budget import MemoryBudget
+from sharedlogkv_replica.http_api.clock import CoarseClock
+from sharedlogkv_replica.http_api.connection import MIN_CONNECTIONS, HttpConnection
+from sharedlogkv_replica.http_api.counters import HttpCounters
+from sharedlogkv_replica.http_api.limits import Limits
+from sharedlogkv_replica.http_api.output import LARGE_BYTES
+from sharedlogkv_replica.http_api.server import HttpServer
+from sharedlogkv_replica.http_api.server_state import ServerState
+from sharedlogkv_replica.http_api.transfers import Transfers
+from tests.support.eventually import eventually
+from tests.support.replica.http import request
+from tests.support.replica.scripted_connection import LATER, NOW, ScriptedHandler, bodies, turn
+from tests.support.replica.transport import RecordingTransport
+
+pytestmark = pytest.mark.asyncio
+
+MIB = 1 << 20
+PAGE, STREAM, RESULT = (request("GET", target) for target in ("/page", "/stream", "/result"))
+
+
+@dataclasses.dataclass
+class Client:
+    """Both ends of one connection."""
+
+    connection: HttpConnection
+    transport: RecordingTransport
+
+    @property
+    def status(self) -> bytes:
+        return self.transport.output[9:12]
+
+
+class Port:
+    """A server without sockets, with a memory limit of 256 MiB."""
+
+    def __init__(self, transfer_bytes: int = 2 * MIB) -> None:
+        self.handler, self.clock = ScriptedHandler(), CoarseClock()
+        self.budget = MemoryBudget(256 * MIB, max_transfer_bytes=transfer_bytes)
+        self.transfers = Transfers(self.budget)
+        self.server = HttpServer(
+            ServerState(self.handler, Limits(), self.clock, HttpCounters(), transfers=self.transfers)
+        )
+
+    def send(self, data: bytes, *, is_stalled: bool = False) -> Client:
+        connection = self.server.connect()
+        client = Client(connection, RecordingTransport(connection))
+        client.transport.is_stalled = is_stalled
+        connection.data_received(data)
+        return client
+
+    async def fill(self) -> list[Client]:
+        """Use up the budget with two clients that do not read their pages."""
+        stalled = [self.send(PAGE, is_stalled=True) for _ in range(2)]
+        await eventually(lambda: not self.budget.has_room())
+        return stalled
+
+    def end_slow_holders(self) -> None:
+        self.transfers.end_slow_holders(began_before=self.clock.now + 1)
+
+
+async def test_a_part_that_many_slow_clients_read_is_in_memory_once() -> None:
+    port, event = Port(32 * MIB), bytes(MIB)
+    clients = [port.send(STREAM, is_stalled=True) for _ in range(100)]
+    for stream in port.handler.streams:
+        stream.offer(event)
+    await eventually(lambda: all(client.transport.buffered_bytes > LARGE_BYTES for client in clients))
+    assert all(client.transport.buffered_bytes < 2 * LARGE_BYTES for client in clients)
+    assert MIB < port.budget.transfer_bytes < MIB + 100 * 2 * LARGE_BYTES
+    for client in clients:
+        client.transport.release()
+    await eventually(lambda: port.budget.transfer_bytes == 0)
+    assert all(client.transport.output.endswith(b"100000\r\n%b\r\n" % event) for client in clients)
+
+
+async def test_long_requests_and_streams_wait_for_room_and_short_requests_do_not() -> None:
+    port = Port()
+    stream = port.send(STREAM)
+    stalled = await port.fill()
+    page, short = port.send(PAGE), port.send(NOW)
+    port.handler.streams[0].offer(b"event")
+    await turn()
+    assert (page.status, short.status, b"event" in stream.transport.output) == (b"", b"200", False)
+    stalled[0].transport.release()
+    await eventually(lambda: bodies(page.transport.output) == [bytes(MIB)] and b"event" in stream.transport.output)
+
+
+async def test_only_the_oldest_slow_clients_are_cut_and_only_while_there_is_no_room() -> None:
+    port = Port()
+    first, second = await port.fill()
+    port.transfers.end_slow_holders(began_before=port.clock.now)
+    assert not first.transport.closed
+    port.end_slow_holders()
+    assert (first.transport.closed, second.transport.closed) == (True, False)
+    second.transport.close()
+    assert port.budget.transfer_bytes == 0
+
+
+async def test_a_slow_upload_is_told_why_it_ends() -> None:
+    port = Port(10_000)
+    client = port.send(request("PUT", "/now", body=bytes(30_000))[:-1])
+    port.end_slow_holders()
+    assert (client.status, port.budget.transfer_bytes) == (b"503", 0)
+    assert b"short of memory" in client.transport.output
+
+
+async def test_a_request_that_waits_for_too_long_gets_503_and_the_connection_continues() -> None:
+    port = Port()
+    await port.fill()
+    client = port.send(PAGE + NOW)
+    port.clock.now += Limits().queue_timeout_seconds + 1
+    client.connection.sweep()
+    problem, following = bodies(client.transport.output)
+    assert (client.status, b"short of memory" in problem, following) == (b"503", True, b"now")
+
+
+async def test_input_that_does_not_wait_for_room_is_bounded_too() -> None:
+    port = Port()
+    clients = [port.send(LATER + NOW * 6000) for _ in range(200)]
+    assert port.budget.transfer_bytes < 11 * MIB
+    assert (clients[0].transport.closed, clients[-1].transport.closed) == (True, False)
+
+
+async def test_results_of_the_leader_are_reserved_but_do_not_hold_back_pages() -> None:
+    port = Port()
+    results, page = [port.send(RESULT) for _ in range(4)], port.send(PAGE)
+    await eventually(lambda: bodies(page.transport.output) == [bytes(MIB)] and len(port.handler.pending) >= 2)
+    await turn()
+    assert len(port.handler.pending) == 2
+    port.handler.pending[0].set_result(b"done")
+    results[1].transport.close()
+    await eventually(lambda: len(port.handler.pending) == 4)
+
+
+@pytest.mark.parametrize("end", [HttpConnection.finish, HttpConnection.eof_received], ids=["stop", "eof"])
+async def test_a_connection_ends_only_after_its_large_response(end) -> None:
+    port = Port()
+    client = port.send(PAGE, is_stalled=True)
+    await eventually(lambda: client.transport.buffered_bytes > 0)
+    assert end(client.connection) is not False  # False makes the transport close
+    assert not client.transport.closed
+    client.transport.release()
+    await eventually(lambda: client.transport.closed)
+    assert bodies(client.transport.output) == [bytes(MIB)]
+
+
+async def test_a_long_run_of_pipelined_requests_is_answered_over_several_turns() -> None:
+    client = Port().send(NOW * 2000)
+    assert 0 < client.transport.output.count(b"200 OK") < 1000
+    await eventually(lambda: client.transport.output.count(b"200 OK") == 2000)
+
+
+async def test_a_shortage_refuses_and_then_closes_the_connections_above_the_minimum() -> None:
+    port = Port()
+    clients = [port.send(NOW) for _ in range(MIN_CONNECTIONS + 2)]
+    port.budget.update(228 * MIB)
+    port.server.follow_budget()
+    assert port.send(NOW).status == b"503"
+    assert not any(client.transport.closed for client in clients)
+    port.budget.update(250 * MIB)
+    port.server.follow_budget()
+    assert [client.transport.closed for client in clients] == [False] * MIN_CONNECTIONS + [True] * 2

@@ -1,0 +1,68 @@
+"""The less memory is free, the more gives way, and everything is restored afterwards."""
+
+import pytest
+
+from sharedlogkv_replica.core.history import History
+from sharedlogkv_replica.core.idempotency import REQUEST_BYTES, IdempotencyWindow
+from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, Shortage
+from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.replication.memory_keeper import MIN_REQUESTS, MemoryKeeper
+
+MIB = 1 << 20
+
+
+class Kept:
+    """The parts of a replica with a limit of 256 MiB."""
+
+    def __init__(self) -> None:
+        self.budget = MemoryBudget(256 * MIB, max_transfer_bytes=32 * MIB)
+        self.store, self.history, self.window = Store(), History(64 * MIB), IdempotencyWindow()
+        self.store.max_bytes = 128 * MIB
+        self.store.apply([(Offset(0), b"key", b"value", None)])
+        self.history.size_bytes = 60 * MIB
+        self.keeper = MemoryKeeper(self.budget, self.store, self.history, self.window)
+
+    def limits(self) -> tuple[int, int, int]:
+        return self.history.limit_bytes, self.store.max_bytes, self.window.max_requests
+
+
+@pytest.mark.parametrize(
+    ("used_mib", "shortage", "transfer_limit_bytes"),
+    [
+        (100, Shortage.NONE, 32 * MIB),
+        (214, Shortage.NONE, 10 * MIB),
+        (224, Shortage.NONE, MIN_TRANSFER_BYTES),
+        (225, Shortage.MILD, MIN_TRANSFER_BYTES),
+        (233, Shortage.SEVERE, MIN_TRANSFER_BYTES),
+        (241, Shortage.CRITICAL, MIN_TRANSFER_BYTES),
+        (300, Shortage.CRITICAL, MIN_TRANSFER_BYTES),
+    ],
+)
+def test_transfers_never_get_the_reserve_but_always_a_minimum(used_mib, shortage, transfer_limit_bytes) -> None:
+    kept = Kept()
+    kept.keeper.apply(used_mib * MIB)
+    assert (kept.budget.shortage, kept.budget.transfer_limit_bytes) == (shortage, transfer_limit_bytes)
+
+
+def test_the_history_gives_way_before_the_store_and_all_limits_return(caplog: pytest.LogCaptureFixture) -> None:
+    kept = Kept()
+    configured = (64 * MIB, 128 * MIB, 64 * MIB // REQUEST_BYTES)
+    kept.keeper.apply(230 * MIB)
+    assert kept.limits() == configured
+    kept.keeper.apply(234 * MIB)
+    assert kept.limits() == (50 * MIB, *configured[1:])
+    kept.keeper.apply(244 * MIB)
+    assert kept.limits() == (40 * MIB, kept.store.size_bytes, MIN_REQUESTS)
+    kept.keeper.apply(200 * MIB)
+    assert kept.limits() == configured
+    assert [record.shortage for record in caplog.records] == ["mild"]
+
+
+def test_overwrites_in_a_critical_shortage_do_not_raise_the_size_limit() -> None:
+    kept = Kept()
+    kept.keeper.apply(244 * MIB)
+    max_bytes = kept.store.max_bytes
+    kept.store.apply([(Offset(1), b"key", b"a longer value", None)])
+    kept.keeper.apply(244 * MIB)
+    assert kept.store.max_bytes == max_bytes
