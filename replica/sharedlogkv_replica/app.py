@@ -26,7 +26,7 @@ from pathlib import Path
 
 from sharedlogkv.inputs.files import Content
 from sharedlogkv_replica.aio.file_reloader import FileReloader
-from sharedlogkv_replica.aio.loop_lag import measure_loop_lag
+from sharedlogkv_replica.aio.loop_lag import LAG_BOUNDS_SECONDS, measure_loop_lag
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.config import Config
@@ -113,7 +113,7 @@ class App:
             self._reloader.watch("access", [config.access_file], self._load_access)
         budget = MemoryBudget(read_memory_limit_bytes(), max_transfer_bytes=default_transfer_bytes(config.max_bytes))
         self._memory_keeper = MemoryKeeper(budget, self.replica.store, self.replica.history, self.replica.window)
-        self._loop_lag = Histogram()
+        self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
         metrics = Metrics(
             self.replica,
             self._log.counters,

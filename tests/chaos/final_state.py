@@ -2,7 +2,8 @@
 
 from collections.abc import Mapping, Sequence
 
-from sharedlogkv_replica.core.records import RESERVED_PREFIX, Entry
+from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.revisions import revision_of
 from tests.chaos.history import Operation, acknowledged
 
@@ -16,7 +17,7 @@ def replay(entries: Sequence[Entry]) -> Map:
     """
     items: dict[str, tuple[int, str]] = {}
     for offset, entry in enumerate(entries):
-        if entry.key.startswith(RESERVED_PREFIX):
+        if is_reserved(entry.key):
             continue
         if entry.value is None:
             items.pop(entry.key.decode(), None)

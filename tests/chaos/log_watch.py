@@ -29,7 +29,7 @@ from sharedlogkv_replica.core.control_records import (
     UnreachableReport,
     decode_control_record,
 )
-from sharedlogkv_replica.core.records import RESERVED_PREFIX
+from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.log.base import REV_HEADER
 from tests.chaos.robustness.topic import LEASE_KEY_PREFIX, TopicHistory
 from tests.support.waiting import wait_until
@@ -169,7 +169,7 @@ class LogWatch:
             return
         if key.startswith(LEASE_KEY_PREFIX):
             self.history.add_lease_record(key, value, read_at=now)
-        elif key.startswith(RESERVED_PREFIX):
+        elif is_reserved(key):
             record = decode_control_record(key, value)
             if record is not None:
                 self.seen.append(Seen(offset, now, record))

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 PROBE_SECONDS: Final = 0.05
+LAG_BOUNDS_SECONDS: Final = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
 
 
 async def measure_loop_lag(observe: Callable[[float], None]) -> None:

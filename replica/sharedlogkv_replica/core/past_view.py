@@ -67,7 +67,7 @@ class PastView:
         A key that was created later comes with None. There may be any number of them, so the caller must be able to
         stop among them.
         """
-        present = (key for key, _ in self._store.scan(start, end))
+        present = self._store.scan_keys(start, end)
         for key, _ in itertools.groupby(heapq.merge(present, self._deleted_index.scan(start, end))):
             yield key, self.get_visible(key)
 
