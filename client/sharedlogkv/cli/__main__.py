@@ -10,19 +10,9 @@ from typing import NoReturn
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.completion import show_completion_script
-from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus, Signalled
 from sharedlogkv.cli.serve import serve
 from sharedlogkv.dependencies import explain_missing_package
-
-
-class _Signalled(KeyboardInterrupt):
-    """A signal asks the program to end.
-
-    The base class matters: only KeyboardInterrupt and SystemExit propagate out of asyncio's event loop.
-    """
-
-    def __init__(self, number: int) -> None:
-        self.number = number
 
 
 def main(*, is_plugin: bool = False) -> NoReturn:
@@ -35,7 +25,7 @@ def main(*, is_plugin: bool = False) -> NoReturn:
     logging.getLogger("sharedlogkv").addHandler(streams.NoteHandler())
     try:
         sys.exit(run(sys.argv[1:], os.environ, is_plugin=is_plugin))
-    except _Signalled as signalled:
+    except Signalled as signalled:
         _end_by_signal(signalled.number)
     except BrokenPipeError:
         _end_by_signal(signal.SIGPIPE)
@@ -46,7 +36,7 @@ def main_as_plugin() -> NoReturn:
     main(is_plugin=True)
 
 
-def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = False) -> ExitStatus:
+def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = False) -> int:
     """Run a command line, and return its exit status. `--help` and wrong arguments raise SystemExit."""
     arguments = parse_arguments(words, environ, is_plugin=is_plugin)
     try:
@@ -62,11 +52,13 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     except CommandFailed as error:
         streams.note(str(error))
         return error.status
+    except CommandExited as exited:
+        return exited.status
     return ExitStatus.OK
 
 
 def _raise_signalled(number: int, _frame: object) -> NoReturn:
-    raise _Signalled(number)
+    raise Signalled(number)
 
 
 def _end_by_signal(number: int) -> NoReturn:

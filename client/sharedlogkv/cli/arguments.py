@@ -16,6 +16,7 @@ DEFAULT_TIMEOUT_SECONDS: Final = 20.0
 """One attempt gets a third of this. A replica's write timeout is shorter, so the replica's error arrives in time."""
 
 STATUS_TIMEOUT_SECONDS: Final = 5.0
+LOCK_TTL_SECONDS: Final = 15
 
 KUBECTL_OPTIONS: Final = {
     "context": "the context of the kubeconfig file",
@@ -31,13 +32,14 @@ _CREDENTIAL_FILES: Final = {
     "key-file": ("SLKV_KEY_FILE", "PEM file with the key of the client certificate"),
 }
 _DATA_COMMANDS: Final = (
-    *("get", "put", "del", "ls", "txn", "watch", "history"),
+    *("get", "put", "del", "ls", "txn", "watch", "history", "lock"),
     *(f"lease {verb}" for verb in ("grant", "keepalive", "show", "revoke", "ls")),
 )
 _KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
 _EXIT_STATUSES: Final = (
     "Exit statuses: 0 success, 1 other error, 2 wrong usage, 3 key or lease not found, 4 condition failed, "
-    "5 access denied, 6 unavailable, 7 outcome of a write unknown, 8 history gone."
+    "5 access denied, 6 unavailable, 7 outcome of a write unknown, 8 history gone, 9 lock not acquired in time, "
+    "10 lock lost."
 )
 
 
@@ -60,12 +62,25 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
     has_common_options = any(getattr(arguments, name) != value for name, value in defaults.items())
     if arguments.command == "serve" and has_common_options:
         parser.error("`serve` takes only --port and --log; the other options are for commands that connect to a store")
+    if arguments.command == "del" and getattr(arguments, "in_parts", False) and not arguments.prefix:
+        parser.error("--in-parts needs --prefix")
+    if getattr(arguments, "program", None) is not None:
+        arguments.program = _find_program(parser, words, arguments.program)
     if getattr(arguments, "escaped", False):
         _unescape_keys(parser, arguments)
     if arguments.timeout_seconds is None:
         is_probe = arguments.command == "status" and not is_plugin
         arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS
     return arguments
+
+
+def _find_program(parser: argparse.ArgumentParser, words: Sequence[str], parsed: Sequence[str]) -> Sequence[str]:
+    """Return the words after the first `--`. argparse may drop a later `--`, which belongs to the command."""
+    program = words[words.index("--") + 1 :] if "--" in words else []
+    is_complete = [word for word in program if word != "--"] == [word for word in parsed if word != "--"]
+    if not is_complete or ("--" in words and not program):
+        parser.error("write the command after the name and `--`: lock NAME -- COMMAND")
+    return program
 
 
 def _unescape_keys(parser: argparse.ArgumentParser, arguments: argparse.Namespace) -> None:
@@ -113,6 +128,7 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
     add(commands, "txn", "run a transaction", _add_txn)
     add(commands, "watch", "print changes as they happen", _add_changes, _add_watch, _add_consistency)
     add(commands, "history", "print the past changes that the store remembers", _add_changes, _add_consistency)
+    add(commands, "lock", "run a command while holding a lock", _add_lock)
     lease = commands.add_parser("lease", help="grant, renew, show and revoke leases", parents=[common])
     leases = lease.add_subparsers(title="commands", metavar="COMMAND", required=True, prog=lease.prog)
     add(leases, "lease grant", "create a lease, and print its id", _add_ttl)
@@ -219,6 +235,20 @@ def _add_del(command: argparse.ArgumentParser) -> None:
     add = command.add_mutually_exclusive_group().add_argument
     add("--prefix", action="store_true", help="delete all keys that begin with KEY, at one revision")
     add("--if-version", metavar="VERSION", type=_parse_version, help="delete only if the key has this version")
+    summary = "with --prefix: delete any number of keys, in many steps and not atomically"
+    command.add_argument("--in-parts", action="store_true", help=summary)
+
+
+def _add_lock(command: argparse.ArgumentParser) -> None:
+    add = command.add_argument
+    add("key", metavar="NAME", type=_parse_key, help="the lock's keys begin with NAME/lock-")
+    summary = "after `--`: the command and its arguments (default: hold the lock until interrupted)"
+    add("program", metavar="COMMAND", nargs="*", default=[], help=summary)
+    summary = "give up after this time, with status 9; 0 tries once (default: no limit)"
+    add("--wait", dest="wait_seconds", metavar="DURATION", type=_parse_duration, help=summary)
+    summary = "free the lock this long after a crash (default: %(default)ss)"
+    add("--ttl", dest="ttl_seconds", metavar="TTL", type=_parse_ttl, default=LOCK_TTL_SECONDS, help=summary)
+    _add_escaped(command)
 
 
 def _add_ls(command: argparse.ArgumentParser) -> None:
@@ -304,8 +334,12 @@ def _parse_ttl(text: str) -> int:
     return _convert(text, parse_whole_seconds)
 
 
+def _parse_duration(text: str) -> float:
+    return _convert(text, parse_seconds)
+
+
 def _parse_timeout(text: str) -> float:
-    seconds = _convert(text, parse_seconds)
+    seconds = _parse_duration(text)
     if not seconds:
         raise argparse.ArgumentTypeError(f"{text!r} must be above 0")
     return seconds

@@ -8,6 +8,8 @@ from typing import Final, TypeVar
 from sharedlogkv.cli import results, streams
 from sharedlogkv.cli.endpoint_status import UNUSED_PREFIX
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.lock import run_with_lock
+from sharedlogkv.cli.progress_bar import show_progress
 from sharedlogkv.cli.text import escape_text, format_table
 from sharedlogkv.client import Consistency, Delete, Refused, ResultsLost, Store, Unavailable, Watch
 
@@ -85,15 +87,32 @@ async def _put(store: Store, arguments: Namespace) -> None:
 
 async def _delete(store: Store, arguments: Namespace) -> None:
     count = None
-    if arguments.prefix:
-        done = await store.transaction(then=[Delete(arguments.key, prefix=True)])
-        revision = done.revision
-        with contextlib.suppress(ResultsLost):
-            count = done.results[0].deleted
+    if arguments.in_parts:
+        streams.note("deleting in parts, which is not atomic; it is safe to interrupt the command and to repeat it")
+        with show_progress() as draw:
+            deleted = await store.delete_in_parts(arguments.key, on_progress=draw)
+        count, revision = deleted.count, deleted.revision
+    elif arguments.prefix:
+        count, revision = await _delete_atomically(store, arguments.key)
     else:
         revision = (await store.delete(arguments.key, if_version=arguments.if_version)).revision
     document = {"revision": revision, **({} if count is None else {"deleted": count})}
     _show(arguments, [f"{results.format_deleted(count)}, revision {revision}"], document)
+
+
+async def _delete_atomically(store: Store, prefix: bytes) -> tuple[int | None, int]:
+    """Return the number of deleted keys, if it is known, and the revision."""
+    try:
+        done = await store.transaction(then=[Delete(prefix, prefix=True)])
+    except Refused as error:
+        if error.code != "transaction-too-large":
+            raise
+        message = "the prefix has too many keys for one revision, so nothing was deleted; add --in-parts"
+        raise CommandFailed(f"{error.code}: {message}") from error
+    try:
+        return done.results[0].deleted, done.revision
+    except ResultsLost:
+        return None, done.revision
 
 
 async def _list(store: Store, arguments: Namespace) -> None:
@@ -217,6 +236,7 @@ COMMANDS: Final[Mapping[str, Callable[[Store, Namespace], Awaitable[None]]]] = {
     "txn": _run_transaction,
     "watch": _watch,
     "history": _show_history,
+    "lock": run_with_lock,
     "lease grant": _grant_lease,
     "lease keepalive": _keep_lease_alive,
     "lease show": _show_lease,

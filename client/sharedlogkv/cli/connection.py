@@ -23,6 +23,8 @@ _STATUSES: Final[Mapping[type[client.StoreError], ExitStatus]] = {
     client.Unavailable: ExitStatus.UNAVAILABLE,
     client.OutcomeUnknown: ExitStatus.OUTCOME_UNKNOWN,
     client.HistoryGone: ExitStatus.HISTORY_GONE,
+    client.LockTimeout: ExitStatus.LOCK_TIMEOUT,
+    client.LockLost: ExitStatus.LOCK_LOST,
 }
 
 

@@ -1,11 +1,14 @@
 """The asyncio client of a SharedLogKV store. docs/python-client.md is the guide; `Store` is the entry point."""
 
+from sharedlogkv.client.deletion import Deleted
 from sharedlogkv.client.errors import (
     ConditionFailed,
     Forbidden,
     HistoryGone,
     LeaseLost,
     LeaseNotFound,
+    LockLost,
+    LockTimeout,
     LogChanged,
     NotDone,
     OutcomeUnknown,
@@ -18,6 +21,7 @@ from sharedlogkv.client.errors import (
     Unsupported,
 )
 from sharedlogkv.client.leases import HeldLease, Lease, Leases, LeaseStatus
+from sharedlogkv.client.locks import Election, HeldLock, Leader
 from sharedlogkv.client.mirror import Mirror
 from sharedlogkv.client.model import NO_VERSION, Change, Consistency, Event, Item, Snapshot, Written
 from sharedlogkv.client.store import Store
@@ -31,17 +35,23 @@ __all__ = [
     "ConditionFailed",
     "Consistency",
     "Delete",
+    "Deleted",
+    "Election",
     "Event",
     "Forbidden",
     "Get",
     "HeldLease",
+    "HeldLock",
     "HistoryGone",
     "Item",
+    "Leader",
     "Lease",
     "LeaseLost",
     "LeaseNotFound",
     "LeaseStatus",
     "Leases",
+    "LockLost",
+    "LockTimeout",
     "LogChanged",
     "Mirror",
     "NotDone",

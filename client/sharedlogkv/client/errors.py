@@ -37,7 +37,21 @@ class ResultsLost(StoreError):
 
 
 class LeaseLost(StoreError):
-    """A held lease has ended, or may end before the next keepalive is confirmed."""
+    """A held lease has ended, or may end before the next keepalive is confirmed.
+
+    Attributes:
+        lease_id: the lease whose block was interrupted; None if no block has begun.
+    """
+
+    lease_id: str | None = None
+
+
+class LockLost(LeaseLost):
+    """A lock, or the place in its queue, is lost or may be lost."""
+
+
+class LockTimeout(NotDone, TimeoutError):
+    """A lock was not acquired in time. The caller has left its queue."""
 
 
 class Unavailable(NotDone):

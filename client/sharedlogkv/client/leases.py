@@ -81,7 +81,9 @@ class HeldLease:
             if not self._timeout.expired():
                 raise
             reason = self._renewal.error or self._keepalives.explain_delay()
-            raise LeaseLost(f"the lease {self.id} may be lost: {reason}") from self._renewal.error
+            error = LeaseLost(f"the lease {self.id} may be lost: {reason}")
+            error.lease_id = self.id
+            raise error from self._renewal.error
         finally:
             self._is_in_block = False
 

@@ -12,6 +12,9 @@ from typing import Any, Final, Literal, TypeAlias
 Consistency: TypeAlias = Literal["eventual", "bounded", "linearizable"]
 Json: TypeAlias = Mapping[str, Any]
 
+PAGE_ITEMS: Final = 1000
+"""The largest page that a replica serves."""
+
 
 class _NoVersion(int):
     """The type of `NO_VERSION`. Copies and pickles are the same object."""

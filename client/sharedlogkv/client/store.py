@@ -5,15 +5,28 @@ import json
 import os
 import ssl
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
 from typing import Final, Self, TypeAlias
 
+from sharedlogkv.client.deletion import Deleted, PrefixDeletion
 from sharedlogkv.client.errors import HistoryGone, Refused, Unavailable, Unsupported
 from sharedlogkv.client.keepalives import Keepalives
 from sharedlogkv.client.leases import Leases
+from sharedlogkv.client.locks import DEFAULT_TTL_SECONDS, Election, HeldLock, Lock
 from sharedlogkv.client.messages import Request, percent_encode
 from sharedlogkv.client.mirror import Mirror
-from sharedlogkv.client.model import NO_VERSION, Consistency, Item, Snapshot, Written, parse_item, to_bytes, to_key
+from sharedlogkv.client.model import (
+    NO_VERSION,
+    PAGE_ITEMS,
+    Consistency,
+    Item,
+    Snapshot,
+    Written,
+    parse_item,
+    to_bytes,
+    to_key,
+)
 from sharedlogkv.client.multiplexer import Multiplexer
 from sharedlogkv.client.transactions import (
     Compare,
@@ -31,9 +44,6 @@ from sharedlogkv.inputs.files import Content, create_client_context, load_key_pa
 from sharedlogkv.inputs.typed import parse_path
 
 _Path: TypeAlias = str | os.PathLike[str]
-
-PAGE_ITEMS: Final = 1000
-"""The largest page that a replica serves."""
 
 LIST_ATTEMPTS: Final = 3
 """A list restarts if the replica drops its revision from the history between two pages."""
@@ -183,6 +193,20 @@ class Store:
         """Delete a key if it exists. With `if_version`, raise `ConditionFailed` unless the key has this version."""
         return await self._write(Request("DELETE", _key_path(key), headers=_build_condition_headers(if_version)))
 
+    async def delete_in_parts(
+        self, prefix: str | bytes, *, on_progress: Callable[[int, int], None] | None = None
+    ) -> Deleted:
+        """Delete all keys with a prefix, however many they are. This is not atomic, and safe to cancel and to repeat.
+
+        Keys that others write meanwhile may remain.
+
+        Args:
+            prefix: the beginning of the keys; an empty one means all keys.
+            on_progress: called after each page with the number of deleted keys, and their total so far. To learn the
+                total, the keys are listed once more before the first deletion.
+        """
+        return await PrefixDeletion(self._transport, self.transaction, to_bytes(prefix)).run(on_progress)
+
     async def _write(self, request: Request) -> Written:
         """Send a put or a delete with an idempotency key, or without it if the store has no leader and refuses it."""
         # The only headers here are conditions, and the only parameters are `lease` and `ttl`.
@@ -316,6 +340,34 @@ class Store:
             lambda: self.watch(prefix, progress=True, progress_seconds=progress_seconds),
             lambda: self.list(prefix),
         )
+
+    def lock(
+        self,
+        name: str | bytes,
+        *,
+        ttl_seconds: int = DEFAULT_TTL_SECONDS,
+        timeout_seconds: float | None = None,
+        value: str | bytes = b"",
+    ) -> AbstractAsyncContextManager[HeldLock]:
+        """Return a lock that is held during a block: `async with store.lock("locks/report") as lock: ...`.
+
+        Waiters get the lock in the order of their arrival. It is not reentrant.
+
+        Args:
+            name: the lock's keys begin with `NAME/lock-`.
+            ttl_seconds: the lock of a process that has died is free after this time.
+            timeout_seconds: the longest wait for other holders; 0 tries once. By default there is no limit.
+            value: the value of the key, for example the holder's name.
+
+        Raises:
+            LockTimeout: the time has passed.
+            LockLost: the lock or the place in its queue may be lost. The block is cancelled, as by `asyncio.timeout`.
+        """
+        return Lock(self, name).hold(value, ttl_seconds, timeout_seconds)
+
+    def election(self, name: str | bytes) -> Election:
+        """Return the election with this name. Its keys begin with `NAME/lock-`."""
+        return Election(self, name)
 
 
 def _build_tls_context(

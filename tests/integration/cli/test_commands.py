@@ -17,7 +17,7 @@ from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
-from sharedlogkv.client import Refused, Store
+from sharedlogkv.client import Put, Refused, Store
 from tests.support.certificates import create_authority, issue
 from tests.support.replica import examples
 from tests.support.replica.access import token_of
@@ -273,3 +273,32 @@ def test_the_variables_of_a_user_s_secret_are_enough_for_slkv_and_the_client(sec
             return (await store.get("by-variables")).value
 
     assert asyncio.run(read()) == b"1"
+
+
+def test_a_prefix_that_is_too_large_names_the_option_that_deletes_it_with_a_bar(settings, slkv: Slkv) -> None:
+    async def fill() -> None:
+        async with Store(settings["SLKV_URL"]) as store:
+            for part in range(6):
+                await store.transaction(then=[Put(f"huge/{part}/{number:<4000}", "") for number in range(100)])
+
+    asyncio.run(fill())
+    refused = slkv("del", "--prefix", "huge/")
+    assert (refused.status, "--in-parts" in refused.notes) == (ExitStatus.FAILED, True)
+    screen, terminal = pty.openpty()
+    with os.fdopen(screen, "rb", buffering=0) as shown, os.fdopen(terminal, "wb") as both:
+        command, environ = ["slkv", "del", "--prefix", "huge/", "--in-parts"], build_environ(**settings, TERM="xterm")
+        subprocess.run(command, env=environ, stdout=both, stderr=both, timeout=60, check=True)
+        note, bar = shown.readline(), shown.readline()
+    assert b"not atomic" in note
+    assert b"#] 100%  600 of 600 keys\r\x1b[Kdeleted 600 keys" in bar
+    assert slkv("ls", "huge/").output == ""
+
+
+def test_every_command_takes_a_key_that_begins_with_a_zero_byte(slkv: Slkv) -> None:
+    prefix, key = r"\x00\x00", r"\x00\x00\xff*"
+    before = str(json.loads(slkv("put", "--escaped", key, "long", "-o", "json").output)["version"] - 1)
+    assert slkv("get", "--escaped", key).output == "long"
+    assert slkv("ls", "--escaped", prefix, "--keys-only").output == f"{key}\n"
+    assert key in slkv("watch", "--escaped", key, "--from", before, "--count", "1").output
+    assert key in slkv("history", "--escaped", prefix, "--prefix", "--from", before).output
+    assert slkv("del", "--escaped", prefix, "--prefix", "--in-parts").output.startswith("deleted 1 key,")

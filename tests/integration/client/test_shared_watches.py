@@ -44,7 +44,7 @@ async def test_each_watch_gets_exactly_its_changes(replica: Running, store: Stor
     """Ranges nest, watches begin in the past, consumers pause, inboxes overflow, and connections break."""
     monkeypatch.setattr(inbox, "INBOX_BYTES", 4000)
     monkeypatch.setattr(inbox, "BUDGET_BYTES", 20_000)
-    chance, root = random.Random(seed), b"exact%d/" % seed
+    chance, root = random.Random(seed), b"\0\0exact%d/" % seed
     keys = [root + name for name in (b"a", b"a/1", b"a/2", b"ab", b"b\0", b"b\xff", b"b\xff\xff", b"c")]
     first = (await store.put(root, "")).revision
     log: list[tuple[int, list[bytes]]] = []

@@ -50,6 +50,11 @@ def test_an_option_overrides_its_variable_and_the_plugin_ignores_variables() -> 
         ["put", "a", "b", "--ttl", "soon"],
         ["ls", "--timeout", "nan"],
         ["lease"],
+        ["del", "a", "--in-parts"],
+        ["lock", "a", "true"],
+        ["lock", "a", "--"],
+        ["lock", "--", "a", "true"],
+        ["lock", "a", "--wait", "-1"],
         ["get", "--escaped", r"a\q"],
     ],
 )
@@ -122,6 +127,13 @@ def test_a_key_that_is_printed_can_be_passed_with_escaped(key: bytes) -> None:
         assert parse_arguments([command, "--escaped", printed], URL, is_plugin=False).key == key
     listing = parse_arguments(["ls", printed, "--start", printed, "--end", printed, "--escaped"], URL, is_plugin=False)
     assert listing.prefix == listing.start == listing.end == key
+
+
+@pytest.mark.parametrize("head", ["lock shop a", "lock shop a --wait 5", "-n x lock --ttl 5 shop a -o json"])
+def test_the_command_of_a_lock_keeps_all_its_words(head: str) -> None:
+    program = ["git", "-o", "--", "--ttl", "--", ""]
+    assert parse_arguments([*head.split(), "--", *program], {}, is_plugin=True).program == program
+    assert parse_arguments(head.split(), {}, is_plugin=True).program == []
 
 
 def test_help_does_not_load_the_client() -> None:

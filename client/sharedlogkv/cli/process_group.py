@@ -1,0 +1,136 @@
+"""Runs the command of `slkv lock` in its own process group, so that signals also reach the command's children."""
+
+import asyncio
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Final, Self
+
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+
+_WATCHDOG: Final = "import os; os.read(0, 1); os.killpg(0, 9)"
+"""Kills its process group when its input ends. So the command does not outlive a `slkv` that is killed."""
+
+
+@contextlib.contextmanager
+def handle_signals(numbers: Iterable[int], handle: Callable[[int], None]) -> Iterator[None]:
+    """Call `handle` in the event loop for these signals. A signal that is ignored, as under nohup, stays ignored."""
+    loop = asyncio.get_running_loop()
+    before = {number: signal.getsignal(number) for number in numbers if signal.getsignal(number) != signal.SIG_IGN}
+    for number in before:
+        loop.add_signal_handler(number, handle, number)
+    try:
+        yield
+    finally:
+        for number, handler in before.items():
+            loop.remove_signal_handler(number)
+            signal.signal(number, handler)
+
+
+@contextlib.contextmanager
+def _block_signals(numbers: Iterable[int]) -> Iterator[None]:
+    before = signal.pthread_sigmask(signal.SIG_BLOCK, numbers)
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, before)
+
+
+class ProcessGroup:
+    """A command with its children. `with` starts it, and kills it at the end unless it has ended.
+
+    The command gets the terminal when it first needs it. It can't be suspended, because it would keep the lock.
+
+    Raises:
+        CommandFailed: the command can't be started.
+    """
+
+    _id: int
+    _process: "subprocess.Popen[bytes]"
+    _cleanup: contextlib.ExitStack
+
+    def __init__(self, words: Sequence[str], variables: Mapping[str, str]) -> None:
+        self._words = words
+        self._variables = variables
+        self._ended = asyncio.Event()
+
+    def __enter__(self) -> Self:
+        with contextlib.ExitStack() as stack:
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # If it is ignored, the exit status is lost.
+            with _block_signals(signal.valid_signals()):  # The watchdog inherits this, and survives forwarded signals.
+                words = [sys.executable, "-IS", "-c", _WATCHDOG]
+                watchdog = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, process_group=0)
+            stack.enter_context(watchdog)
+            stack.callback(watchdog.kill)
+            self._id = watchdog.pid
+            stack.enter_context(handle_signals([signal.SIGCHLD], lambda _: self._check()))
+            stack.enter_context(handle_signals([signal.SIGCONT], self.send_signal))
+            stack.callback(_move_terminal, self._id, os.getpgrp())
+            self._process = self._start()
+            self._cleanup = stack.pop_all()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        with self._cleanup:
+            if self._process.returncode is None:
+                self.send_signal(signal.SIGKILL)
+                self._process.wait()
+
+    def send_signal(self, number: int) -> None:
+        """Send a signal to all processes of the group."""
+        with contextlib.suppress(ProcessLookupError, PermissionError):
+            os.killpg(self._id, number)
+
+    async def wait(self) -> int:
+        """Return the command's exit status as a shell reports it: 128 + N after the signal N."""
+        await self._ended.wait()
+        status: int = self._process.returncode
+        return status if status >= 0 else 128 - status
+
+    async def end(self, grace_seconds: float) -> None:
+        """Send SIGTERM. Send SIGKILL when the command has ended or the time has passed, also for its children."""
+        self.send_signal(signal.SIGTERM)
+        try:
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._ended.wait(), grace_seconds)
+        finally:
+            self.send_signal(signal.SIGKILL)
+
+    def _start(self) -> "subprocess.Popen[bytes]":
+        try:
+            # Descriptors from the shell, as in `3<file`, are passed on. Python's own are never inherited.
+            environ = {**os.environ, **self._variables}
+            return subprocess.Popen(self._words, env=environ, process_group=self._id, close_fds=False)
+        except OSError as error:
+            is_missing = isinstance(error, FileNotFoundError)
+            status = ExitStatus.COMMAND_NOT_FOUND if is_missing else ExitStatus.COMMAND_NOT_STARTED
+            raise CommandFailed(f"can't run {self._words[0]!r}: {error.strerror}", status) from error
+
+    def _check(self) -> None:
+        """Note the end of the command, or let it continue if the terminal has stopped it."""
+        if self._ended.is_set():
+            return
+        pid, status = os.waitpid(self._process.pid, os.WNOHANG | os.WUNTRACED)
+        if not pid:
+            return
+        if not os.WIFSTOPPED(status):
+            self._process.returncode = os.waitstatus_to_exitcode(status)
+            self._ended.set()
+            return
+        needs_terminal = os.WSTOPSIG(status) in (signal.SIGTTIN, signal.SIGTTOU)
+        if os.WSTOPSIG(status) == signal.SIGTSTP or (needs_terminal and _move_terminal(os.getpgrp(), self._id)):
+            self.send_signal(signal.SIGCONT)
+
+
+def _move_terminal(from_group: int, to_group: int) -> bool:
+    """Make `to_group` the terminal's foreground if `from_group` is it now, and return True in this case."""
+    with contextlib.suppress(OSError), Path("/dev/tty").open("rb", buffering=0) as terminal:
+        if os.tcgetpgrp(terminal.fileno()) == from_group:
+            with _block_signals([signal.SIGTTOU]):  # It would stop a caller in the background.
+                os.tcsetpgrp(terminal.fileno(), to_group)
+            return True
+    return False

@@ -1,0 +1,94 @@
+"""`slkv lock` with real commands, signals and a terminal."""
+
+import contextlib
+import json
+import os
+import pty
+import signal
+import subprocess
+from collections.abc import Iterator
+
+import pytest
+
+from sharedlogkv.cli.__main__ import run
+from sharedlogkv.cli.errors import ExitStatus
+from tests.support.replica.cli import build_environ
+from tests.support.replica.process import Running, leading
+from tests.support.waiting import wait_until
+
+
+@pytest.fixture(scope="module")
+def replica() -> Iterator[Running]:
+    with leading() as started:
+        yield started
+
+
+@pytest.fixture
+def settings(replica: Running) -> dict[str, str]:
+    return {"SLKV_URL": f"http://127.0.0.1:{replica.http_port}"}
+
+
+@contextlib.contextmanager
+def locking(settings: dict[str, str], *words: str) -> Iterator[subprocess.Popen[str]]:
+    command, pipe = ["env", "--default-signal=INT", "slkv", "lock", "--ttl", "60", *words], subprocess.PIPE
+    with subprocess.Popen(command, env=build_environ(**settings), stdout=pipe, stderr=pipe, text=True) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def count_keys(replica: Running, name: str) -> int:
+    return len(json.loads(replica.get(f"/v1/kv?prefix={name}/")[1])["items"])
+
+
+@pytest.mark.parametrize(
+    ("command", "status"),
+    [(["sh", "-c", "exit $#", "sh", "--", "-o"], 2), (["sh", "-c", "kill $$"], 143), (["/none"], 127), (["/"], 126)],
+)
+def test_the_status_is_that_of_the_command(replica: Running, settings, command: list[str], status: int) -> None:
+    assert run(["lock", "status", "--ttl", "60", "--", *command], settings) == status
+    assert count_keys(replica, "status") == 0
+
+
+def test_a_holder_without_a_command_keeps_others_waiting_until_it_is_interrupted(replica: Running, settings) -> None:
+    with locking(settings, "held", "-o", "json") as holder:
+        number = json.loads(holder.stdout.readline())["fencingNumber"]
+        assert run(["lock", "held", "--wait", "0", "--", "true"], settings) is ExitStatus.LOCK_TIMEOUT
+        with locking(settings, "held", "--", "printenv", "SLKV_FENCING_NUMBER") as waiter:
+            wait_until(lambda: count_keys(replica, "held") == 2, what="the waiter's key", timeout_seconds=60)
+            holder.send_signal(signal.SIGINT)
+            assert holder.communicate(timeout=30) == ("", "")
+            assert int(waiter.communicate(timeout=30)[0]) > number
+    assert (holder.returncode, waiter.returncode, count_keys(replica, "held")) == (-signal.SIGINT, 0, 0)
+
+
+def test_a_signal_goes_to_the_command_which_keeps_the_lock_until_it_ends(settings) -> None:
+    script = """trap 'curl -so /dev/null -w "%{http_code}" $SLKV_URL/v1/kv/$SLKV_LOCK_KEY; exit 3' TERM
+        echo ready; while :; do sleep 0.05; done"""
+    with locking(settings, "signalled", "--", "sh", "-c", script) as holder:
+        assert holder.stdout.readline() == "ready\n"
+        holder.terminate()
+        assert (holder.communicate(timeout=30)[0], holder.returncode) == ("200", 3)
+
+
+@pytest.mark.parametrize("cause", ["key deleted", "slkv killed"])
+def test_the_command_and_its_children_end_with_the_lock(settings, cause: str) -> None:
+    script = "(trap '' TERM; echo $SLKV_LOCK_KEY; exec sleep 100) & wait"
+    with locking(settings, cause, "--", "sh", "-c", script) as holder:
+        key = holder.stdout.readline().strip()
+        if cause == "key deleted":
+            assert run(["del", key], settings) is ExitStatus.OK
+        else:
+            holder.kill()
+        holder.communicate(timeout=30)  # `sleep` would keep the pipes open
+    assert holder.returncode == (ExitStatus.LOCK_LOST if cause == "key deleted" else -signal.SIGKILL)
+
+
+def test_the_command_can_read_the_terminal_and_the_shell_gets_it_back(settings) -> None:
+    script = "slkv lock terminal --ttl 60 -- sh -c 'read a; test $a = first' && read b && test $b = second"
+    keyboard, terminal = pty.openpty()
+    with os.fdopen(keyboard, "wb", buffering=0) as keys, os.fdopen(terminal) as stdin:
+        keys.write(b"first\nsecond\n")
+        command = ["setsid", "--ctty", "--wait", "sh", "-c", script]
+        subprocess.run(command, env=build_environ(**settings), stdin=stdin, timeout=60, check=True)

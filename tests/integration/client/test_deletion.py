@@ -1,0 +1,48 @@
+"""`Store.delete_in_parts`."""
+
+import asyncio
+import itertools
+from pathlib import Path
+
+import pytest
+
+from sharedlogkv.client import Forbidden, Put, Store
+from tests.integration.client.client_stores import mount_access_file, url_of
+from tests.support.replica.access import build_user, token_of
+from tests.support.replica.process import running
+
+pytestmark = pytest.mark.asyncio
+
+
+async def test_a_prefix_is_deleted_while_another_client_appends_to_it(store: Store) -> None:
+    async def put_hundred(name: bytes) -> None:
+        await store.transaction(then=[Put(b"parts/%b\xff%d" % (name, number), "") for number in range(100)])
+
+    async def append() -> None:
+        for number in itertools.count():
+            await put_hundred(b"new%09d" % number)
+
+    def start_appending(*progress: int) -> None:
+        reports.append(progress)
+        writers[:] = writers or [asyncio.create_task(append())]
+
+    reports, writers = [], []
+    await asyncio.gather(*(put_hundred(b"%d" % number) for number in range(25)), store.put("parts0", ""))
+    deleted = await store.delete_in_parts("parts/", on_progress=start_appending)
+    writers[0].cancel()
+    assert deleted.count == 2500
+    assert reports == sorted(reports)
+    assert reports[-1] == (2500, 2500)
+    assert not await store.list("parts/", end="parts/new", revision=deleted.revision)
+    assert await store.get("parts0") is not None
+
+
+async def test_parts_shrink_to_the_limits_and_a_partly_readable_prefix_is_refused(tmp_path: Path) -> None:
+    path = mount_access_file(tmp_path, build_user("admin", "admin"), build_user("shop", "read", "write", prefix="a/1"))
+    with running("--write-mode", "Leader", "--access-file", path, "--value-limit-bytes", "4096") as replica:
+        async with Store(url_of(replica), bearer_token=token_of("admin")) as store:
+            await asyncio.gather(*(store.put(f"a/{number:<1000}", "") for number in range(20)))
+            async with Store(url_of(replica), bearer_token=token_of("shop")) as shop:
+                with pytest.raises(Forbidden, match="whole prefix"):
+                    await shop.delete_in_parts("a/")
+            assert (await store.delete_in_parts("a/")).count == 20
