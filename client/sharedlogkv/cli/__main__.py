@@ -38,6 +38,8 @@ def main_as_plugin() -> NoReturn:
 
 def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = False) -> int:
     """Run a command line, and return its exit status. `--help` and wrong arguments raise SystemExit."""
+    if words and words[0] == "check-kafka" and not is_plugin:
+        return _check_kafka(words[1:], environ)
     arguments = parse_arguments(words, environ, is_plugin=is_plugin)
     try:
         with explain_missing_package("slkv"):
@@ -55,6 +57,13 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     except CommandExited as exited:
         return exited.status
     return ExitStatus.OK
+
+
+def _check_kafka(words: Sequence[str], environ: Mapping[str, str]) -> int:
+    """Run the replica's command, which has its own options and exit statuses."""
+    with explain_missing_package("slkv"):
+        from sharedlogkv_replica.kafka_check import command  # noqa: PLC0415 -- missing if only the client is installed
+    return command.run(words, environ, program="slkv")
 
 
 def _raise_signalled(number: int, _frame: object) -> NoReturn:

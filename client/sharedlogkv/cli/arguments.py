@@ -68,6 +68,8 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
         arguments.program = _find_program(parser, words, arguments.program)
     if getattr(arguments, "escaped", False):
         _unescape_keys(parser, arguments)
+    if arguments.command == "check-kafka":
+        parser.error("`check-kafka` has its own options, which must follow it")
     if arguments.timeout_seconds is None:
         is_probe = arguments.command == "status" and not is_plugin
         arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS
@@ -151,6 +153,11 @@ def _add_local_commands(commands: Any) -> None:
     command.add_argument("--port", type=_parse_port, default=serve.DEFAULT_PORT, help=summary)
     summary = "file with the data, or `memory:` for no file (default: %(default)s)"
     command.add_argument("--log", metavar="FILE", default=serve.DEFAULT_LOG, help=summary)
+
+    # `__main__` runs it before this parser, which gets here only if other options come first.
+    command = commands.add_parser("check-kafka", help="check whether a Kafka can hold a store", add_help=False)
+    command.set_defaults(command="check-kafka")
+    command.add_argument("words", nargs=argparse.REMAINDER)
 
     summary = "print the script for a shell's completion"
     command = commands.add_parser("completion", help=summary, description=f"{summary}: source <(slkv completion bash)")
