@@ -17,7 +17,7 @@ header `slkv-rev`, in base64.
   append removes it. A complete line with a wrong checksum is damage, which is never removed.
 - **Claim.** The first line has the epoch of the newest claim. The log refuses the batches of all other claims.
 
-All work happens in the event loop, except for the wait for the disk.
+All work happens in the event loop, except for the wait for the disk. A long file is read in steps of `STEP_BYTES`.
 """
 
 import asyncio
@@ -48,6 +48,9 @@ PRODUCER_ID: Final = 1
 
 BATCH_RECORDS: Final = 500
 """A reader collects short batches until they have this many records."""
+
+STEP_BYTES: Final = 64 << 10
+"""After reading this much of the file, a handle lets other tasks run."""
 
 _HEADER: Final = re.compile(rb"SLKVLOG3 (file-[0-9a-f]{32}) ([0-9]{12})\n")
 _HEADER_BYTES: Final = 60
@@ -134,16 +137,19 @@ class BatchCursor:
     Attributes:
         next_byte: byte at which the next line begins.
         end: position after the last batch that was read.
+        is_at_end: True if the last `read` has found no further batch.
     """
 
     def __init__(self) -> None:
         self.next_byte = _HEADER_BYTES
         self.end = START
+        self.is_at_end = False
         self._inode = 0
 
-    def read(self, file: BinaryIO) -> Iterator[StoredBatch]:
+    def read(self, file: BinaryIO, *, limit_bytes: float = math.inf) -> Iterator[StoredBatch]:
         """Yield the complete batches after the cursor, and move the cursor past each of them.
 
+        Stop after the batch that reaches `limit_bytes`.
         If the file was replaced or is shorter than before, begin at its first batch.
 
         Raises:
@@ -153,6 +159,7 @@ class BatchCursor:
         if status.st_ino != self._inode or status.st_size < self.next_byte:
             self.next_byte, self.end, self._inode = _HEADER_BYTES, START, status.st_ino
         file.seek(self.next_byte)
+        self.is_at_end, last_byte = False, self.next_byte + limit_bytes
         while (line := file.readline()).endswith(b"\n"):
             text = line[9:-1]
             if line != _add_checksum(text):
@@ -161,6 +168,9 @@ class BatchCursor:
             self.next_byte += len(line)
             self.end = Position(batch.end)
             yield batch
+            if self.next_byte >= last_byte:
+                return
+        self.is_at_end = True
 
 
 @contextmanager
@@ -235,13 +245,16 @@ class FileLog(SharedLog):
 
     async def _find_end(self) -> Position:
         with open_file(self._path, os.O_RDONLY) as file:
-            return self._catch_up(file)
+            return await self._catch_up(file)
 
-    def _catch_up(self, file: BinaryIO) -> Position:
+    async def _catch_up(self, file: BinaryIO) -> Position:
         """Read all batches that this handle does not know yet; return the end of the log."""
-        for _ in self._tail.read(file):
-            pass
-        return self._tail.end
+        while True:
+            for _ in self._tail.read(file, limit_bytes=STEP_BYTES):
+                pass
+            if self._tail.is_at_end:
+                return self._tail.end
+            await asyncio.sleep(0)
 
     async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
@@ -249,7 +262,7 @@ class FileLog(SharedLog):
         while not self._closed:
             batch = self._read_next(cursor, position)
             if batch.position == position:
-                await asyncio.sleep(pause_seconds)
+                await asyncio.sleep(pause_seconds if cursor.is_at_end else 0)
                 pause_seconds = min(2 * pause_seconds, _LAST_READ_PAUSE_SECONDS)
                 continue
             position, pause_seconds = batch.position, _FIRST_READ_PAUSE_SECONDS
@@ -263,7 +276,7 @@ class FileLog(SharedLog):
         records: list[LogRecord] = []
         position, timestamp_ms = start, 0
         with open_file(self._path, os.O_RDONLY) as file:
-            for stored in cursor.read(file):
+            for stored in cursor.read(file, limit_bytes=STEP_BYTES):
                 if START < position < stored.first:
                     raise LogTruncated(f"{self._path} begins at {stored.first}, and no longer has position {position}")
                 if stored.end > position:
@@ -272,7 +285,7 @@ class FileLog(SharedLog):
                     position, timestamp_ms = Position(stored.end), stored.timestamp_ms
                 if len(records) >= BATCH_RECORDS:
                     break
-        if cursor.end < position:
+        if cursor.is_at_end and cursor.end < position:
             raise LogTruncated(f"{self._path} ends at {cursor.end}, and no longer has position {position}")
         return Batch(records, position, timestamp_ms if records else 0)
 
@@ -296,7 +309,7 @@ class FileLog(SharedLog):
         """Append one batch under a producer identity, or without a claim. See `AppendBatch`."""
         check_batch_size(entries, self._batch_limit_bytes)
         async with self._locked(deadline) as file:
-            first = self._write(file, entries, producer)
+            first = self._write(file, await self._catch_up(file), entries, producer)
             # The thread has its own descriptor of the locked file. So the lock is held until the disk answers, even if
             # this coroutine is cancelled.
             synced = asyncio.get_running_loop().run_in_executor(None, _sync, os.dup(file.fileno()))
@@ -307,13 +320,14 @@ class FileLog(SharedLog):
                 raise OutcomeUnknown(f"the disk has not confirmed a batch in {self._path}: {error!r}") from error
         return first
 
-    def _write(self, file: BinaryIO, entries: Sequence[Entry], producer: ProducerIdentity | None) -> Offset:
-        """Write one batch at the end of the locked file; return its first offset."""
+    def _write(
+        self, file: BinaryIO, first: Position, entries: Sequence[Entry], producer: ProducerIdentity | None
+    ) -> Offset:
+        """Write one batch at the end of the locked file, which is the position `first`; return its first offset."""
         log_id, epoch = read_header(file)
         self._continuity.check_writable(log_id)
         if producer is not None and producer.producer_id == PRODUCER_ID and producer.epoch != epoch:
             raise Fenced(f"{self._path} was claimed with epoch {epoch}, and refuses epoch {producer.epoch}")
-        first = self._catch_up(file)
         records = [(entry.key, entry.value, entry.rev) for entry in entries]
         line = encode_batch(StoredBatch(first, first + len(entries), time.time_ns() // 1_000_000, records))
         os.ftruncate(file.fileno(), self._tail.next_byte)  # removes the incomplete line of a process that died

@@ -8,7 +8,7 @@ import asyncio
 import secrets
 import time
 from bisect import bisect_left
-from collections.abc import AsyncGenerator, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequence
 from operator import itemgetter
 from typing import Final
 
@@ -20,13 +20,15 @@ from sharedlogkv_replica.log.fenced_writer import FencedWriter
 
 BATCH_RECORDS: Final = 500
 COMPACT_FROM_RECORDS: Final = 100_000
+COMPACTION_STEP_RECORDS: Final = 4_000
+"""Records that a compaction examines at each append. More would stall the event loop."""
 
 
 class MemoryPartition:
     """One compacted log. It belongs to one event loop.
 
-    The log compacts itself when it has doubled in size. So a few keys take a bounded amount of memory, however often
-    they are overwritten.
+    The log compacts itself in small steps when it has doubled in size. So a few keys take a bounded amount of memory,
+    however often they are overwritten.
 
     Args:
         batch_limit_bytes: the largest batch to accept. The default is Kafka's.
@@ -56,6 +58,7 @@ class MemoryPartition:
         self._records: list[LogRecord] = []
         self._timestamps_ms: list[int] = []
         self._compact_from = COMPACT_FROM_RECORDS
+        self._compaction: Iterator[bool] | None = None  # the steps that remain
         self._newest_producer = ProducerIdentity(producer_id=1, epoch=0)
         self._epochs: dict[int, int] = {}  # the highest epoch that has written, by producer id
         self._changed = asyncio.Event()
@@ -83,8 +86,10 @@ class MemoryPartition:
         self._records += records
         self._timestamps_ms += [self._now_ms()] * len(records)
         self.end = Position(first + len(records))
-        if len(self._records) >= self._compact_from:
-            self.compact()
+        if self._compaction is None and len(self._records) >= self._compact_from:
+            self._compaction = self._compact_in_steps()
+        if self._compaction is not None and not next(self._compaction, False):
+            self._compaction = None
         self.wake()
         return first
 
@@ -93,18 +98,29 @@ class MemoryPartition:
 
         A deletion older than `tombstone_seconds` is dropped even if it is the newest record of its key.
         """
-        last = {key: offset for offset, key, _, _ in self._records}
-        now_ms = self._now_ms()
+        self._compaction = None
+        for _ in self._compact_in_steps():
+            pass
+
+    def _compact_in_steps(self) -> Iterator[bool]:
+        """Compact the records that the log has now, and yield True after each step. Others may be appended between."""
+        count, now_ms = len(self._records), self._now_ms()
         dead_ms = now_ms - self.tombstone_seconds * 1000
         young_ms = now_ms - self.compaction_lag_seconds * 1000
-        kept = [
-            (record, timestamp_ms)
-            for record, timestamp_ms in zip(self._records, self._timestamps_ms, strict=True)
-            if timestamp_ms > young_ms
-            or (last[record[1]] == record[0] and (record[2] is not None or timestamp_ms > dead_ms))
-        ]
-        self._records = [record for record, _ in kept]
-        self._timestamps_ms = [timestamp_ms for _, timestamp_ms in kept]
+        later_keys: set[bytes | None] = set()
+        records: list[LogRecord] = []  # the kept ones, the newest first
+        timestamps_ms: list[int] = []
+        for index in reversed(range(count)):
+            record, timestamp_ms = self._records[index], self._timestamps_ms[index]
+            _, key, value, _ = record
+            if timestamp_ms > young_ms or (key not in later_keys and (value is not None or timestamp_ms > dead_ms)):
+                records.append(record)
+                timestamps_ms.append(timestamp_ms)
+            later_keys.add(key)
+            if index % COMPACTION_STEP_RECORDS == 0 and index > 0:
+                yield True
+        self._records[:count] = reversed(records)
+        self._timestamps_ms[:count] = reversed(timestamps_ms)
         self._compact_from = max(COMPACT_FROM_RECORDS, 2 * len(self._records))
 
     def fetch(self, position: Position) -> Batch | None:

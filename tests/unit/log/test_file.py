@@ -15,12 +15,12 @@ import pytest_asyncio
 
 from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
-from sharedlogkv_replica.log.file import FileLog, encode_header, parse_path
+from sharedlogkv_replica.log.file import STEP_BYTES, FileLog, encode_header, parse_path
 from tests.support.eventually import eventually
 from tests.support.log.contract import LogContract
 from tests.support.log.fenced_contract import FencedContract, claim, write
 from tests.support.log.file import LIMIT_BYTES, FileSite
-from tests.support.log.site import DEADLINE_SECONDS, append, numbered, opened, read_to
+from tests.support.log.site import DEADLINE_SECONDS, append, batches_to, numbered, opened, read_to
 
 SHORT_SECONDS = 0.05
 EMPTY_BYTES = len(encode_header("file-" + "0" * 32, epoch=0))
@@ -294,3 +294,16 @@ async def test_a_reader_sees_each_new_record_within_a_fraction_of_a_second(site:
             assert not coming.done()
             await append(log, Entry(b"key", str(number).encode()))
             assert [value for _, _, value, _ in (await coming).records] == [str(number).encode()]
+
+
+@pytest.mark.asyncio
+async def test_other_tasks_run_while_a_long_file_is_read(site: FileSite) -> None:
+    for _ in range(10):
+        await site.produce([Entry(b"key", bytes(STEP_BYTES))])
+    log = await opened(site)
+    end, turns = asyncio.create_task(log.end()), 0
+    while not end.done():
+        turns += 1
+        await asyncio.sleep(0)
+    assert (await end, turns >= 10) == (10, True)
+    assert [len(batch.records) for batch in await batches_to(log, Position(10), start=Position(7))] == [1, 1, 1]

@@ -8,7 +8,7 @@ import pytest_asyncio
 
 from sharedlogkv_replica.core.records import START, Entry, Position
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
-from sharedlogkv_replica.log.memory import MemoryLog, MemoryPartition
+from sharedlogkv_replica.log.memory import COMPACT_FROM_RECORDS, COMPACTION_STEP_RECORDS, MemoryLog, MemoryPartition
 from tests.support.log.contract import LogContract, TransactionContract
 from tests.support.log.memory import SHORT_SECONDS, Fault, MemorySite
 from tests.support.log.site import append, numbered, opened, read_to
@@ -147,3 +147,13 @@ async def test_overwriting_one_key_takes_a_bounded_amount_of_memory() -> None:
     end = await log.end()
     assert end == 110_000
     assert len(await read_to(log, end)) < 100_000
+
+
+def test_a_compaction_takes_several_appends_and_keeps_their_records() -> None:
+    partition = MemoryPartition()
+    partition.append([Entry(b"key", b"")] * COMPACT_FROM_RECORDS)
+    assert partition.fetch(START).records[0][0] == 0
+    later = numbered(COMPACT_FROM_RECORDS // COMPACTION_STEP_RECORDS)
+    for entry in later:
+        partition.append([entry])
+    assert [key for _, key, _, _ in partition.fetch(START).records] == [b"key", *(entry.key for entry in later)]
