@@ -64,7 +64,7 @@ def test_a_changed_byte_is_noticed_wherever_it_is(batches: list[StoredBatch], da
         read(bytes(damaged))
 
 
-@given(st.binary(max_size=100))
+@given(st.binary(max_size=100).filter(lambda data: not data.startswith(b"SLKVLOG")))
 def test_only_a_log_has_a_header(data: bytes) -> None:
     file = io.BytesIO(data)
     file.name = os.devnull
