@@ -29,7 +29,7 @@ from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.loop_lag import LAG_BOUNDS_SECONDS, measure_loop_lag
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
-from sharedlogkv_replica.config import Config
+from sharedlogkv_replica.config import Config, waiting_write_bytes
 from sharedlogkv_replica.core.access_policy import OPEN_POLICY, parse_access_policy
 from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, default_transfer_bytes
 from sharedlogkv_replica.core.records import Position
@@ -55,6 +55,7 @@ from sharedlogkv_replica.replication.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.memory_keeper import MemoryKeeper
 from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
+from sharedlogkv_replica.replication.write_queue import QueueLimits
 
 logger = logging.getLogger(__name__)
 
@@ -80,7 +81,13 @@ class App:
         """
         self._config = config
         self._reloader = FileReloader()
-        self._log = open_log(config.log, expected_id=config.topic_id, security=config.kafka_security, zone=config.zone)
+        self._log = open_log(
+            config.log,
+            expected_id=config.topic_id,
+            security=config.kafka_security,
+            zone=config.zone,
+            client_id=config.kafka_client_id,
+        )
         self._peer_endpoint = self._build_peer_endpoint(config)
         self.replica = Replica(
             self._log,
@@ -95,6 +102,7 @@ class App:
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             max_bytes=config.max_bytes,
             history_bytes=config.history_bytes,
+            queue_limits=QueueLimits(size_bytes=waiting_write_bytes(read_memory_limit_bytes())),
         )
         self.peers = self._build_peer_server(config)
         internal_files = config.internal_tls_certificate_file, config.internal_tls_key_file

@@ -6,6 +6,7 @@ status 2.
 
 import argparse
 import math
+import re
 import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, fields
@@ -28,10 +29,12 @@ from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, KafkaSecurity
 from sharedlogkv_replica.log.open import complete_log_url
 from sharedlogkv_replica.peers.address import complete_address
 from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes
+from sharedlogkv_replica.replication.write_queue import QueueLimits
 
 PREFIX: Final = "SLKV_REPLICA_"
 
@@ -41,6 +44,7 @@ N = TypeVar("N", int, float)
 
 _PROCESS_BYTES: Final = 120 << 20  # memory of a replica beside its map and its history
 _MIN_HISTORY_BYTES: Final = 8 << 20
+_MIN_WAITING_BYTES: Final = 4 << 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -118,6 +122,11 @@ def default_history_bytes(memory_bytes: int) -> int:
     return max(_MIN_HISTORY_BYTES, min(DEFAULT_LIMIT_BYTES, memory_bytes // 4, free_bytes))
 
 
+def waiting_write_bytes(memory_bytes: int) -> int:
+    """Return the size limit of each queue of writes, for a replica that can use `memory_bytes` (docs/sizing.md)."""
+    return max(_MIN_WAITING_BYTES, min(QueueLimits().size_bytes, memory_bytes // 32))
+
+
 def _write_mode(text: str) -> WriteMode:
     return parse_member(text, WriteMode)
 
@@ -128,6 +137,12 @@ def _level(text: str) -> ConsistencyLevel:
 
 def _log_level(text: str) -> str:
     return parse_word(text, ("debug", "info", "warning", "error"))
+
+
+def _client_id(text: str) -> str:
+    if not re.fullmatch(r"[!-~]{1,255}", text.strip()):
+        raise ValueError("must be 1 to 255 ASCII characters without spaces")
+    return text.strip()
 
 
 def _mechanism(text: str) -> str | None:
@@ -240,6 +255,9 @@ class Config:
         "20", _number(parse_seconds, minimum=0, maximum=3600), "limit of the duration of a graceful stop"
     )
     log_level: str = _setting("info", _log_level, "level of the program's own log: debug, info, warning or error")
+    kafka_client_id: str = _setting(
+        DEFAULT_CLIENT_ID, _client_id, "client id of all connections to Kafka; clients with one id share its quota"
+    )
     kafka_tls: bool = _setting("false", parse_boolean, "whether to use TLS for connections to Kafka: true or false")
     kafka_ca_file: Path | None = _setting(
         "", _file, "PEM file of the authorities that sign the brokers' certificates (default: the system's)"

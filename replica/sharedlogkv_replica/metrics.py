@@ -72,6 +72,8 @@ gauge queued_writes: Writes that wait for a batch on this replica.
 counter committed_batches: Batches with writes that the log has acknowledged.
 counter committed_records: Writes that the log has acknowledged.
 counter failed_writes{outcome}: Writes that the log has not acknowledged, by outcome.
+counter quota_delayed_writes: Writes that have waited for the end of a pause that a Kafka quota demanded.
+counter quota_refused_writes: Writes refused because a Kafka quota demanded a longer pause than they could wait.
 counter barriers: Barriers requested for linearizable reads, and for reports about an unreachable leader.
 counter forwarded_writes: Times that a write was sent to a leader on another replica.
 counter forward_retries: Times that a write was sent again, to the same leader or to the next one.
@@ -102,6 +104,7 @@ gauge idempotency_keys: Idempotency keys that the replica remembers.
 counter log_appends: Calls to append a batch.
 counter log_appended_bytes: Encoded size of the acknowledged batches.
 counter log_failed_appends{outcome}: Appends that were not acknowledged, by outcome.
+counter log_quota_throttled_appends: Appends after which Kafka has demanded a pause, because a quota was exceeded.
 counter log_resends: Times that a batch was sent again because no acknowledgement had arrived.
 counter log_producer_ids: Producer ids requested from Kafka. More than 1: the sequence of batches was interrupted.
 counter log_abandoned_batches: Batches given up with an unknown outcome.
@@ -115,6 +118,7 @@ counter log_read_batches: Batches read from the log.
 counter log_read_records: Records read from the log.
 counter log_undecodable_records: Records skipped because they could not be decoded.
 counter log_deleted_unread_offsets: Offsets skipped because their records were deleted before the replica read them.
+counter log_quota_throttled_reads: Fetches after which Kafka has demanded a pause, because a quota was exceeded.
 counter log_read_errors: Temporary errors of the Kafka client that reads the log.
 counter log_read_outages: Times that reading the log began to fail.
 counter log_queries: Requests for the log's id, offsets or settings.
@@ -223,10 +227,12 @@ def _read_writes(replica: Replica) -> dict[str, Value]:
         return {}
     counters = committer.queue.counters
     return {
-        "queued_writes": len(committer.queue),
+        "queued_writes": len(committer.queue) + committer.queue.held_writes,
         "committed_batches": counters.batches,
         "committed_records": counters.written,
         "failed_writes": _select(counters, "unavailable", "unknown", "refused", "too_large", "invalid", "store_full"),
+        "quota_delayed_writes": counters.quota_delayed,
+        "quota_refused_writes": counters.quota_refused,
         "barriers": barrier_committer.barriers,
     }
 

@@ -32,6 +32,7 @@ from sharedlogkv_replica.core.records import RECORD_OVERHEAD_BYTES, START, Batch
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
+from sharedlogkv_replica.log.throttle import Throttle
 
 if TYPE_CHECKING:
     from sharedlogkv_replica.log.fenced_writer import FencedWriter
@@ -108,10 +109,12 @@ class SharedLog(ABC):
 
     Attributes:
         counters: counters of this handle.
+        throttle: the pause that a quota demands. `append` does not wait for it, so the caller must hold back writes.
     """
 
     def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float) -> None:
         self.counters = LogCounters()
+        self.throttle = Throttle()
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False

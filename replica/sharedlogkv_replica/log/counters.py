@@ -40,6 +40,7 @@ class LogCounters:
         appends: calls of `append`. This and all following counters include the handle's fenced writers.
         failed_appends: appends that raised an exception, by outcome.
         appended_bytes: encoded size of all acknowledged batches.
+        quota_throttled_appends: answers to appends in which the broker has named a pause, because of a quota.
         write_outages: periods in which the log could not be written. Each period counts once, when it starts.
         resends: times that a batch was sent again after a fault, with the same bytes.
         producer_ids: producer ids obtained: one for the first append, and one after each id that was retired.
@@ -53,6 +54,7 @@ class LogCounters:
         read_records: records in those batches.
         undecodable_records: records that were skipped because they could not be decoded.
         deleted_unread_offsets: offsets that were skipped because their records were deleted before they were read.
+        quota_throttled_reads: answers to the reader in which the broker has named a pause, because of a quota.
         read_errors: errors that the reader's client reported and recovered from.
         read_outages: periods in which the reader could reach no broker. Each period counts once, when it starts.
         queries: questions about the log's id, offsets or settings.
@@ -62,6 +64,7 @@ class LogCounters:
     appends: int = 0
     failed_appends: dict[str, int] = field(default_factory=_no_failures)
     appended_bytes: int = 0
+    quota_throttled_appends: int = 0
     write_outages: int = 0
     resends: int = 0
     producer_ids: int = 0
@@ -75,6 +78,7 @@ class LogCounters:
     read_records: int = 0
     undecodable_records: int = 0
     deleted_unread_offsets: int = 0
+    quota_throttled_reads: int = 0
     read_errors: int = 0
     read_outages: int = 0
     queries: int = 0

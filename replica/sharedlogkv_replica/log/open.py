@@ -8,6 +8,7 @@ from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.file import FileLog, parse_path
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.memory import MemoryLog, MemoryPartition
 
@@ -47,7 +48,12 @@ def complete_log_url(text: str, *, allow_bare_name: bool = False) -> str:
 
 
 def open_log(
-    url: str, *, expected_id: str | None = None, security: KafkaSecurity = PLAINTEXT, zone: str = ""
+    url: str,
+    *,
+    expected_id: str | None = None,
+    security: KafkaSecurity = PLAINTEXT,
+    zone: str = "",
+    client_id: str = DEFAULT_CLIENT_ID,
 ) -> SharedLog:
     """Return a handle on the log that `url` names. It does not connect before its `open()`.
 
@@ -58,6 +64,7 @@ def open_log(
         expected_id: the only log id that `open()` accepts. None accepts any id.
         security: how to connect to Kafka. Other logs ignore it.
         zone: `broker.rack` of the Kafka brokers to read from, if possible. Other logs ignore it.
+        client_id: name of the Kafka clients. Other logs ignore it.
 
     Raises:
         ConfigError: the URL names no log, or a broker's prefix asks for more security than `security` has.
@@ -74,4 +81,4 @@ def open_log(
         )
     location = parse_location(url)
     security.require_protocols(location.protocols)
-    return KafkaLog(location, expected_id=expected_id, security=security, zone=zone)
+    return KafkaLog(location, expected_id=expected_id, security=security, zone=zone, client_id=client_id)

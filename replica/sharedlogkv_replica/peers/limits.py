@@ -22,7 +22,7 @@ class PeerLimits:
     """
 
     open_requests: int = 10_000
-    open_request_bytes: int = 64 << 20
+    open_request_bytes: int = 4 << 20
     handshake_seconds: float = 2.0
     tick_seconds: float = 1.0
     idle_ticks: int = 4

@@ -106,9 +106,8 @@ class LeaderMode:
         )
         self._expire_leases = functools.partial(expire_leases, follower.store.leases, committer, clock=clock)
         self.local_leader = LocalLeader(committer, self.election_driver, follower)
-        self.write_router = WriteRouter(
-            self.local_leader, WriteRouterLimits(settings.write_timeout_seconds), connect=connect
-        )
+        limits = WriteRouterLimits(settings.write_timeout_seconds, waiting_bytes=committer.queue.limits.size_bytes)
+        self.write_router = WriteRouter(self.local_leader, limits, connect=connect)
 
     @property
     def view(self) -> LeaderView:

@@ -40,7 +40,7 @@ from sharedlogkv_replica.replication.leader_mode import LeaderMode, LeaderSettin
 from sharedlogkv_replica.replication.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.write_queue import SINGLE_RECORD_OVERHEAD_BYTES
+from sharedlogkv_replica.replication.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
 
 VERSION: Final = __version__
 COMPILED: Final = not records.__file__.endswith(".py")
@@ -110,6 +110,7 @@ class Replica:
         shed_at_lag_seconds: float = 0.0,
         max_bytes: int = NO_LIMIT,
         history_bytes: int = DEFAULT_LIMIT_BYTES,
+        queue_limits: QueueLimits | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the replica, which does nothing before `run`.
@@ -128,6 +129,7 @@ class Replica:
                 0 disables this.
             max_bytes: size limit of the store; see `Store.max_bytes`.
             history_bytes: size limit of the history.
+            queue_limits: limits of the writes that wait for a batch, and of those that wait for a leader.
             clock: monotonic clock in seconds; see `Committer`.
         """
         assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
@@ -166,9 +168,11 @@ class Replica:
                 self.follower,
                 self.window,
                 batch_limit_bytes=value_limit_bytes + _VALUE_OVERHEAD_BYTES,
+                limits=queue_limits,
                 clock=clock,
             )
             self.committer = self.barrier_committer = create_committer(needs_term=leader is not None)
+            self.committer.queue.throttle = log.throttle
             if leader is not None:
                 self.barrier_committer = create_committer(needs_term=False, only_barriers=True)
                 self.leader_mode = LeaderMode(
@@ -426,6 +430,8 @@ class Replica:
             warnings[reason] = f"{warnings[reason]}; {message}" if reason in warnings else message
         if self.leader_mode is not None and self.leader_mode.unreachable_warning:
             warnings["LeaderUnreachable"] = self.leader_mode.unreachable_warning
+        if self.committer is not None and self.committer.queue.quota_warning:
+            warnings["WritesThrottled"] = self.committer.queue.quota_warning
         return warnings
 
     def status(self) -> dict[str, object]:

@@ -13,10 +13,17 @@ The planner knows the result of a write before the batch is appended, but the an
 
 Without the leader's lease, another leader may have changed the map. The acknowledgement of the batch rules this out.
 
+**Quotas.** If the log demands a pause after a batch with writes (`log/throttle.py`), the next writes are held until it
+ends. A write that can't wait so long is refused at once. Reads, keepalives and the expiry of leases pass, and so do
+heartbeats: a quota must end neither a client's lease nor the leader's term. The log's answers to them start no pause,
+because they only repeat that the quota was exceeded.
+
 This module handles single writes, and `replication/committer.py` handles batches.
 """
 
+import asyncio
 import collections
+import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final, TypeAlias
@@ -26,7 +33,14 @@ import msgspec
 from sharedlogkv_replica.aio.deadlines import Deadlines
 from sharedlogkv_replica.core.batch_planner import REQUEST_BYTES, BatchPlanner
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.transactions import REQUEST_ID_LIMIT_BYTES, TransactionResult, WriteResult
+from sharedlogkv_replica.core.transactions import (
+    REQUEST_ID_LIMIT_BYTES,
+    ExpireLease,
+    Transaction,
+    TransactionResult,
+    WriteResult,
+    is_read_only,
+)
 from sharedlogkv_replica.errors import (
     InvalidTransaction,
     LeaseNotFound,
@@ -39,6 +53,7 @@ from sharedlogkv_replica.errors import (
     TransactionTooLarge,
 )
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
+from sharedlogkv_replica.log.throttle import Throttle
 from sharedlogkv_replica.replication.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 
@@ -54,6 +69,13 @@ SINGLE_RECORD_OVERHEAD_BYTES: Final = BATCH_OVERHEAD_BYTES + BATCH_HEADER_BYTES 
 BATCH_RECORDS: Final = 500
 """A batch takes no further write once it has this many records or writes. So reads do not wait long while it is
 processed. A single transaction may have more records."""
+
+HOLD_SHARE: Final = 0.8
+"""A write waits for the end of a quota's pause if that takes at most this share of its time. The append needs the
+rest."""
+
+QUOTA_WARNING_SECONDS: Final = 60.0
+"""Time after the end of a quota's pause for which the replica warns."""
 
 PlannedWrite: TypeAlias = tuple[PendingWrite, WriteResult | LeaseNotFound]
 
@@ -75,6 +97,8 @@ class WriteCounters:
         store_full: failed with `StoreFull`.
         refused: failed with `LogRefused`.
         unknown: failed with `OutcomeUnknown`.
+        quota_delayed: were held until the end of a quota's pause.
+        quota_refused: could not wait for the end of a quota's pause; they also count as `unavailable`.
     """
 
     batches: int = 0
@@ -89,6 +113,8 @@ class WriteCounters:
     store_full: int = 0
     refused: int = 0
     unknown: int = 0
+    quota_delayed: int = 0
+    quota_refused: int = 0
 
     def count_failure(self, error: ReplicaError) -> None:
         """Count a write that failed with `error`.
@@ -111,7 +137,7 @@ class WriteCounters:
 
 @dataclass(frozen=True, slots=True)
 class QueueLimits:
-    """Maximum number and total size of the waiting writes."""
+    """Maximum number and total size of the waiting writes. A single write may be larger."""
 
     writes: int = 20_000
     size_bytes: int = 64 << 20
@@ -121,6 +147,8 @@ class WriteQueue:
     """The accepted writes of one committer, in order of arrival.
 
     Attributes:
+        limits: limits of the queue.
+        throttle: the pause that the log demands.
         refusal: error with which new writes are refused until further notice; None while they are accepted.
         outage: error of the last batch, while the next one is in flight; new writes are refused meanwhile.
         batch_limit_bytes: size of the largest batch, including all overhead.
@@ -148,11 +176,16 @@ class WriteQueue:
         """
         self._window = window
         self._commit_delay = commit_delay
-        self._limits = limits
+        self.limits = limits
+        self.throttle = Throttle()
         self._unanswered: Deadlines[PendingWrite] = Deadlines(self._expire)
         self._waiting: collections.deque[PendingWrite] = collections.deque()  # some may have ended
-        self._waiting_writes = 0
+        self._held: dict[PendingWrite, None] = {}  # until the end of the pause, in order of arrival
+        self._waiting_writes = 0  # this and the size include the held writes
         self._waiting_bytes = 0
+        self._has_sent_writes = False  # the last batch had writes that a pause would have held
+        self._is_paused = False
+        self._pause_end = -math.inf  # of the last pause, by the event loop's clock
         self.refusal = refusal
         self.outage: ReplicaError | None = None
         self.batch_limit_bytes = batch_limit_bytes
@@ -160,8 +193,23 @@ class WriteQueue:
         self.counters = WriteCounters()
 
     def __len__(self) -> int:
-        """Return the number of writes that wait for a batch."""
-        return self._waiting_writes
+        """Return the number of writes that the next batch may take."""
+        return self._waiting_writes - len(self._held)
+
+    @property
+    def held_writes(self) -> int:
+        """Number of writes that wait for the end of a quota's pause."""
+        return len(self._held)
+
+    @property
+    def quota_warning(self) -> str:
+        """The problem and its remedy if a quota has paused the writes recently; otherwise empty."""
+        if self._pause_end == -math.inf or asyncio.get_running_loop().time() > self._pause_end + QUOTA_WARNING_SECONDS:
+            return ""
+        return (
+            "a Kafka quota has paused the writes within the last minute; write less, raise producer_byte_rate "
+            "or request_percentage for the store's Kafka user and client id, or give the store its own client id"
+        )
 
     @property
     def batch_room_bytes(self) -> int:
@@ -177,14 +225,17 @@ class WriteQueue:
             return
         pending.is_in_batch = False
         self._unanswered.add(pending)
-        self._waiting.append(pending)
         self._waiting_writes += 1
         self._waiting_bytes += pending.size_bytes
+        if self._is_paused and not _passes_quota(pending.transaction):
+            self._hold(pending)
+            return
+        self._waiting.append(pending)
         self._commit_delay.write_queued(self._waiting_writes)
 
     def _find_problem(self, pending: PendingWrite) -> ReplicaError | None:
         """Return why the write can't be accepted; None if it can."""
-        size, request, limits = pending.size_bytes, pending.transaction.request, self._limits
+        size, request, limits = pending.size_bytes, pending.transaction.request, self.limits
         if self.refusal is not None:
             return type(self.refusal)(*self.refusal.args)
         if self.outage is not None:
@@ -193,14 +244,19 @@ class WriteQueue:
             return LogUnavailable(
                 f"{len(self._window)} requests with an Idempotency-Key are remembered, which is the limit; retry later"
             )
-        if self._waiting_writes >= limits.writes or self._waiting_bytes + size > limits.size_bytes:
+        if self._waiting_writes >= limits.writes or (
+            self._waiting_writes and self._waiting_bytes + size > limits.size_bytes
+        ):
+            cause = ", whose Kafka quota is exceeded" if self._is_paused else ""
             return LogUnavailable(
-                f"{self._waiting_writes} writes ({self._waiting_bytes} bytes) already wait for the log"
+                f"{self._waiting_writes} writes ({self._waiting_bytes} bytes) already wait for the log{cause}"
             )
         return None
 
     def take_batch(self, planner: BatchPlanner, *, leader_lease_holds: Callable[[], bool]) -> list[PlannedWrite]:
         """Take the writes of the next batch from the queue, and plan them. Return those that wait for the batch."""
+        if self._has_sent_writes and self.throttle.until > -math.inf:
+            self._pause()
         planned: list[PlannedWrite] = []
         for _ in range(self.batch_records):
             while self._waiting and self._waiting[0] not in self._unanswered:  # its deadline has come
@@ -215,7 +271,42 @@ class WriteQueue:
             self._waiting.popleft()
             self._waiting_writes -= 1
             self._waiting_bytes -= pending.size_bytes
+        self._has_sent_writes = bool(planned) and not self._is_paused
         return planned
+
+    def _pause(self) -> None:
+        """Hold the waiting writes and all new ones until the log's pause ends."""
+        loop = asyncio.get_running_loop()
+        if self.throttle.until <= loop.time():
+            return
+        self._is_paused, self._pause_end = True, self.throttle.until
+        loop.call_at(self._pause_end, self._resume)
+        waiting, self._waiting = self._waiting, collections.deque()
+        for pending in waiting:
+            if _passes_quota(pending.transaction):
+                self._waiting.append(pending)
+            elif pending in self._unanswered:
+                self._hold(pending)
+
+    def _hold(self, pending: PendingWrite) -> None:
+        """Hold a write that counts as waiting, or refuse it if the pause is too long for it."""
+        now = asyncio.get_running_loop().time()
+        pause_seconds = self._pause_end - now
+        if pause_seconds <= HOLD_SHARE * (pending.deadline - now):
+            self.counters.quota_delayed += 1
+            self._held[pending] = None
+            return
+        self.counters.quota_refused += 1
+        self._waiting_writes -= 1
+        self._waiting_bytes -= pending.size_bytes
+        text = f"the store has exceeded its Kafka quota, and must pause its writes for {pause_seconds:.1f} s more"
+        self._fail(pending, LogUnavailable(f"{text}; nothing was written; retry then, or have the quota raised"))
+
+    def _resume(self) -> None:
+        self._is_paused = False
+        self._waiting.extend(self._held)
+        self._held.clear()
+        self._commit_delay.write_queued(self._waiting_writes)
 
     def _plan(
         self,
@@ -280,7 +371,9 @@ class WriteQueue:
 
     def fail_waiting(self, error: ReplicaError) -> None:
         """End all writes that were not sent yet, with `error`."""
-        waiting, self._waiting = self._waiting, collections.deque()
+        waiting = [*self._waiting, *self._held]
+        self._waiting.clear()
+        self._held.clear()
         self._waiting_writes = self._waiting_bytes = 0
         for pending in waiting:
             self._fail(pending, type(error)(*error.args))
@@ -315,6 +408,7 @@ class WriteQueue:
             error = OutcomeUnknown("sent, and not acknowledged before the deadline of the write")
         else:
             error = LogUnavailable("the write waited for the log until its deadline; nothing was written")
+            self._held.pop(pending, None)
             self._waiting_writes -= 1
             self._waiting_bytes -= pending.size_bytes
             while self._waiting and self._waiting[0] not in self._unanswered:
@@ -322,3 +416,8 @@ class WriteQueue:
         if not pending.done():
             self.counters.count_failure(error)
             pending.fail_attempt(error)
+
+
+def _passes_quota(transaction: Transaction) -> bool:
+    """Return whether `transaction` is carried out during a quota's pause."""
+    return is_read_only(transaction) or any(isinstance(operation, ExpireLease) for operation in transaction.then)

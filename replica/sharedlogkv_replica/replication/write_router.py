@@ -66,7 +66,7 @@ class WriteRouterLimits:
     Attributes:
         timeout_seconds: longest time from the arrival of a write to its answer.
         waiting_writes: maximum number of writes that wait for a leader, or for room on the connection to it.
-        waiting_bytes: maximum total size of these writes.
+        waiting_bytes: maximum total size of these writes. A single write may be larger.
         retry_delay_seconds: pause between the answer `NoLeader` and the next attempt with the same leader.
     """
 
@@ -194,7 +194,8 @@ class WriteRouter:
         limits, waiting = self._limits, len(self._waiting)
         if self._closed:
             return NoLeader("the replica is stopping and accepts no more writes")
-        if waiting < limits.waiting_writes and self._waiting_bytes + pending.size_bytes <= limits.waiting_bytes:
+        has_room = not waiting or self._waiting_bytes + pending.size_bytes <= limits.waiting_bytes
+        if waiting < limits.waiting_writes and has_room:
             return None
         if self.leader is None:
             return NoLeader(f"there is no leader at the moment, and {waiting} writes already wait for one; retry later")

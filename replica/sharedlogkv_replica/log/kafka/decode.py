@@ -34,6 +34,16 @@ class Decoded:
     last_leader_epoch: int | None = None
 
 
+def count_bytes(records: Sequence[LogRecord]) -> int:
+    """Return the size of the keys, values and headers of `records`."""
+    size_bytes = 0
+    for _, key, value, rev in records:
+        size_bytes += (
+            (0 if key is None else len(key)) + (0 if value is None else len(value)) + (0 if rev is None else len(rev))
+        )
+    return size_bytes
+
+
 def decode(messages: Sequence[Message], position: Position) -> Decoded:
     """Return the records in `messages`, and the position after them. `position` is the one before them."""
     has_errors = any(error is not None for error in map(Message.error, messages))

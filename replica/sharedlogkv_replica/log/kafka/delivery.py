@@ -14,6 +14,9 @@ A batch with an unknown outcome may still be in transit, for example in a socket
 can't be used again: the broker recognizes duplicates by the sequence alone, so it would acknowledge a different batch
 without writing it. So after `OutcomeUnknown` or a cancellation, the caller must use another producer identity.
 
+Under a quota, batches are sent without waiting for the broker's pause, so that heartbeats and claims arrive in time.
+`replication/write_queue.py` holds back the writes of clients.
+
 Invariants:
 
 1. Each sequence of a producer identity belongs to one batch only.
@@ -27,6 +30,8 @@ import time
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Final, TypeVar
 
+from confluent_kafka import KafkaError
+
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown, ReplicaError
@@ -34,13 +39,15 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.errors import (
     LEADER_MOVED,
     ErrorKind,
+    explain_error,
     final_error,
     kind_of_error,
     missing_acl,
     name_of_error,
 )
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import NO_PRODUCER, build_batch
+from sharedlogkv_replica.log.kafka.protocol import NO_PRODUCER, SHORT_PAUSE_SECONDS, build_batch
+from sharedlogkv_replica.log.throttle import Throttle
 
 logger = logging.getLogger(__name__)
 
@@ -67,9 +74,18 @@ class BatchDelivery:
         partition_leader: connection to the partition's leader. `close` closes it.
         broker_timeout_ms: time for which the leader may wait for its in-sync replicas before it answers.
         counters: counters to update.
+        throttle: the pause that the connections of `partition_leader` report.
     """
 
-    def __init__(self, partition_leader: PartitionLeader, *, broker_timeout_ms: int, counters: LogCounters) -> None:
+    def __init__(
+        self,
+        partition_leader: PartitionLeader,
+        *,
+        broker_timeout_ms: int,
+        counters: LogCounters,
+        throttle: Throttle | None = None,
+    ) -> None:
+        self._throttle = throttle or Throttle()
         self._partition_leader = partition_leader
         self._broker_timeout_ms = broker_timeout_ms
         self._counters = counters
@@ -93,6 +109,9 @@ class BatchDelivery:
 
         async def send() -> tuple[int, int]:
             nonlocal attempts
+            if self._throttle.until > self._throttle.since + SHORT_PAUSE_SECONDS:
+                # Each batch needs a new connection now, and the broker keeps the old ones until their pause ends.
+                await asyncio.sleep(self._throttle.since + SHORT_PAUSE_SECONDS - asyncio.get_running_loop().time())
             connection = await self._partition_leader.connection()
             was_in_doubt, self._in_doubt = self._in_doubt, True
             self._counters.resends += attempts > 0
@@ -131,16 +150,23 @@ class BatchDelivery:
 
         Raises:
             LogUnavailable: the time is up, or the log was closed.
-            LogRefused: the coordinator refuses this replica.
+            LogRefused: the coordinator refuses this replica, or a broker is unsuitable.
         """
+
+        async def ask() -> tuple[int, ProducerIdentity]:
+            code, producer = await self._partition_leader.raise_epoch(transactional_id)
+            if code == KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED:
+                advice = missing_acl("Write", f"transactional id {transactional_id}")
+                raise LogRefused(f"the transaction coordinator refuses this replica: {name_of_error(code)}; {advice}")
+            return code, producer
+
         producer = NO_PRODUCER
         try:
             # A claim needs a previous epoch to test the fence, so a new producer id raises its epoch twice.
             while producer.epoch < 1:
-                producer = await self.request(lambda: self._partition_leader.raise_epoch(transactional_id), deadline)
-        except (Fenced, LogRefused) as error:
-            advice = missing_acl("Write", f"transactional id {transactional_id}")
-            raise LogRefused(f"the transaction coordinator refuses this replica: {error}; {advice}") from error
+                producer = await self.request(ask, deadline)
+        except Fenced as error:
+            raise LogRefused(f"the transaction coordinator refuses this replica: {error}") from error
         self._transactional_id = transactional_id
         self._renewal_at = asyncio.get_running_loop().time() + RENEWAL_SECONDS
         return producer
@@ -187,7 +213,7 @@ class BatchDelivery:
                             return answer
                         if refusal := final_error(code):
                             raise refusal
-                        last_error = ConnectionError(f"the broker answers {name_of_error(code)}")
+                        last_error = ConnectionError(f"the broker answers {explain_error(code)}")
                         if code in LEADER_MOVED:
                             self._partition_leader.drop()
                     except (ConnectionError, LookupError) as error:

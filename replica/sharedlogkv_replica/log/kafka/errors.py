@@ -93,6 +93,17 @@ def name_of_error(code: int) -> str:
     return f"{KafkaError(code).name()} ({code})"
 
 
+def explain_error(code: int) -> str:
+    """Return the name of a temporary error, and its usual cause if it may last."""
+    if code != KafkaError.COORDINATOR_NOT_AVAILABLE:
+        return name_of_error(code)
+    return (
+        f"{name_of_error(code)}: Kafka has no transaction coordinator; if this lasts, check that there are at least as "
+        "many brokers as their settings transaction.state.log.replication.factor (default 3) and "
+        "transaction.state.log.min.isr (default 2) demand"
+    )
+
+
 def final_error(code: int) -> ReplicaError | None:
     """Return the error for a request that the broker refuses for good. None means that it must be sent again."""
     name = name_of_error(code)

@@ -35,7 +35,7 @@ from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import PARTITION, Address, BrokerConnection, connect
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, PARTITION, Address, BrokerConnection, connect
 from sharedlogkv_replica.log.kafka.reader import KafkaReader
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries, is_topic_missing
@@ -114,6 +114,7 @@ class KafkaLog(SharedLog):
         query_timeout_seconds: see `SharedLog`.
         security: how to connect.
         zone: see `KafkaReader`.
+        client_id: name of all three clients, for quotas and the brokers' logs.
     """
 
     def __init__(
@@ -124,6 +125,7 @@ class KafkaLog(SharedLog):
         query_timeout_seconds: float = 5.0,
         security: KafkaSecurity = PLAINTEXT,
         zone: str = "",
+        client_id: str = DEFAULT_CLIENT_ID,
     ) -> None:
         super().__init__(
             f"the topic {location.topic}",
@@ -134,11 +136,16 @@ class KafkaLog(SharedLog):
         self._topic = location.topic
         self._security = security
         self._zone = zone
+        self._client_id = client_id
         self._last_end = Position(0)  # the last answer of the partition's leader
         self._in_sync_brokers: Sequence[Address] = ()  # at the last check of the topic's id
         self._other_partitions: Sequence[int] = ()
         self._queries = TopicQueries(
-            location.bootstrap_servers, location.topic, security=security, timeout_seconds=query_timeout_seconds
+            location.bootstrap_servers,
+            location.topic,
+            security=security,
+            client_id=client_id,
+            timeout_seconds=query_timeout_seconds,
         )
         self._reader: KafkaReader | None = None
         self._deliveries: list[BatchDelivery] = []  # one for each writer
@@ -149,7 +156,9 @@ class KafkaLog(SharedLog):
         leader = PartitionLeader(
             self._location.bootstrap, self._topic, connect=connect_to, known_brokers=lambda: self._in_sync_brokers
         )
-        delivery = BatchDelivery(leader, broker_timeout_ms=BROKER_TIMEOUT_MS, counters=self.counters)
+        delivery = BatchDelivery(
+            leader, broker_timeout_ms=BROKER_TIMEOUT_MS, counters=self.counters, throttle=self.throttle
+        )
         self._deliveries.append(delivery)
         return delivery
 
@@ -158,7 +167,17 @@ class KafkaLog(SharedLog):
             options = await self._security.connection_options()
         except (OSError, ValueError) as error:
             raise ConnectionError(f"the Kafka credentials can't be used: {error}") from error
-        return await connect(address, timeout_seconds=REQUEST_TIMEOUT_SECONDS, options=options)
+        return await connect(
+            address,
+            timeout_seconds=REQUEST_TIMEOUT_SECONDS,
+            options=options,
+            client_id=self._client_id,
+            on_pause=self._note_pause,
+        )
+
+    def _note_pause(self, seconds: float) -> None:
+        self.counters.quota_throttled_appends += seconds > 0
+        self.throttle.note_answer(seconds)
 
     async def _connect_and_check_version(self, address: Address) -> BrokerConnection:
         """Connect to a broker that shows no record before enough brokers have it.
@@ -233,6 +252,7 @@ class KafkaLog(SharedLog):
             counters=self.counters,
             security=self._security,
             zone=self._zone,
+            client_id=self._client_id,
             known_end=lambda: max(self._last_end, self._continuity.acknowledged_end),
             in_sync_servers=lambda: _format_addresses(self._in_sync_brokers),
         )

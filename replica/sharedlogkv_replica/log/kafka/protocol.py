@@ -17,7 +17,7 @@ import asyncio
 import logging
 import math
 import time
-from collections.abc import Awaitable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple
 
@@ -50,6 +50,12 @@ CONNECT_TIMEOUT_SECONDS: Final = 1.5
 
 SESSION_RATIO: Final = 0.8
 """The share of a SASL session's lifetime in which its connection is used."""
+
+DEFAULT_CLIENT_ID: Final = "sharedlogkv"
+"""Quotas and the brokers' logs name a client by its id."""
+
+SHORT_PAUSE_SECONDS: Final = 0.1
+"""A connection is given up if the broker pauses it for longer, because of a quota. A new connection is not paused."""
 
 ACKS_ALL: Final = -1
 COORDINATOR_OF_TRANSACTIONS: Final = 1
@@ -145,12 +151,13 @@ class BrokerConnection:
     All requests raise `ConnectionError` if the connection is lost, or if no answer comes in time.
     """
 
-    def __init__(self, connection: _Connection) -> None:
+    def __init__(self, connection: _Connection, on_pause: Callable[[float], None]) -> None:
         self._connection = connection
+        self._on_pause = on_pause
 
     @property
     def alive(self) -> bool:
-        """True while the connection is open, as far as we know, and its SASL session is not about to end."""
+        """True while the connection is open, as far as we know, not paused for long, and its login has time left."""
         return bool(self._connection.connected()) and time.monotonic() < self._connection.usable_until
 
     @property
@@ -192,6 +199,10 @@ class BrokerConnection:
             timeout_ms: time for which the broker may wait for its in-sync replicas.
         """
         response = await self._send(ProduceRequest(None, ACKS_ALL, timeout_ms, [(topic, [(PARTITION, batch)])]))
+        pause_seconds = response.throttle_time_ms / 1000
+        if pause_seconds > SHORT_PAUSE_SECONDS:
+            self._connection.usable_until = -math.inf
+        self._on_pause(pause_seconds)
         _, code, offset, *_ = response.topics[0][1][0]
         return code, offset
 
@@ -215,19 +226,28 @@ class BrokerConnection:
         return f"{self._connection.host}:{self._connection.port}"
 
 
-async def connect(address: Address, *, timeout_seconds: float, options: Mapping[str, object]) -> BrokerConnection:
+async def connect(
+    address: Address,
+    *,
+    timeout_seconds: float,
+    options: Mapping[str, object],
+    client_id: str = DEFAULT_CLIENT_ID,
+    on_pause: Callable[[float], None] = lambda _: None,
+) -> BrokerConnection:
     """Return a new connection to the broker at `address`.
 
     Args:
         address: address of the broker.
         timeout_seconds: limit for each request on the connection.
         options: further keyword arguments of aiokafka's connection (`security_protocol`, `ssl_context`, ...).
+        client_id: name of this client.
+        on_pause: called after each answer to a batch, with the seconds that a quota demands to wait; usually 0.
 
     Raises:
         ConnectionError: no Kafka broker answers at the address.
     """
     connection = _Connection(
-        address.host, address.port, client_id="sharedlogkv", request_timeout_ms=int(timeout_seconds * 1000), **options
+        address.host, address.port, client_id=client_id, request_timeout_ms=int(timeout_seconds * 1000), **options
     )
     try:
         async with asyncio.timeout(CONNECT_TIMEOUT_SECONDS):
@@ -236,7 +256,7 @@ async def connect(address: Address, *, timeout_seconds: float, options: Mapping[
         raise ConnectionError(f"no answer from {address.host}:{address.port} in time") from error
     except (KafkaError, NotImplementedError, OSError) as error:
         raise ConnectionError(f"can't connect to {address.host}:{address.port}: {error}") from error
-    return BrokerConnection(connection)
+    return BrokerConnection(connection, on_pause)
 
 
 def _leader_in(topics: Sequence[Any], topic: str) -> tuple[int, int]:

@@ -5,6 +5,9 @@ waits if the event loop is more than a few batches behind. librdkafka has thread
 retry and reconnect without a limit, and follow the partition's leader. Errors that they report are counted, and logged
 once per outage. A consumer that gets no records although there are some is replaced (`stall_detector.py`).
 
+The memory is bounded at each stage: librdkafka's queue and one more fetch (`fetch_size.py`), the batch that the thread
+takes from this queue, and the batches that are handed over. Each stage admits one record or batch above its limit.
+
 With a zone, the partition's leader may send the consumer to an in-sync broker in this zone (KIP-392). Such a broker
 delivers the same committed records, only later. No rule of the replica depends on this delay: the end of the log always
 comes from the partition's leader, and a late heartbeat only makes a new leader wait longer. If the broker lacks our
@@ -35,15 +38,16 @@ import time
 from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
-from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, TopicPartition
+from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, ThrottleEvent, TopicPartition
 
 from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.decode import Decoded, decode
+from sharedlogkv_replica.log.kafka.decode import Decoded, count_bytes, decode
 from sharedlogkv_replica.log.kafka.errors import GROUP_ERRORS
-from sharedlogkv_replica.log.kafka.protocol import PARTITION
+from sharedlogkv_replica.log.kafka.fetch_size import FetchSizer
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, PARTITION
 from sharedlogkv_replica.log.kafka.security import Credentials, KafkaSecurity
 from sharedlogkv_replica.log.kafka.stall_detector import StallDetector
 
@@ -58,16 +62,20 @@ PROPERTIES: Final = {
     "auto.offset.reset": "error",  # A lost position must raise an error.
     "check.crcs": True,  # Otherwise damaged records are served, or silently stop the client.
     "enable.partition.eof": True,  # The only sign that markers and aborted records at the end were passed.
-    "fetch.queue.backoff.ms": 5,  # With the default of 1 s, a replay stalls whenever the local queue was full.
+    "queued.max.messages.kbytes": 2_000,  # Counts only values.
+    "queued.min.messages": 5_000,  # Despite its name, the client fetches no more once it has this many.
+    "fetch.queue.backoff.ms": 2,  # With the default of 1 s, a replay stalls whenever the local queue was full.
     "fetch.wait.max.ms": 50,  # Delays no record, only the report of the partition's end.
     "socket.timeout.ms": 6_000,  # Kafka itself gives up a frozen broker after about this time.
     "reconnect.backoff.max.ms": 2_000,  # Reading continues soon after a long outage.
-    "statistics.interval.ms": 0,
+    "statistics.interval.ms": 250,  # For `FetchSizer`.
 }
 
 POLL_SECONDS: Final = 0.25
 BATCH_RECORDS: Final = 500
+BATCH_BYTES: Final = 1 << 20
 HANDED_OVER_BATCHES: Final = 8
+HANDED_OVER_BYTES: Final = 2 << 20
 
 DAMAGE_RETRY_SECONDS: Final = 5.0
 """Time for which the reader reads a damaged record again before it skips the record. Each attempt uses a new
@@ -91,6 +99,7 @@ class KafkaReader:
         counters: counters to update. Only the event loop changes them.
         security: how to connect.
         zone: `broker.rack` of the brokers to prefer; empty to read from the partition's leader.
+        client_id: name of the client.
         known_end: returns a position that the log is known to have reached. The thread calls it.
         in_sync_servers: returns the addresses of the partition's in-sync brokers in librdkafka's format; empty if they
             are unknown. The thread calls it after a stall, to avoid the broker that has failed.
@@ -105,6 +114,7 @@ class KafkaReader:
         counters: LogCounters,
         security: KafkaSecurity,
         zone: str = "",
+        client_id: str = DEFAULT_CLIENT_ID,
         known_end: Callable[[], Position] = lambda: START,
         in_sync_servers: Callable[[], str] = str,
     ) -> None:
@@ -114,18 +124,21 @@ class KafkaReader:
         self._counters = counters
         self._security = security
         self._zone = zone
+        self._client_id = client_id
         self._known_end = known_end
         self._in_sync_servers = in_sync_servers
         self._loop = asyncio.get_running_loop()
         self._handed_over: collections.deque[Decoded] = collections.deque()
         self._arrived = asyncio.Event()
-        self._room = threading.Semaphore(HANDED_OVER_BATCHES)
+        self._room = _Room()
         self._stopping = threading.Event()
         self._ended: concurrent.futures.Future[BaseException | None] = concurrent.futures.Future()
         self._is_unreachable = False
         self._was_thread_active = False  # set by the thread, cleared by `_run_watchdog`
         # used by the thread:
         self._stalls = StallDetector()
+        self._fetch_sizer = FetchSizer()
+        self._mean_record_bytes = 0  # of the last batch
         self._has_failed = False  # an error came, and no record since
         self._damaged_offset = -1  # the last record that could not be decoded
         self._damaged_since = math.inf  # the time of the first attempt to read it
@@ -245,18 +258,29 @@ class KafkaReader:
     def _consume_from(self, position: Position, credentials: Credentials) -> Position:
         """Read until the reader is stopped, or needs a new connection. Return the position at which to continue.
 
-        It needs one if reading fails and the credentials have changed, if a record is damaged, after a stall, and
-        to return to its zone.
+        It needs one if reading fails and the credentials have changed, if a record is damaged, after a stall, to
+        return to its zone, and for another size of its fetches.
         """
-        zone = self._choose_zone()
-        own = {"bootstrap.servers": self._bootstrap_servers, "client.rack": zone, "error_cb": self._on_error}
+        zone, fetch_bytes = self._choose_zone(), self._fetch_sizer.begin_consumer()
+        own = {
+            "bootstrap.servers": self._bootstrap_servers,
+            "client.id": self._client_id,
+            "client.rack": zone,
+            "max.partition.fetch.bytes": fetch_bytes,
+            "error_cb": self._on_error,
+            "stats_cb": self._fetch_sizer.note_statistics,
+            "throttle_cb": self._on_throttle,
+        }
         consumer = Consumer({**PROPERTIES, **own, **self._security.client_properties(credentials)}, logger=_Quiet())
         self._has_failed = False
         try:
             offset, leader_epoch = self._resume_at or (position, None)
             self._assign(consumer, offset, leader_epoch)
             begins_later = False
-            while not self._stopping.is_set() and zone == self._choose_zone():
+            while not self._stopping.is_set() and (zone, fetch_bytes) == (
+                self._choose_zone(),
+                self._fetch_sizer.size_bytes,
+            ):
                 first = consumer.poll(POLL_SECONDS)
                 self._was_thread_active = True
                 if first is None:
@@ -270,7 +294,7 @@ class KafkaReader:
                     continue
                 if first.error() is None:
                     self._has_failed = False
-                decoded = decode([first, *consumer.consume(BATCH_RECORDS - 1, 0)], position)
+                decoded = decode([first, *consumer.consume(self._count_further_records(first), 0)], position)
                 if isinstance(decoded.failure, LogTruncated) and position == START and not begins_later:
                     # Offset 0 is gone, so seek to the log's beginning. Doing this at once would delay every start by
                     # half a second, for which the client itself waits.
@@ -302,6 +326,10 @@ class KafkaReader:
                 )
         return position
 
+    def _count_further_records(self, first: Message) -> int:
+        """Return how many records fit into a batch after `first`, if they are as large as it or as the last ones."""
+        return min(BATCH_RECORDS - 1, BATCH_BYTES // (1 + max(len(first), self._mean_record_bytes)))
+
     def _choose_zone(self) -> str:
         return self._zone if self._stalls.may_use_zone(time.monotonic()) else ""
 
@@ -323,7 +351,9 @@ class KafkaReader:
         consumer.assign([TopicPartition(self._topic, PARTITION, offset, leader_epoch=epoch)])
 
     def _hand_over(self, decoded: Decoded) -> None:
-        while not self._room.acquire(timeout=POLL_SECONDS):
+        size_bytes = count_bytes(decoded.batch.records)
+        self._mean_record_bytes = size_bytes // max(1, len(decoded.batch.records))
+        while not self._room.acquire(size_bytes, timeout_seconds=POLL_SECONDS):
             self._was_thread_active = True  # waiting for the event loop is not a hang
             if self._stopping.is_set():
                 return
@@ -333,12 +363,45 @@ class KafkaReader:
         self._handed_over.append(decoded)
         self._arrived.set()
 
+    def _on_throttle(self, event: ThrottleEvent) -> None:
+        if event.throttle_time > 0:
+            self._stalls.note_throttle(until=time.monotonic() + event.throttle_time)
+            self._loop.call_soon_threadsafe(self._count_throttle)
+
+    def _count_throttle(self) -> None:
+        self._counters.quota_throttled_reads += 1
+
     def _on_error(self, error: KafkaError) -> None:
         if error.code() in GROUP_ERRORS:
             return
         self._has_failed = True
         down = error.code() == KafkaError._ALL_BROKERS_DOWN
         self._loop.call_soon_threadsafe(lambda: self._note_error(error.str(), all_brokers_down=down))
+
+
+class _Room:
+    """Limits the number and the size of the batches that are handed over. The event loop takes them in order."""
+
+    def __init__(self) -> None:
+        self._sizes: collections.deque[int] = collections.deque()
+        self._changed = threading.Condition()
+
+    def acquire(self, size_bytes: int, *, timeout_seconds: float) -> bool:
+        """Wait for room, and count a batch. Return False if the time is up."""
+        with self._changed:
+            has_room = self._changed.wait_for(self._has_room, timeout_seconds)
+            if has_room:
+                self._sizes.append(size_bytes)
+            return has_room
+
+    def release(self) -> None:
+        """Stop counting the oldest batch."""
+        with self._changed:
+            self._sizes.popleft()
+            self._changed.notify()
+
+    def _has_room(self) -> bool:
+        return len(self._sizes) < HANDED_OVER_BATCHES and sum(self._sizes) < HANDED_OVER_BYTES
 
 
 class _Quiet:

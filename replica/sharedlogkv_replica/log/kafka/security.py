@@ -5,6 +5,7 @@ each new connection of the writers. A client that fails is replaced if the files
 client that works stays: Kafka may not know the new password yet, and reads should not stop to find out.
 """
 
+import asyncio
 import re
 import ssl
 from collections.abc import Iterable, Iterator, Mapping
@@ -112,7 +113,7 @@ class KafkaSecurity:
         """Return the current contents of the files.
 
         The reader and the writers use different libraries. Both get their credentials here, so a replica that can
-        read can also write.
+        read can also write. Call it outside the event loop: loading a bundle of CAs takes tens of milliseconds.
 
         Raises:
             UnusableFile: a file can't be read, or its content is not valid.
@@ -160,7 +161,7 @@ class KafkaSecurity:
         """
         if self == PLAINTEXT:
             return {}
-        credentials = self.read()
+        credentials = await asyncio.to_thread(self.read)
         return {
             "security_protocol": self.protocol,
             "ssl_context": credentials.context,

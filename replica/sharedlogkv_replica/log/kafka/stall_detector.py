@@ -32,6 +32,11 @@ class StallDetector:
         self._stalled_position: Position | None = None
         self._stalled_end = START  # the known end at the last stall
         self._other_zone_until = -math.inf
+        self._throttled_until = -math.inf
+
+    def note_throttle(self, *, until: float) -> None:
+        """Note that a quota pauses the consumer. This is no stall, and a new consumer would get no records either."""
+        self._throttled_until = until
 
     def check(self, position: Position, *, known_end: Position, now: float) -> bool:
         """Note a poll without a message. Return True if the consumer must be replaced."""
@@ -42,7 +47,7 @@ class StallDetector:
         if position < known_end:
             start_seconds = START_SECONDS if position == START else 0.0
             self._deadline = min(self._deadline, now + start_seconds + self._timeout_seconds)
-        if now < self._deadline:
+        if now < max(self._deadline, self._throttled_until + self._timeout_seconds):
             return False
         if position == self._stalled_position:
             self._other_zone_until = now + OTHER_ZONE_SECONDS

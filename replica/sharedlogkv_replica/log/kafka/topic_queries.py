@@ -16,7 +16,7 @@ from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec, Resou
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.errors import ABSENT, DENIED, missing_acl
-from sharedlogkv_replica.log.kafka.protocol import PARTITION
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, PARTITION
 from sharedlogkv_replica.log.kafka.security import LOGIN_FAILURE, Credentials, KafkaSecurity
 
 ATTEMPTS: Final = 3
@@ -43,9 +43,19 @@ class TopicQueries:
         topic: name of the topic.
         security: how to connect.
         timeout_seconds: time that the caller gives to one query.
+        client_id: name of the client.
     """
 
-    def __init__(self, bootstrap_servers: str, topic: str, *, security: KafkaSecurity, timeout_seconds: float) -> None:
+    def __init__(
+        self,
+        bootstrap_servers: str,
+        topic: str,
+        *,
+        security: KafkaSecurity,
+        timeout_seconds: float,
+        client_id: str = DEFAULT_CLIENT_ID,
+    ) -> None:
+        self._client_id = client_id
         self._bootstrap_servers = bootstrap_servers
         self._topic = topic
         self._security = security
@@ -54,6 +64,7 @@ class TopicQueries:
         self._credentials = Credentials()  # the credentials of `_client`
         self._last_error = ""  # last error of the current query
         self._refusal = ""  # reason why a broker refused the connection during the current query
+        self._has_timed_out = False  # the credentials must be compared before the next query
         self._opening = asyncio.Lock()
         self._closed = False
 
@@ -144,6 +155,10 @@ class TopicQueries:
 
     async def _open_client(self) -> AdminClient:
         async with self._opening:
+            if self._has_timed_out:
+                if await asyncio.to_thread(self._security.has_changed_since, self._credentials):
+                    self._drop_client()
+                self._has_timed_out = False
             if self._client is None and not self._closed:
                 self._client = await self._build_client()
             if self._client is None or self._closed:
@@ -162,7 +177,7 @@ class TopicQueries:
 
     async def _build_client(self) -> AdminClient:
         try:
-            self._credentials = self._security.read()
+            self._credentials = await asyncio.to_thread(self._security.read)
             if self._security.tokens is not None:
                 await self._security.tokens.get()
         except (OSError, ValueError) as error:
@@ -171,6 +186,7 @@ class TopicQueries:
             "bootstrap.servers": self._bootstrap_servers,
             # An admin client is a producer. By default, its `list_topics` makes the broker create a missing topic.
             "allow.auto.create.topics": False,
+            "client.id": self._client_id,
             "log_level": 0,
             # Close a connection without an answer in time. Otherwise a frozen broker would be asked forever.
             "socket.timeout.ms": int(self._attempt_seconds * 1000),
@@ -186,12 +202,11 @@ class TopicQueries:
     def explain_timeout(self) -> LogRefused | LogUnavailable:
         """Return the error for a query whose time is up.
 
-        If the credentials have changed since the client was created, drop the client. The next query creates another.
+        The next query replaces the client if the credentials have changed since it was created.
         """
         if self._client is not None:
             self._client.poll(0)  # runs `_note_error` for errors that came meanwhile
-            if self._security.has_changed_since(self._credentials):
-                self._drop_client()
+            self._has_timed_out = True
         where = f"Kafka at {self._bootstrap_servers}, topic {self._topic}"
         if self._security.tokens and (problem := self._security.tokens.problem):
             return LogUnavailable(f"{where}: {problem}")

@@ -314,3 +314,19 @@ async def test_the_next_consumer_does_not_read_a_skipped_record_again(
         await anext(batches)
         await eventually(lambda: len(consumer.assignments) > 2, what="the next consumer")
     assert consumer.assignments[:3] == [(7, None), (9, None), (9, None)]  # the start, the skip, the next consumer
+
+
+@pytest.mark.asyncio
+async def test_large_records_come_in_small_batches_and_few_wait_for_a_slow_caller(consumer: ScriptedConsumer) -> None:
+    value = bytes(400_000)
+    consumer.messages = [
+        Message(topic="t", partition=0, offset=offset, key=b"k", value=value, timestamp=(2, 1))
+        for offset in range(7, 67)
+    ]
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(build_reader(known_end=0).batches()) as batches:
+        async for batch in batches:
+            await asyncio.sleep(0.01)
+            assert len(batch.records) <= 3
+            assert (67 - batch.position - len(consumer.messages)) * len(value) < 5 << 20
+            if batch.position == 67:
+                break

@@ -38,3 +38,9 @@ def test_the_reader_leaves_its_zone_for_a_while_if_a_new_consumer_does_not_help(
     stalls(detector, range(2, 5), position=5, end=9)
     assert not detector.may_use_zone(5)
     assert detector.may_use_zone(5 + OTHER_ZONE_SECONDS)
+
+
+def test_the_pause_of_a_quota_is_no_stall() -> None:
+    detector = StallDetector()
+    detector.note_throttle(until=20)
+    assert stalls(detector, range(22), position=5, end=9) == [21]

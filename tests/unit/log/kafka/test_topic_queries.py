@@ -1,6 +1,7 @@
 """Queries about a topic, with a client in place of librdkafka's."""
 
 import asyncio
+import threading
 from concurrent.futures import Future
 from types import SimpleNamespace
 from typing import Any
@@ -8,7 +9,7 @@ from typing import Any
 import pytest
 from confluent_kafka import OFFSET_INVALID, IsolationLevel, KafkaException, TopicPartition
 
-from sharedlogkv_replica.log.kafka.security import PLAINTEXT
+from sharedlogkv_replica.log.kafka.security import PLAINTEXT, Credentials, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
 
 
@@ -47,3 +48,22 @@ async def test_closing_destroys_the_client_although_a_reference_is_left() -> Non
     queries.close()
     with pytest.raises(KafkaException, match="_DESTROY"):
         await asyncio.wrap_future(pending)
+
+
+@pytest.mark.asyncio
+async def test_credentials_are_never_read_in_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+    threads = []
+
+    def read(_: KafkaSecurity) -> Credentials:
+        threads.append(threading.current_thread())
+        return Credentials()
+
+    monkeypatch.setattr(KafkaSecurity, "read", read)
+    queries = TopicQueries("127.0.0.1:1", "topic", security=PLAINTEXT, timeout_seconds=1.0)
+    await queries._open_client()
+    queries.explain_timeout()
+    await queries._open_client()
+    queries.close()
+    await KafkaSecurity(tls=True).connection_options()
+    assert len(threads) == 3
+    assert threading.current_thread() not in threads

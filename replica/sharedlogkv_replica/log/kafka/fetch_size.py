@@ -1,0 +1,89 @@
+"""Chooses the size of the reader's fetches, so that one fetch fits into a few MiB of memory.
+
+Kafka limits a fetch by its compressed size, and librdkafka decompresses all of it at once. Repetitive values expand a
+thousandfold. So a reader begins with small fetches, and measures their expansion. It changes the size if a fetch takes
+too much memory, or if larger fetches would help it to catch up. A change needs a new consumer.
+
+Two cases exceed the target. A broker always sends at least one whole batch (KIP-74). And if records suddenly expand
+much more than those before them, the size follows only with the next statistics.
+"""
+
+from typing import Final
+
+import msgspec
+
+from sharedlogkv_replica.log.kafka.protocol import PARTITION
+
+TARGET_MEMORY_BYTES: Final = 4 << 20
+"""Memory that the records of one fetch should take."""
+
+MIN_FETCH_BYTES: Final = 512
+FIRST_FETCH_BYTES: Final = 4 << 10
+MAX_FETCH_BYTES: Final = 1 << 20
+
+RECORD_MEMORY_BYTES: Final = 300
+"""Memory that librdkafka needs for a record beside its key and value."""
+
+CHANGE_FACTOR: Final = 3
+"""The size stays unless it is wrong by this factor, so that consumers are rarely replaced."""
+
+BACKLOG_FETCHES: Final = 64
+"""A reader that can catch up within this many fetches keeps their size."""
+
+
+class _Partition(msgspec.Struct):
+    next_offset: int
+    ls_offset: int  # the last stable offset
+
+
+class _Topic(msgspec.Struct):
+    partitions: dict[int, _Partition]
+
+
+class _Statistics(msgspec.Struct):
+    """A consumer's counters since its creation. Source: librdkafka's STATISTICS.md."""
+
+    rx_bytes: int = 0  # as received
+    rxmsgs: int = 0
+    rxmsg_bytes: int = 0  # keys and values, decompressed
+    topics: dict[str, _Topic] = {}
+
+    @property
+    def unfetched_offsets(self) -> int:
+        found = (topic.partitions[PARTITION] for topic in self.topics.values() if PARTITION in topic.partitions)
+        return sum(partition.ls_offset - partition.next_offset for partition in found)
+
+
+_decoder: Final = msgspec.json.Decoder(_Statistics)
+
+
+class FetchSizer:
+    """Decides the size of the fetches of one reader.
+
+    Attributes:
+        size_bytes: the size that a fetch should have, as the broker counts it.
+    """
+
+    def __init__(self) -> None:
+        self.size_bytes = FIRST_FETCH_BYTES
+        self._before = _Statistics()
+
+    def begin_consumer(self) -> int:
+        """Return the size for a new consumer, whose statistics begin at 0."""
+        self._before = _Statistics()
+        return self.size_bytes
+
+    def note_statistics(self, text: str) -> None:
+        """Process the statistics of the current consumer, which are JSON."""
+        before, now = self._before, _decoder.decode(text)
+        self._before = now
+        records, received_bytes = now.rxmsgs - before.rxmsgs, now.rx_bytes - before.rx_bytes
+        if records <= 0 or received_bytes <= 0:
+            return
+        memory_bytes = now.rxmsg_bytes - before.rxmsg_bytes + records * RECORD_MEMORY_BYTES
+        fitting = max(MIN_FETCH_BYTES, min(MAX_FETCH_BYTES, TARGET_MEMORY_BYTES * received_bytes // memory_bytes))
+        backlog_bytes = now.unfetched_offsets * received_bytes // records
+        is_behind = backlog_bytes > max(received_bytes, BACKLOG_FETCHES * self.size_bytes)
+        is_too_large = memory_bytes > TARGET_MEMORY_BYTES and self.size_bytes >= fitting * CHANGE_FACTOR
+        if is_too_large or (is_behind and fitting >= self.size_bytes * CHANGE_FACTOR):
+            self.size_bytes = fitting
