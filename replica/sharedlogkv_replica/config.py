@@ -328,7 +328,8 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
     """
     parser = argparse.ArgumentParser(
         prog="sharedlogkv-replica",
-        description="A stateless replica of a key-value store on a shared log.",
+        description="A stateless replica of a key-value store on a shared log. "
+        "`%(prog)s check-kafka --help` describes the command that checks a Kafka before the first store.",
         epilog=f"Every option can be set in the environment as {PREFIX}<NAME>; the option wins. "
         "Durations may have units (500ms, 1h30m), and so may sizes (64MB, 1Gi).",
     )

@@ -48,6 +48,7 @@ counter watch_deliveries: Times that events were sent to a watch. One delivery m
 counter watches_behind: Watches that were ended because the history no longer had their next events.
 counter applied_records: Records applied to the map.
 counter skipped_records: Records read from the log that are not data of users, such as barriers.
+gauge left_out_records: Records of other programs that the map leaves out because of their keys.
 gauge revision: Revision of the map: the number of the last change.
 gauge position: The next offset to apply.
 gauge log_beginning: The log's first offset. It rises only if records are deleted, not by compaction.
@@ -189,6 +190,7 @@ def _read_replica(replica: Replica, http: HttpCounters) -> dict[str, Value]:
         "readiness": {reason.value: reason is readiness.reason for reason in Reason},
         "keys": len(follower.store),
         **_select(follower.store, "data_bytes", "size_bytes", "max_bytes", "skipped_records"),
+        "left_out_records": len(follower.store.left_out),
         "leases": len(follower.store.leases.granted),
         "history_bytes": replica.history.size_bytes,
         "history_oldest_revision": replica.history.oldest_revision,

@@ -572,13 +572,13 @@ components:
       in: path
       required: true
       description: |
-        The key: 1 to 4096 bytes, percent-encoded, decoded once; the first byte is not 0x00. Everything behind `/v1/kv/`
-        is the key: a slash may be sent as it is or as `%2F`, and is the same key. Nothing is normalised.
+        The key: 1 to 4096 bytes, percent-encoded, decoded once. Everything behind `/v1/kv/` is the key: a slash may be
+        sent as it is or as `%2F`, and is the same key. Nothing is normalised. A zero byte, a capital letter and text
+        make a reserved key.
       schema:
         type: string
         minLength: 1
         maxLength: 4096
-        pattern: "^[^\\x00]"
     consistency:
       name: consistency
       in: query

@@ -347,17 +347,22 @@ class Replica:
 
         The promise's errors:
             ReplicaError: an error of `BatchPlanner.add`; nothing was written.
-            NoLeader: there is no leader; nothing was written.
-            LogUnavailable: the log is unreachable, or too many writes wait for it; nothing was written.
+            NoLeader: there is no leader, or it is too old for the write; nothing was written.
+            LogUnavailable: the log is unreachable, too many writes wait, or a quota is exceeded; nothing was written.
             OutcomeUnknown: the write was sent, and there was no answer in time.
             LogRefused: this replica has no permission to write to the log, is read-only, or the log has another owner.
         """
+        problem = None
         if self.leader_mode is not None and self.ownership.refusal is None:
-            return self.leader_mode.write_router.write(transaction)
+            problem = self.follower.find_leader_problem(transaction)
+            if problem is None:
+                return self.leader_mode.write_router.write(transaction)
         deadline = asyncio.get_running_loop().time() + self._write_timeout_seconds
         pending = PendingWrite(transaction, deadline, self._completions)
         if self.ownership.refusal is not None:
             pending.fail_attempt(LogRefused(self.ownership.refusal))
+        elif problem is not None:
+            pending.fail_attempt(problem)
         elif self.committer is None:
             pending.fail_attempt(LogRefused("this replica is read-only"))
         else:

@@ -4,10 +4,11 @@ import asyncio
 
 import pytest
 
+from sharedlogkv_replica.core.control_records import Claim, encode_control_record
 from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.errors import TakeOverRefused
+from sharedlogkv_replica.errors import NoLeader, TakeOverRefused
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS
 from tests.support.eventually import eventually
@@ -82,3 +83,13 @@ async def test_a_skipped_record_is_reported_until_a_replay_has_read_everything()
         broker.lose_from(broker.begin)
         await eventually(lambda: replica.follower.starts == 2 and replica.readiness.ready)
         assert replica.follower.warnings() == {}
+
+
+async def test_a_write_that_an_earlier_release_would_get_wrong_is_not_sent_to_its_leader() -> None:
+    broker = await new_store("prod")
+    async with owned_replica(broker, "prod") as replica:
+        claim = Claim(broker.next_epoch(), "old", "old:8081", 3000, version=1)
+        offset = broker.append([encode_control_record(claim)])
+        await eventually(lambda: replica.position > offset)
+        with pytest.raises(NoLeader, match="earlier release"):
+            await replica.write(put(bytes(8), b""))

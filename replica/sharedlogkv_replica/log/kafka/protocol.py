@@ -220,7 +220,7 @@ class BrokerConnection:
         except TimeoutError as error:
             raise ConnectionError(f"no answer from {self} in time") from error
         except (KafkaError, NotImplementedError, OSError) as error:
-            raise ConnectionError(f"lost {self}: {error}") from error
+            raise ConnectionError(f"lost {self}: {str(error) or type(error).__name__}") from error
 
     def __str__(self) -> str:
         return f"{self._connection.host}:{self._connection.port}"
@@ -255,7 +255,8 @@ async def connect(
     except TimeoutError as error:
         raise ConnectionError(f"no answer from {address.host}:{address.port} in time") from error
     except (KafkaError, NotImplementedError, OSError) as error:
-        raise ConnectionError(f"can't connect to {address.host}:{address.port}: {error}") from error
+        cause = str(error) or type(error).__name__
+        raise ConnectionError(f"can't connect to {address.host}:{address.port}: {cause}") from error
     return BrokerConnection(connection, on_pause)
 
 
