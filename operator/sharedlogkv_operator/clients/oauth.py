@@ -1,4 +1,4 @@
-"""Gets a store's access token with `sharedlogkv.oauth`, and translates its errors into those of a pass."""
+"""Gets a store's access token with `sharedlogkv.oauth`, and raises the operator's own errors."""
 
 import asyncio
 import time
