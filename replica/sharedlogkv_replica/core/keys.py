@@ -1,13 +1,8 @@
 r"""The keys that users may have, and the keys that are reserved for the store's own records.
 
 A key is *reserved* if it has a zero byte, a capital letter, and then only ASCII text. All other keys that begin with a
-zero byte belong to users, because common serializers make them:
-
-| serializer | reserved keys |
-|---|---|
-| with a schema registry: a zero byte, and a schema id of four bytes | none, if the schema id is below 2^30 |
-| Long | none below 2^54 |
-| Integer | 324 numbers from 5,245,193 to 5,257,529 |
+zero byte belong to users, because the serializers for Integer, Long and schema registries make such keys.
+docs/topic-format.md lists the few collisions.
 
 For Integer, keys of four bytes are not reserved. The exception is `\0P` with a number, which names a producer id.
 Earlier releases accept signs and white space in this number.

@@ -42,7 +42,7 @@ class Store:
             Records of the log are always applied.
         skipped_records: number of applied records without a valid user key. These are barriers, control records, and
             records of other programs with an invalid key.
-        left_out: those of other programs among them, since the map was cleared.
+        left_out: the skipped records that other programs have written. `clear` resets it.
         records_without_rev: number of applied records with a user key and without a valid header `slkv-rev`.
         foreign: the records of other programs that wait for a revision. The follower updates it.
         leases: the leases of clients.

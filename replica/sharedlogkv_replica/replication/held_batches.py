@@ -7,6 +7,8 @@ from sharedlogkv_replica.core.records import Batch
 HELD_LIMIT_BYTES: Final = 64 << 20
 HELD_MEMORY_SHARE: Final = 16
 """The held records may take a sixteenth of the memory limit, up to `HELD_LIMIT_BYTES`."""
+HELD_LIMIT_RECORDS: Final = 50_000
+"""The held records become visible in one step, which blocks the event loop for some microseconds a record."""
 
 _RECORD_BYTES: Final = 200  # approximate memory of a record, beside its key and value
 
@@ -16,7 +18,7 @@ class HeldBatches:
 
     def __init__(self) -> None:
         self._batches: list[Batch] = []
-        self._size_bytes = 0
+        self._size_bytes = self._record_count = 0
 
     def __len__(self) -> int:
         return len(self._batches)
@@ -30,13 +32,15 @@ class HeldBatches:
         """
         self._batches.append(batch)
         if not is_visible:
+            self._record_count += len(batch.records)
             self._size_bytes += sum(
                 _RECORD_BYTES + len(key or b"") + len(value or b"") for _, key, value, _ in batch.records
             )
 
     def is_full(self, memory_limit_bytes: int) -> bool:
-        """Return whether the held records are too large for a replica with this memory limit."""
-        return self._size_bytes > min(HELD_LIMIT_BYTES, memory_limit_bytes // HELD_MEMORY_SHARE)
+        """Return whether the held records are too many or too large for a replica with this memory limit."""
+        limit_bytes = min(HELD_LIMIT_BYTES, memory_limit_bytes // HELD_MEMORY_SHARE)
+        return self._size_bytes > limit_bytes or self._record_count > HELD_LIMIT_RECORDS
 
     def take_batches(self) -> list[Batch]:
         """Remove all batches, and return them."""
@@ -54,4 +58,4 @@ class HeldBatches:
 
     def clear(self) -> None:
         """Forget all held records."""
-        self._batches, self._size_bytes = [], 0
+        self._batches, self._size_bytes, self._record_count = [], 0, 0

@@ -6,10 +6,13 @@ import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+import pytest
+
 from sharedlogkv_replica.core.completeness import YOUNG_SECONDS, Moment
 from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.held_batches import HELD_LIMIT_RECORDS
 from sharedlogkv_replica.replication.memory_guard import FIRST_RETRY_SECONDS, MemoryGuard
 from tests.support import virtual_time
 from tests.support.eventually import eventually
@@ -109,7 +112,8 @@ def test_a_map_of_the_usual_size_is_kept_if_clients_use_up_the_memory() -> None:
     virtual_time.run(main())
 
 
-def test_too_many_held_records_are_applied_to_the_same_map_while_it_is_not_served() -> None:
+@pytest.mark.parametrize(("count", "value"), [(3000, VALUE), (HELD_LIMIT_RECORDS + 1000, b"")], ids=["large", "many"])
+def test_too_many_held_records_are_applied_to_the_same_map_while_it_is_not_served(count: int, value: bytes) -> None:
     async def main() -> None:
         broker = write(MemoryBroker(tombstone_seconds=3600), 1, b"")
         async with running(broker) as pod:
@@ -121,8 +125,8 @@ def test_too_many_held_records_are_applied_to_the_same_map_while_it_is_not_serve
             broker.fault = Fault.UNREACHABLE
             await asyncio.sleep(2 * YOUNG_SECONDS)
             broker.skip(1)
-            write(broker, 3000, VALUE).fault = None
-            await eventually(lambda: follower.readiness.ready and len(follower.store) == 3000)
+            write(broker, count, value).fault = None
+            await eventually(lambda: follower.readiness.ready and len(follower.store) == count)
             assert seen == {False}
             assert follower.recorder.history.oldest_revision == follower.revisions.revision
 
