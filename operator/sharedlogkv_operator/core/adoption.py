@@ -65,6 +65,8 @@ def build_adoption_patch(kind: str, live: JsonObject, identity: Identity) -> Jso
         "resourceVersion": metadata["resourceVersion"],
         "ownerReferences": [build_owner_reference(identity), *others],
     }
+    if kind != "Secret":  # Without its digest, the child is applied again, and so the operator manages its fields.
+        patch["labels"] = {constants.DIGEST_LABEL: None}
     if (managed_fields := _take_over_fields(kind, live)) is not None:
         patch["managedFields"] = managed_fields
     return {"metadata": patch}
