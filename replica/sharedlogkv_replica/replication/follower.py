@@ -62,7 +62,7 @@ from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.load import LoadMeter
 from sharedlogkv_replica.replication.memory_guard import RELEASE_SECONDS, MemoryGuard, MemoryShort, MemoryTooLow
 from sharedlogkv_replica.replication.open_transaction import OpenTransaction
-from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, free_garbage, no_garbage_collection
+from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, no_garbage_collection, release_map
 from sharedlogkv_replica.replication.waiters import Waiters
 
 logger = logging.getLogger(__name__)
@@ -274,7 +274,7 @@ class Follower:
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self.replay = None
-            await free_garbage(self.store.garbage)
+            await release_map(self.store.garbage)
             if self.readiness.reason is Reason.MEMORY_TOO_LOW:
                 await self._memory.wait_for_retry(self._note_active)
             else:

@@ -101,6 +101,13 @@ async def free_garbage(garbage: Garbage) -> None:
         await asyncio.sleep(0)
 
 
+async def release_map(garbage: Garbage) -> None:
+    """Free a dropped map, so that its memory can go back to the kernel."""
+    if garbage:
+        await free_garbage(garbage)
+        gc.collect()  # it also empties Python's lists of free tuples, which would keep nearly all arenas in use
+
+
 @contextmanager
 def no_garbage_collection() -> Iterator[None]:
     """Pause the garbage collector. This makes a replay up to twice as fast.
