@@ -24,7 +24,6 @@ from sharedlogkv.client import (
     Snapshot,
     Unavailable,
 )
-from sharedlogkv.client.keepalives import Keepalives
 from sharedlogkv.client.locks import Lock
 from sharedlogkv.client.messages import Answer
 from tests.support import virtual_time
@@ -85,7 +84,7 @@ class Client:
 
     def __init__(self, model):
         self.model, self.token, self.cut_off_until = model, 0, 0
-        self.leases = Leases(self, Keepalives(self))
+        self.leases = Leases(self)
 
     async def _request(self, effect):
         def apply_late():

@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 
 from sharedlogkv.client.errors import LeaseLost, LeaseNotFound, OutcomeUnknown, StoreError
@@ -37,67 +37,65 @@ class HeldLease:
         ttl_seconds: the time to live.
     """
 
-    def __init__(self, transport: Transport, keepalives: Keepalives, renewal: Renewal) -> None:
-        self.id = renewal.lease_id
-        self.ttl_seconds = renewal.ttl_seconds
-        self._transport = transport
-        self._keepalives = keepalives
-        self._renewal = renewal
-        self._timeout = asyncio.timeout_at(renewal.trusted_until)  # interrupts the block
-        self._is_in_block = False
-        renewal.on_change = self._reschedule_timeout
+    def __init__(self, lease: Lease, granted_at: float) -> None:
+        self.id = lease.id
+        self.ttl_seconds = lease.ttl_seconds
+        self._renewal = Renewal(lease.id, lease.ttl_seconds, granted_at)
+        self._renewal.on_change = self._reschedule_timeout
+        self._timeout: asyncio.Timeout | None = None  # interrupts the block; None outside of it
+        self._revoke: Callable[[str, float], Awaitable[None]] | None = None
 
     @property
     def remaining_seconds(self) -> float:
         """Lower bound of the time until the lease expires. 0 means that the lease may be lost."""
-        if self._renewal.has_ended or self._timeout.expired():
+        if self._renewal.has_ended or (self._timeout is not None and self._timeout.expired()):
             return 0.0
         return max(0.0, self._renewal.trusted_until - asyncio.get_running_loop().time())
 
     async def release(self) -> None:
         """Revoke the lease now, and let the block go on. A failure is only logged, because the lease then expires."""
         remaining_seconds = self.remaining_seconds
-        if self._is_in_block and not self._timeout.expired():
+        if self._timeout is not None and not self._timeout.expired():
             self._timeout.reschedule(None)
-        self._is_in_block = False
+        self._timeout = None
         self._renewal.end()
-        if not remaining_seconds:
-            return
-        try:
-            timeout_seconds = min(remaining_seconds, self._transport.timeout_seconds)
-            await self._transport.call(Request("DELETE", lease_path(self.id)), timeout_seconds)
-        except LeaseNotFound:
-            pass
-        except StoreError as error:
-            logger.warning("the lease %s was not revoked, and will expire: %s", self.id, error)
+        if remaining_seconds and self._revoke is not None:
+            await self._revoke(self.id, remaining_seconds)
 
     @contextlib.asynccontextmanager
-    async def _interrupt_on_loss(self) -> AsyncIterator[None]:
+    async def _keep(
+        self, keepalives: Keepalives, revoke: Callable[[str, float], Awaitable[None]]
+    ) -> AsyncIterator[None]:
+        """Renew the lease during the block, interrupt the block if the lease may be lost, and release it afterwards."""
+        timeout = self._timeout = asyncio.timeout_at(self._renewal.trusted_until)
+        self._revoke = revoke
+        keepalives.add(self._renewal)
         try:
-            async with self._timeout:
-                self._is_in_block = True
+            async with timeout:
                 yield
         except TimeoutError:
-            if not self._timeout.expired():
+            if not timeout.expired():
                 raise
-            reason = self._renewal.error or self._keepalives.explain_delay()
-            error = LeaseLost(f"the lease {self.id} may be lost: {reason}")
+            error = LeaseLost(f"the lease {self.id} may be lost: {self._renewal.error or keepalives.explain_delay()}")
             error.lease_id = self.id
             raise error from self._renewal.error
         finally:
-            self._is_in_block = False
+            if timeout.expired():
+                self._renewal.end()
+            self._timeout = None
+            await self.release()
 
     def _reschedule_timeout(self) -> None:
-        if self._is_in_block and not self._timeout.expired():
+        if self._timeout is not None and not self._timeout.expired():
             self._timeout.reschedule(asyncio.get_running_loop().time() + self.remaining_seconds)
 
 
 class Leases:
     """The leases of a store: `Store.leases`. Methods with an id raise `LeaseNotFound` if the lease has ended."""
 
-    def __init__(self, transport: Transport, keepalives: Keepalives) -> None:
+    def __init__(self, transport: Transport, keepalives: Keepalives | None = None) -> None:
         self._transport = transport
-        self._keepalives = keepalives
+        self._keepalives = keepalives or Keepalives(transport)
 
     @contextlib.asynccontextmanager
     async def hold(self, ttl_seconds: int) -> AsyncIterator[HeldLease]:
@@ -107,22 +105,28 @@ class Leases:
             LeaseLost: the lease was revoked, or no keepalive was confirmed in time. The block is cancelled, as by
                 `asyncio.timeout`, before the lease can expire.
         """
-        renewal = _parse_renewal(await self._grant(ttl_seconds))
-        if asyncio.get_running_loop().time() >= renewal.due_at:
+        answer = await self._grant(ttl_seconds)
+        lease = HeldLease(_parse_lease(answer), answer.sent_at)
+        if asyncio.get_running_loop().time() >= lease._renewal.due_at:
             # A slow grant counts from its first attempt, so little of the TTL may be certain.
             try:
-                await self._keepalives.renew(renewal)
+                await self._keepalives.renew(lease._renewal)
             except LeaseNotFound as error:
-                raise LeaseLost(f"the lease {renewal.lease_id} has expired during its grant") from error
-        lease = HeldLease(self._transport, self._keepalives, renewal)
+                raise LeaseLost(f"the lease {lease.id} has expired during its grant") from error
         if not lease.remaining_seconds:
             raise LeaseLost(f"the lease {lease.id} may be lost: the grant took most of its time to live")
-        self._keepalives.add(renewal)
+        async with lease._keep(self._keepalives, self._try_revoke):
+            yield lease
+
+    async def _try_revoke(self, lease_id: str, remaining_seconds: float) -> None:
+        """Revoke a lease. A failure is only logged, because the lease then expires."""
+        request = Request("DELETE", lease_path(lease_id))
         try:
-            async with lease._interrupt_on_loss():
-                yield lease
-        finally:
-            await lease.release()
+            await self._transport.call(request, min(remaining_seconds, self._transport.timeout_seconds))
+        except LeaseNotFound:
+            pass
+        except StoreError as error:
+            logger.warning("the lease %s was not revoked, and will expire: %s", lease_id, error)
 
     async def renewals(self, lease_id: str) -> AsyncIterator[Lease]:
         """Keep an existing lease alive while the caller iterates, and yield it after each confirmed keepalive.
@@ -134,9 +138,11 @@ class Leases:
             StoreError: the first keepalive failed, or none was confirmed for the TTL or the client's timeout, whichever
                 is longer.
         """
-        renewal = _parse_renewal(await self._keepalives.send(lease_id, self._transport.timeout_seconds))
+        answer = await self._keepalives.send(lease_id, self._transport.timeout_seconds)
+        lease = _parse_lease(answer)
+        renewal = Renewal(lease.id, lease.ttl_seconds, answer.sent_at)
         while True:
-            yield Lease(renewal.lease_id, renewal.ttl_seconds)
+            yield lease
             await self._renew_when_due(renewal)
 
     async def _renew_when_due(self, renewal: Renewal) -> None:
@@ -194,8 +200,3 @@ class Leases:
 def _parse_lease(answer: Answer) -> Lease:
     document = answer.json()
     return Lease(document["id"], document["ttl"])
-
-
-def _parse_renewal(answer: Answer) -> Renewal:
-    lease = _parse_lease(answer)
-    return Renewal(lease.id, lease.ttl_seconds, answer.sent_at)

@@ -1,6 +1,6 @@
-"""A lock with a queue, and an election on top of it. The algorithm is that of etcd's `clientv3/concurrency`.
+"""A lock with a queue, and an election on top of it. The algorithm follows etcd's `clientv3/concurrency`.
 
-Each contender holds a lease, and creates the key `NAME/lock-LEASE` with it. Nobody writes such a key again, so the
+Each contender holds a lease, and creates the key `NAME/lock-LEASE` with it. Such a key is never rewritten, so the
 versions of the keys are the order of arrival. The contender with the lowest version holds the lock, and this version
 is its fencing number. Each other contender watches only the key before its own. So a release wakes one waiter.
 
@@ -65,7 +65,7 @@ class HeldLock:
 
     Attributes:
         key: the holder's key in the queue.
-        fencing_number: higher than that of every earlier holder of the lock.
+        fencing_number: grows from each holder of the lock to the next.
         guard: a condition for transactions, which holds as long as the lock is held.
         lease: the lease of the key. Other keys may use it, to disappear with the lock.
     """

@@ -4,12 +4,14 @@ import json
 import uuid
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field, replace
-from typing import Self
+from typing import Self, TypeAlias
 from urllib.parse import quote
 
 import aiohttp
 
 from sharedlogkv.client.model import NO_VERSION, Json, to_bytes
+
+Query: TypeAlias = Mapping[str, str | bytes | int | None]
 
 
 @dataclass(frozen=True, slots=True)
@@ -18,7 +20,7 @@ class Request:
 
     method: str
     path: str
-    query: Mapping[str, str | bytes | int | None] = field(default_factory=dict)
+    query: Query = field(default_factory=dict)
     headers: Mapping[str, str] = field(default_factory=dict)
     body: bytes | None = None
     is_write: bool = False

@@ -16,6 +16,7 @@ from typing import Final
 from sharedlogkv.client.errors import Forbidden, HistoryGone, StoreError, TooManyWatches, Unavailable
 from sharedlogkv.client.inbox import Budget, Inbox
 from sharedlogkv.client.key_ranges import KeyRange, group_ranges, measure_closeness, span
+from sharedlogkv.client.messages import Query
 from sharedlogkv.client.retries import backoff_seconds, logger
 from sharedlogkv.client.stream import RULES_CHANGED, Stream
 from sharedlogkv.client.transport import Transport
@@ -51,14 +52,14 @@ class Multiplexer:
         self._turn = asyncio.Lock()  # the first in line waits for room
         self._changed = asyncio.Event()
 
-    async def start(self, inbox: Inbox, *, after: int | str | None, consistency: str | None) -> WatchConnection:
+    async def start(self, inbox: Inbox, start: Query) -> WatchConnection:
         """Give a new inbox a stream, and return the stream's connection.
 
         Raises:
             TooManyWatches: the access rules keep too many streams apart.
             StoreError: the store has refused the watch, or has not answered in time.
         """
-        connection = await self._open(inbox, after, consistency)
+        connection = await self._open(inbox, start)
         inbox.received = inbox.delivered = connection.first_line["revision"]
         self._add_stream(inbox.selection, connection).add(inbox)
         return connection
@@ -68,7 +69,7 @@ class Multiplexer:
         pauses, connection = backoff_seconds(), None
         while connection is None:
             try:
-                connection = await self._open(inbox, f"{log_id}:{inbox.received}", None)
+                connection = await self._open(inbox, {"from": f"{log_id}:{inbox.received}"})
             except Unavailable as error:
                 logger.warning("resuming a watch: %s", error)
                 await asyncio.sleep(error.retry_after_seconds + next(pauses))
@@ -86,11 +87,11 @@ class Multiplexer:
         if self._tasks:
             await asyncio.wait(self._tasks)
 
-    async def _open(self, inbox: Inbox, after: int | str | None, consistency: str | None) -> WatchConnection:
+    async def _open(self, inbox: Inbox, start: Query) -> WatchConnection:
         await self._wait_for_room()
         self._opening += 1
         try:
-            return await WatchConnection.open(self._transport, inbox.selection, after=after, consistency=consistency)
+            return await WatchConnection.open(self._transport, inbox.selection, start)
         finally:
             self._opening -= 1
             self._changed.set()
@@ -172,13 +173,11 @@ class Multiplexer:
             return True
         keys = span(stream.selection.keys for stream in group)
         progress_seconds = min(stream.selection.progress_seconds for stream in group)
-        previous = group[0].selection.previous
-        selection = Selection.build(
-            start=keys.start, end=keys.end, previous=previous, progress_seconds=progress_seconds
-        )
+        previous = "true" if group[0].selection.previous else None
+        selection = Selection.parse({"start": keys.start, "end": keys.end, "previous": previous}, progress_seconds)
         after = f"{group[0].log_id}:{min(stream.revision for stream in group)}"
         try:
-            connection = await WatchConnection.open(self._transport, selection, after=after)
+            connection = await WatchConnection.open(self._transport, selection, {"from": after})
         except StoreError as error:
             # A quiet stream learns its revision only from progress lines, so it may be older than a short history.
             oldest = error.oldest_revision if isinstance(error, HistoryGone) else None

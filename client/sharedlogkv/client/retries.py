@@ -208,7 +208,7 @@ class Call:
                 answer = task.result()
         if self._running:
             self._endpoints.current = answer.endpoint
-        # Any attempt of a write may be the one that was carried out.
+        # The store may have carried out any attempt of a write.
         return replace(answer, sent_at=self._started_at) if self._request.is_write else answer
 
     def _cancel(self, task: asyncio.Task[Answer]) -> None:

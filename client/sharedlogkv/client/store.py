@@ -38,7 +38,6 @@ from sharedlogkv.client.transactions import (
 )
 from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch import Watch
-from sharedlogkv.client.watch_connection import Selection
 from sharedlogkv.inputs.addresses import complete_store_url, split_list
 from sharedlogkv.inputs.files import Content, create_client_context, load_key_pair, read_file
 from sharedlogkv.inputs.typed import parse_path
@@ -325,9 +324,17 @@ class Store:
             progress_seconds: that interval, 1 to 60. After two intervals and a second of silence, the watch reconnects.
             consistency: which writes the replica must have before the watch begins, as for `get`.
         """
-        selection = Selection.build(prefix, key, start, end, previous=previous, progress_seconds=progress_seconds)
+        query = {
+            "prefix": prefix or None,
+            "key": key,
+            "start": start,
+            "end": end,
+            "from": after,
+            "previous": "true" if previous else None,
+            "consistency": consistency,
+        }
         return Watch(
-            self._transport, self._multiplexer, selection, after=after, consistency=consistency, progress=progress
+            self._transport, query, progress=progress, progress_seconds=progress_seconds, multiplexer=self._multiplexer
         )
 
     def mirror(self, prefix: str | bytes = "", *, progress_seconds: int = 1) -> Mirror:

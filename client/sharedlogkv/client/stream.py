@@ -92,7 +92,7 @@ class Stream:
             self._on_change(self)
 
     def close(self) -> None:
-        """End the stream. Each of its watches resumes by itself when its consumer needs more."""
+        """End the stream. Each of its watches resumes separately when its consumer needs more."""
         for inbox in list(self.inboxes):
             self.remove(inbox)
             inbox.wake()
@@ -121,7 +121,7 @@ class Stream:
             await asyncio.sleep(error.retry_after_seconds + next(self._pauses))
             try:
                 after = f"{self.log_id}:{self.revision}"
-                self._connection = await WatchConnection.open(self._transport, self.selection, after=after)
+                self._connection = await WatchConnection.open(self._transport, self.selection, {"from": after})
                 break
             except Unavailable as failure:
                 error = failure

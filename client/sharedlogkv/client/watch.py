@@ -4,7 +4,8 @@ import time
 from typing import Self
 
 from sharedlogkv.client.inbox import Inbox
-from sharedlogkv.client.model import Change, Consistency
+from sharedlogkv.client.messages import Query
+from sharedlogkv.client.model import Change
 from sharedlogkv.client.multiplexer import Multiplexer
 from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch_connection import Selection
@@ -22,18 +23,18 @@ class Watch:
     def __init__(
         self,
         transport: Transport,
-        multiplexer: Multiplexer,
-        selection: Selection,
+        query: Query,
         *,
-        after: int | str | None,
-        consistency: Consistency | None,
         progress: bool,
+        progress_seconds: int,
+        multiplexer: Multiplexer | None = None,
     ) -> None:
         self._transport = transport
-        self._multiplexer = multiplexer
-        self._inbox = Inbox(selection, multiplexer.budget, yields_progress=progress)
-        self._after = after
-        self._consistency = consistency
+        self._multiplexer = multiplexer or Multiplexer(transport)
+        self._inbox = Inbox(
+            Selection.parse(query, progress_seconds), self._multiplexer.budget, yields_progress=progress
+        )
+        self._start = {"from": query.get("from"), "consistency": query.get("consistency")}
         self._is_open = False
         self._log_id = ""
         self.access_filter: str | None = None
@@ -59,7 +60,7 @@ class Watch:
         return f"{self._log_id}:{self.revision}"
 
     async def __aenter__(self) -> Self:
-        connection = await self._multiplexer.start(self._inbox, after=self._after, consistency=self._consistency)
+        connection = await self._multiplexer.start(self._inbox, self._start)
         self._log_id, self.access_filter = connection.log_id, connection.access_filter
         self._inbox.is_complete = connection.first_line["complete"]
         if (staleness_ms := connection.first_line.get("stalenessMs")) is not None:

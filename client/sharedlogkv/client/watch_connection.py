@@ -5,13 +5,13 @@ import json
 import time
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, Self
+from typing import Any, Final, Self
 
 import aiohttp
 
 from sharedlogkv.client.errors import Unavailable, build_error
 from sharedlogkv.client.key_ranges import KeyRange
-from sharedlogkv.client.messages import Answer, Request
+from sharedlogkv.client.messages import Answer, Query, Request
 from sharedlogkv.client.model import Json, parse_token, to_bytes
 from sharedlogkv.client.transport import Transport
 
@@ -38,23 +38,16 @@ class Selection:
     progress_seconds: int
 
     @classmethod
-    def build(
-        cls,
-        prefix: str | bytes = "",
-        key: str | bytes | None = None,
-        start: str | bytes | None = None,
-        end: str | bytes | None = None,
-        *,
-        previous: bool,
-        progress_seconds: int,
-    ) -> Self:
-        """Return the selection for the arguments of `Store.watch`. The replica checks them."""
-        given = {"prefix": prefix or None, "key": key, "start": start, "end": end}
-        query = {name: to_bytes(value) for name, value in given.items() if value is not None}
-        if "key" in query:
-            return cls(KeyRange(query["key"], query["key"] + b"\0"), query["key"], query, previous, progress_seconds)
-        keys = KeyRange.select(to_bytes(prefix), query.get("start"), query.get("end"))
-        return cls(keys, to_bytes(prefix), query, previous, progress_seconds)
+    def parse(cls, query: Query, progress_seconds: int) -> Self:
+        """Return the selection in the parameters of a watch. The replica checks them."""
+        given: dict[str, Any] = {name: query.get(name) for name in ("prefix", "key", "start", "end")}
+        names = {name: to_bytes(value) for name, value in given.items() if value is not None}
+        prefix, previous = names.get("key", names.get("prefix", b"")), query.get("previous") is not None
+        if "key" in names:
+            return cls(KeyRange(prefix, prefix + b"\0"), prefix, names, previous, progress_seconds)
+        return cls(
+            KeyRange.select(prefix, names.get("start"), names.get("end")), prefix, names, previous, progress_seconds
+        )
 
 
 class WatchConnection:
@@ -84,15 +77,15 @@ class WatchConnection:
         self._buffer = bytearray()
 
     @classmethod
-    async def open(
-        cls, transport: Transport, selection: Selection, *, after: int | str | None, consistency: str | None = None
-    ) -> Self:
-        """Return a connection whose first line has arrived. The caller must close it."""
+    async def open(cls, transport: Transport, selection: Selection, start: Query) -> Self:
+        """Return a connection whose first line has arrived. The caller must close it.
+
+        `start` has the parameters that say where the watch begins: `from`, and perhaps `consistency`.
+        """
         query = {
             **selection.query,
-            "from": after,
+            **start,
             "previous": "true" if selection.previous else None,
-            "consistency": consistency,
             "progress": f"{selection.progress_seconds}s",
         }
         answer = await transport.open_stream(Request("GET", "/v1/watch", query))

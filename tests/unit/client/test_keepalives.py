@@ -6,7 +6,6 @@ import json
 import pytest
 
 from sharedlogkv.client import LeaseLost, Leases, Unavailable
-from sharedlogkv.client.keepalives import Keepalives
 from sharedlogkv.client.messages import Answer
 from sharedlogkv.client.transport import CONCURRENT_KEEPALIVES
 from tests.support import virtual_time
@@ -44,7 +43,7 @@ def test_many_leases_survive_a_failover_with_few_tasks_and_retries():
     server = LeaseServer(outage=(4, 8))
 
     async def run():
-        leases, most_tasks = Leases(server, Keepalives(server)), 0
+        leases, most_tasks = Leases(server), 0
         holders = asyncio.gather(*(hold(leases, 15, seconds=16) for _ in range(600)))
         while not holders.done():
             most_tasks = max(most_tasks, len(asyncio.all_tasks()))
@@ -58,7 +57,7 @@ def test_many_leases_survive_a_failover_with_few_tasks_and_retries():
 
 def test_a_short_lease_passes_a_queue_of_long_ones():
     async def run():
-        leases = Leases(server := LeaseServer(), Keepalives(server))
+        leases = Leases(LeaseServer())
         await asyncio.gather(hold(leases, 2, seconds=25), *(hold(leases, 60, seconds=25) for _ in range(1000)))
 
     virtual_time.run(run())  # LeaseLost would end it
@@ -66,14 +65,14 @@ def test_a_short_lease_passes_a_queue_of_long_ones():
 
 def test_a_lease_whose_grant_was_slow_is_renewed_before_the_block():
     server = LeaseServer(grant_seconds=2.2)
-    virtual_time.run(hold(Leases(server, Keepalives(server)), 2, seconds=5))
+    virtual_time.run(hold(Leases(server), 2, seconds=5))
 
 
 def test_a_long_outage_interrupts_the_holder_before_the_ttl_ends():
     async def run():
         server = LeaseServer(outage=(0, 100))
         with pytest.raises(LeaseLost, match="no-leader"):
-            await hold(Leases(server, Keepalives(server)), 10, seconds=60)
+            await hold(Leases(server), 10, seconds=60)
         return asyncio.get_running_loop().time()
 
     assert virtual_time.run(run()) == 9
@@ -81,7 +80,7 @@ def test_a_long_outage_interrupts_the_holder_before_the_ttl_ends():
 
 def test_a_lease_that_is_lost_for_too_many_others_says_so():
     async def run():
-        leases = Leases(server := LeaseServer(), Keepalives(server))
+        leases = Leases(LeaseServer())
         return await asyncio.gather(*(hold(leases, 2, seconds=3) for _ in range(500)), return_exceptions=True)
 
     assert any("use a longer TTL" in str(outcome) for outcome in virtual_time.run(run()))
