@@ -1625,8 +1625,8 @@ spec:
                   env:
                     description: Additional environment variables of the replica's
                       container. POD_IP and SLKV_REPLICA_* are reserved, except for
-                      the settings HISTORY_BYTES, LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
-                      WRITE_TIMEOUT_SECONDS and ZONE.
+                      the settings HISTORY_BYTES, KAFKA_CLIENT_ID, LOG_LEVEL, MAX_CONNECTIONS,
+                      READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE.
                     items:
                       properties:
                         name:
@@ -1642,10 +1642,10 @@ spec:
                     type: array
                     x-kubernetes-validations:
                     - message: POD_IP and SLKV_REPLICA_* are reserved for the operator,
-                        except HISTORY_BYTES, LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
-                        WRITE_TIMEOUT_SECONDS and ZONE
+                        except HISTORY_BYTES, KAFKA_CLIENT_ID, LOG_LEVEL, MAX_CONNECTIONS,
+                        READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
                       rule: self.all(item, item.name != 'POD_IP' && (!item.name.startsWith('SLKV_REPLICA_')
-                        || item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
+                        || item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|KAFKA_CLIENT_ID|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
                   imagePullSecrets:
                     description: Secrets in the same namespace for pulling the images.
                     items:

@@ -39,6 +39,7 @@ ACCEPTED: dict[str, Manifest] = {
     "words in other letter cases": {"writeMode": "readonly", "tls": {"mode": "ENABLED", "dnsNames": ["a"]}},
     "an origin with a slash": {"access": {"corsOrigins": ["https://App.example/"]}},
     "a user with a generated Secret": with_user(tokenSecretRefs=[], secretName="shop-store"),
+    "a client id": with_template(env=[{"name": "SLKV_REPLICA_KAFKA_CLIENT_ID", "value": "shop"}]),
     "the size of the history": with_template(env=[{"name": "SLKV_REPLICA_HISTORY_BYTES", "value": "64Mi"}]),
     "durations of the autoscaler": {"autoscaling": {"catchUpSeconds": "1h30m", "maxBrokerEgressBytesPerSecond": "1MB"}},
     **{f"the lease {text}": {"leader": {"leaseSeconds": text}} for text in ("60", "1m", "2.5S", "2000ms")},

@@ -949,7 +949,7 @@ spec:
                       type: array
                       description: >-
                         Additional environment variables of the replica's container. POD_IP and SLKV_REPLICA_* are
-                        reserved, except for the settings HISTORY_BYTES, LOG_LEVEL, MAX_CONNECTIONS,
+                        reserved, except for the settings HISTORY_BYTES, KAFKA_CLIENT_ID, LOG_LEVEL, MAX_CONNECTIONS,
                         READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE.
                       maxItems: 64
                       items: &namedItem
@@ -964,10 +964,10 @@ spec:
                       x-kubernetes-validations:
                         - rule: >-
                             self.all(item, item.name != 'POD_IP' && (!item.name.startsWith('SLKV_REPLICA_') ||
-                            item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
+                            item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|KAFKA_CLIENT_ID|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
                           message: >-
-                            POD_IP and SLKV_REPLICA_* are reserved for the operator, except HISTORY_BYTES, LOG_LEVEL,
-                            MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
+                            POD_IP and SLKV_REPLICA_* are reserved for the operator, except HISTORY_BYTES, KAFKA_CLIENT_ID,
+                            LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
                     volumes:
                       type: array
                       description: >-

@@ -214,5 +214,5 @@ def _find_reasons(report: Report) -> Iterator[str]:
             continue
         if condition is ready or condition.reason not in consequences or (ready and ready.status == "True"):
             yield condition.reason
-    if report.suspended:
+    if report.suspended and not (ready and ready.reason == "BeginningLost"):  # The replicas still run then.
         yield "Suspended"
