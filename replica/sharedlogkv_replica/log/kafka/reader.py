@@ -63,8 +63,7 @@ PROPERTIES: Final = {
     "check.crcs": True,  # Otherwise damaged records are served, or silently stop the client.
     "enable.partition.eof": True,  # The only sign that markers and aborted records at the end were passed.
     "queued.max.messages.kbytes": 2_000,  # Counts only values.
-    "queued.min.messages": 5_000,  # Despite its name, the client fetches no more once it has this many.
-    "fetch.queue.backoff.ms": 2,  # With the default of 1 s, a replay stalls whenever the local queue was full.
+    "fetch.queue.backoff.ms": 5,  # With the default of 1 s, a replay stalls whenever the local queue was full.
     "fetch.wait.max.ms": 50,  # Delays no record, only the report of the partition's end.
     "socket.timeout.ms": 6_000,  # Kafka itself gives up a frozen broker after about this time.
     "reconnect.backoff.max.ms": 2_000,  # Reading continues soon after a long outage.
@@ -137,8 +136,8 @@ class KafkaReader:
         self._was_thread_active = False  # set by the thread, cleared by `_run_watchdog`
         # used by the thread:
         self._stalls = StallDetector()
+        self._mean_record_bytes = 0
         self._fetch_sizer = FetchSizer()
-        self._mean_record_bytes = 0  # of the last batch
         self._has_failed = False  # an error came, and no record since
         self._damaged_offset = -1  # the last record that could not be decoded
         self._damaged_since = math.inf  # the time of the first attempt to read it
@@ -261,12 +260,13 @@ class KafkaReader:
         It needs one if reading fails and the credentials have changed, if a record is damaged, after a stall, to
         return to its zone, and for another size of its fetches.
         """
-        zone, fetch_bytes = self._choose_zone(), self._fetch_sizer.begin_consumer()
+        zone, limits = self._choose_zone(), self._fetch_sizer.begin_consumer()
         own = {
             "bootstrap.servers": self._bootstrap_servers,
             "client.id": self._client_id,
             "client.rack": zone,
-            "max.partition.fetch.bytes": fetch_bytes,
+            "max.partition.fetch.bytes": limits.fetch_bytes,
+            "queued.min.messages": limits.queue_records,  # Despite its name, an upper limit.
             "error_cb": self._on_error,
             "stats_cb": self._fetch_sizer.note_statistics,
             "throttle_cb": self._on_throttle,
@@ -277,9 +277,9 @@ class KafkaReader:
             offset, leader_epoch = self._resume_at or (position, None)
             self._assign(consumer, offset, leader_epoch)
             begins_later = False
-            while not self._stopping.is_set() and (zone, fetch_bytes) == (
+            while not self._stopping.is_set() and (zone, limits) == (
                 self._choose_zone(),
-                self._fetch_sizer.size_bytes,
+                self._fetch_sizer.limits,
             ):
                 first = consumer.poll(POLL_SECONDS)
                 self._was_thread_active = True
