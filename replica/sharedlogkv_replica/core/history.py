@@ -35,6 +35,7 @@ from collections.abc import Sequence
 from operator import itemgetter
 from typing import Final, NamedTuple, final
 
+from sharedlogkv_replica.core.garbage import untrack
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_successor, revision_of
 from sharedlogkv_replica.core.store import Event, Versioned
@@ -96,7 +97,7 @@ class History:
     def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> None:
         self.limit_bytes = limit_bytes
         self.has_every_change = True
-        self.events: Final[list[Event]] = []
+        self.events = _new_events()
         self.dropped_event_count = self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
         self.hidden_by_foreign: Final[dict[bytes, Versioned | None]] = {}
@@ -209,14 +210,21 @@ class History:
         del self._merged[: bisect_right(self._merged, revision, key=itemgetter(1))]
         self.oldest_revision = max(self.oldest_revision, revision)
 
-    def restart(self, revision: Revision) -> None:
-        """Drop all events, and begin again at `revision`, which the map has now."""
+    def restart(self, revision: Revision) -> list[Event]:
+        """Begin again at `revision`, which the map has now. Return the dropped events, which take long to free."""
         self.restarts += 1
         self.dropped_event_count += len(self.events)
-        self.events.clear()
+        dropped, self.events = self.events, _new_events()
         self._merged.clear()
         self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = revision
+        return dropped
+
+
+def _new_events() -> list[Event]:
+    events: list[Event] = []
+    untrack(events)
+    return events
 
 
 def _size_bytes(event: Event) -> int:

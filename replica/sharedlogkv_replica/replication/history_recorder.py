@@ -37,6 +37,7 @@ class HistoryRecorder:
     """
 
     def __init__(self, store: Store) -> None:
+        self._garbage = store.garbage
         self.history = History()
         self.past_views = PastViews(store, self.history)
         self.watches = Watches(self.history)
@@ -130,7 +131,8 @@ class HistoryRecorder:
 
     def map_lost(self) -> None:
         """Forget everything, and end all watches."""
-        self.restart(Revision(0))
+        self._garbage.add([self.history.restart(Revision(0))])
+        self.past_views.clear()
         self.history.hidden_by_foreign.clear()
         self.watches.map_lost()
         self.map_complete()
