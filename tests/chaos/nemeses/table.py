@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_replica.core.write_mode import WriteMode
-from tests.chaos.nemeses import brokers, clocks, log, network, processes, producer_ids, starts
+from tests.chaos.nemeses import brokers, clocks, log, network, processes, producer_ids, resources, starts
 from tests.chaos.scene import Scene
 
 LEADER: Final = frozenset({WriteMode.LEADER})
@@ -58,6 +58,8 @@ _TABLE: Final = (
     Nemesis("kill-transaction-coordinator", brokers.kill_transaction_coordinator, LEADER),
     Nemesis("exhaust-epochs", producer_ids.exhaust_epochs, LEADER, in_short_run=False),
     Nemesis("expire-producer-ids", producer_ids.expire_producer_ids, LEADER, in_short_run=False),
+    Nemesis("limit-producer-quota", resources.limit_producer_quota, WRITERS, in_short_run=False),
+    Nemesis("stall-watchers", resources.stall_watchers, WRITERS, in_short_run=False),
     Nemesis("write-from-outside", log.write_from_outside),
     Nemesis("copy-log", log.copy_log),
     Nemesis("set-replica-clocks", clocks.set_replica_clocks),

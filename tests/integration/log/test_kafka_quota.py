@@ -1,7 +1,6 @@
 """Writing under a producer quota of a real broker."""
 
 import asyncio
-import struct
 import uuid
 
 import pytest
@@ -10,26 +9,8 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from tests.support.log.fenced_contract import claim
 from tests.support.log.kafka import KafkaSite
+from tests.support.log.quotas import set_producer_quota
 from tests.support.log.site import DEADLINE_SECONDS
-
-ALTER_CLIENT_QUOTAS = 49
-
-
-async def set_producer_quota(site: KafkaSite, client_id: str, *, bytes_per_second: float) -> None:
-    """Set the quota of a client id. librdkafka has no call for it."""
-
-    def encode(*texts: str) -> bytes:
-        return b"".join(struct.pack(">h", len(text)) + text.encode() for text in texts)
-
-    request = struct.pack(">hhi", ALTER_CLIENT_QUOTAS, 0, 0) + encode("test")
-    request += struct.pack(">ii", 1, 1) + encode("client-id", client_id)  # one entry, for one entity
-    request += struct.pack(">i", 1) + encode("producer_byte_rate") + struct.pack(">d??", bytes_per_second, False, False)
-    reader, writer = await asyncio.open_connection(*parse_location(site.url).bootstrap[0])
-    writer.write(struct.pack(">i", len(request)) + request)
-    *_, error_code = struct.unpack(">iiiih", await reader.readexactly(18))
-    writer.close()
-    await writer.wait_closed()
-    assert error_code == 0
 
 
 @pytest.mark.asyncio
@@ -39,7 +20,7 @@ async def test_the_pause_of_a_quota_is_reported_and_holds_up_neither_heartbeats_
     await log.open()
     writer = log.fenced_writer()
     await claim(writer, "a")
-    await set_producer_quota(site, client_id, bytes_per_second=100)
+    await set_producer_quota(parse_location(site.url).bootstrap[0], client_id, bytes_per_second=100)
     async with asyncio.timeout(DEADLINE_SECONDS):
         while not log.counters.quota_throttled_appends:  # the broker learns of the quota a little later
             await writer.append([Entry(b"large", bytes(100_000))], timeout_seconds=DEADLINE_SECONDS)
