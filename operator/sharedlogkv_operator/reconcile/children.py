@@ -135,7 +135,7 @@ class Children:
         return {each.kind: each.live for each in children if each.live and may_adopt(each.kind, each.live, resource)}
 
     async def _update_network_policy(self, resource: Resource) -> Finding | None:
-        """Apply an existing NetworkPolicy by itself, so that no other child keeps a removed client admitted."""
+        """Apply only an existing NetworkPolicy. A problem with another child must not delay a revocation."""
         identity, wanted = resource.identity, self._build_network_policy(resource)
         if wanted is None or await self._kube.get_child("NetworkPolicy", identity.namespace, identity.name) is None:
             return None
