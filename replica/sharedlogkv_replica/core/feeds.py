@@ -27,10 +27,10 @@ FEED_EVENTS: Final = 256
 """A feed keeps up to twice this number of events. Then it drops the older ones, and keeps about this number."""
 
 READ_BYTES: Final = 64 << 10
-SEARCH_BLOCKS: Final = 256
-SEARCH_NEW_BLOCKS: Final = 4
-"""A read stops at the first end of a transaction after this many bytes, blocks of the history, or blocks that were not
-indexed yet."""
+"""A read stops at the first end of a transaction after this many bytes."""
+
+SEARCH_BLOCKS: Final = 256  # blocks of the history that one read may search
+SEARCH_NEW_BLOCKS: Final = 4  # blocks that one read may sort
 
 _EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
@@ -61,18 +61,24 @@ class Feed:
     Attributes:
         ranges: the ranges; they ascend, and do not overlap.
         events: all events in the ranges after `oldest_revision`.
+        quiet: the ranges have no event after the first of these revisions, up to the second. It is noted when the feed
+            overflows, so that a watch can continue in the history although it has not read for a long time.
     """
 
     def __init__(self, ranges: Ranges, revision: Revision) -> None:
         self.ranges: Final = ranges
         self.events: Final[list[Event]] = []
         self.oldest_revision = revision
+        self.quiet = (revision, revision)
 
     def add(self, events: list[Event], groups: list[list[int]]) -> None:
         """Append the events with the indexes in `groups`. If they are too many, they are only in the history."""
         count = 0
         for group in groups:
             count += len(group)
+        if len(self.events) + count > 2 * FEED_EVENTS:
+            last_known = revision_of_event(self.events[-1]) if self.events else self.oldest_revision
+            self.quiet = (last_known, Revision(revision_of_event(events[0]) - 1))
         if count > 2 * FEED_EVENTS:
             self.events.clear()
             last = events[max([group[-1] for group in groups])]
@@ -189,6 +195,7 @@ class Feeds:
         for feed in self._feeds.values():
             feed.events.clear()
             feed.oldest_revision = self._history.revision
+            feed.quiet = (feed.oldest_revision, feed.oldest_revision)
 
     def read(self, feed: Feed, after: Revision, *, with_previous: bool) -> tuple[list[Changes], Revision]:
         """Return the next changes after the revision `after`, and the revision up to which they are complete.
@@ -199,6 +206,8 @@ class Feeds:
             HistoryGone: some events after this revision are no longer known.
         """
         history = self._history
+        if feed.quiet[0] <= after < min(feed.oldest_revision, history.oldest_revision):
+            after = max(after, feed.quiet[1])
         is_in_feed = after >= feed.oldest_revision
         if not is_in_feed:
             history.require_events(after, with_previous=with_previous)

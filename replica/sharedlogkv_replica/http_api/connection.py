@@ -67,12 +67,14 @@ def may_begin(request: Request, in_progress: Mapping[bytes, Request]) -> bool:
     """
     if not in_progress:
         return True
+    first = next(iter(in_progress.values()))
     return (
         request.is_simple_put
         and request.target not in in_progress
         and len(request.body) <= _PIPELINED_BODY_BYTES
         and len(in_progress) < _MAX_PIPELINED_PUTS
-        and next(iter(in_progress.values())).is_simple_put  # then all of them are
+        and first.is_simple_put  # then all of them are
+        and not isinstance(first.answer, Deferred)  # it has not reached the handler yet
     )
 
 
@@ -113,6 +115,7 @@ class HttpConnection(asyncio.Protocol):
         self._is_holder = False
         self._reserved_bytes = 0  # for the only request in progress
         self._deferred_at: float | None = None  # when this request first got a deferred answer
+        self._shed_at: float | None = None
 
         self._read_paused = False
         self._client_closed = False  # the client sends no more, but may still read responses
@@ -197,7 +200,7 @@ class HttpConnection(asyncio.Protocol):
     def resume_writing(self) -> None:
         """Continue in a later turn of the loop, because the transport may call this from within a write."""
         self._output.set_paused(False)
-        self._transfers.for_processor.add(self._resume)
+        self._transfers.cpu_queue.add(self._resume)
 
     # --- from the input to the handler ---
 
@@ -220,7 +223,7 @@ class HttpConnection(asyncio.Protocol):
             if not self._unparsed or output.is_blocked or (waiting and self._is_full()):
                 break
             if parsed_bytes >= CHUNK_BYTES and parser.phase != BODY:
-                self._transfers.for_processor.add(self._resume)
+                self._transfers.cpu_queue.add(self._resume)
                 break
             data, self._unparsed = self._unparsed[:CHUNK_BYTES], self._unparsed[CHUNK_BYTES:]
             may_learn = data[:5] in (b"GET /", b"PUT /") and parser.phase == IDLE and not waiting
@@ -268,7 +271,7 @@ class HttpConnection(asyncio.Protocol):
             if request.answer is not None:  # the parser has answered
                 self._set_answer(request, request.answer)
             elif len(request.body) >= LARGE_BYTES:
-                self._set_answer(request, Deferred(functools.partial(self._ask_handler, request), may_refuse=False))
+                self._set_answer(request, Deferred(functools.partial(self._ask_handler, request), needs_room=False))
             else:
                 self._set_answer(request, self._ask_handler(request))
             if not isinstance(request.answer, PendingResponse):
@@ -288,17 +291,18 @@ class HttpConnection(asyncio.Protocol):
         """Give `request` its answer. If this is no response yet, arrange to continue later."""
         request.answer = answer
         if isinstance(answer, PendingResponse):
+            request.body = b""  # the write queue counts what the write still needs
             answer.future.add_done_callback(self._continue)
         elif isinstance(answer, Deferred):
             transfers = self._transfers
-            queue = transfers.for_reservation if answer.reserved_bytes else transfers.for_room
-            (queue if answer.may_refuse else transfers.for_processor).add(self._make_deferred)
+            queue = transfers.reservation_queue if answer.reserved_bytes else transfers.memory_queue
+            (queue if answer.needs_room else transfers.cpu_queue).add(self._make_deferred)
             if self._deferred_at is None:
                 self._deferred_at = self._clock.now
             self._count_memory()
 
     def _make_deferred(self) -> None:
-        """Make the deferred answer. Its request is the first one in progress, and no later one is deferred."""
+        """Make the deferred answer. Only the first request in progress can be deferred; see `may_begin`."""
         request = next(iter(self._in_progress.values()))
         deferred = request.answer
         assert isinstance(deferred, Deferred), "the job leaves its queue with the answer"
@@ -380,7 +384,7 @@ class HttpConnection(asyncio.Protocol):
         if output.has_backlog:
             self._count_memory()
             if not output.is_paused:
-                self._transfers.for_processor.add(self._resume)
+                self._transfers.cpu_queue.add(self._resume)
 
     # --- streams ---
 
@@ -389,8 +393,8 @@ class HttpConnection(asyncio.Protocol):
         stream, output = self._stream, self._output
         if stream is None or output.is_blocked:
             return
-        if not self._budget.has_room():
-            self._transfers.for_room.add(self._send_stream_part)
+        if not self._transfers.has_room_for_stream():
+            self._transfers.stream_queue.add(self._send_stream_part)
             return
         try:
             parts = stream.read()
@@ -434,6 +438,7 @@ class HttpConnection(asyncio.Protocol):
         held_bytes = len(self._unparsed) + self._parser.held_bytes + _size_bytes(self._waiting + deferred)
         if output.is_paused:
             held_bytes += self._transport.get_write_buffer_size()
+            held_bytes += 0 if self._stream is None else self._stream.held_bytes
         if held_bytes < _UNCOUNTED_BYTES or self._transport.is_closing():
             held_bytes = 0
         self._budget.transfer_bytes += held_bytes - self._held_bytes
@@ -448,7 +453,7 @@ class HttpConnection(asyncio.Protocol):
     def _lacks_room_for_body(self) -> bool:
         """Return whether other connections leave no room for the incomplete body."""
         others_bytes = self._budget.transfer_bytes - self._held_bytes
-        return others_bytes >= self._budget.transfer_limit_bytes and self._parser.held_bytes >= _UNCOUNTED_BYTES
+        return others_bytes >= self._budget.transfer_limit_bytes and self._parser.body_bytes >= LARGE_BYTES
 
     def _reserve(self, size_bytes: int) -> None:
         if size_bytes != self._reserved_bytes:
@@ -456,24 +461,29 @@ class HttpConnection(asyncio.Protocol):
             self._reserved_bytes = size_bytes
 
     def end_transfer(self) -> None:
-        """See `Holder`. Only a client that waits for no other response can be told the reason."""
+        """See `Holder`. A client that does not read, or waits for a write, can't be told the reason."""
+        is_blocked = self._output.is_blocked
+        if not is_blocked and self._refuse_deferred():
+            return
         self._counters.overloads += 1
-        if self._parser.phase in (HEAD, BODY) and not (self._in_progress or self._waiting or self._output.is_blocked):
+        if self._parser.phase in (HEAD, BODY) and not (self._in_progress or self._waiting or is_blocked):
             self._parser.refuse(problem("overloaded", _NO_MEMORY))
             self._advance()
         else:
             self._cut()
 
-    def _refuse_deferred(self) -> None:
-        """Answer 503 if the deferred request has had no effect yet."""
-        request = next(iter(self._in_progress.values()))
-        if isinstance(request.answer, Deferred) and request.answer.may_refuse:
-            self._counters.overloads += 1
-            self._transfers.discard(self._make_deferred)
-            detail = "too many lists, large values and past reads wait; retry later, or on another replica"
-            request.answer = problem("overloaded", detail if self._budget.has_room() else _NO_MEMORY)
-            self._respond_in_order()
-            self._advance()
+    def _refuse_deferred(self) -> bool:
+        """Answer 503 if the first request is deferred and has had no effect yet. Return False otherwise."""
+        request = next(iter(self._in_progress.values()), None)
+        if request is None or not isinstance(request.answer, Deferred) or not request.answer.may_refuse:
+            return False
+        self._counters.overloads += 1
+        self._transfers.discard(self._make_deferred)
+        detail = "too many lists, large values and past reads wait; retry later, or on another replica"
+        self._set_answer(request, problem("overloaded", detail if self._budget.has_room() else _NO_MEMORY))
+        self._respond_in_order()
+        self._advance()
+        return True
 
     # --- ending ---
 
@@ -553,13 +563,21 @@ class HttpConnection(asyncio.Protocol):
             self._close()
         self._end_long_waits()
 
+    @property
+    def is_refused(self) -> bool:
+        """True if the connection only waits until its client has read the refusal."""
+        return self._is_refused
+
     def shed(self) -> None:
-        """End the connection to free its memory. It is cut if it is still open at the next call."""
-        if self._is_ending or self._is_refused:
-            self._cut()
-        else:
+        """End the connection to free its memory. A later call cuts it if its client is too slow."""
+        if self._shed_at is None:
+            self._shed_at = self._clock.now
             self._counters.overloads += 1
             self.finish()
+        elif self._clock.now - self._shed_at > self._server.limits.hold_timeout_seconds:
+            awaits_write = any(isinstance(request.answer, PendingResponse) for request in self._in_progress.values())
+            if not awaits_write:
+                self._cut()
 
     def sweep(self) -> None:
         """End the connection if its client exceeded a timeout; called every `Limits.sweep_seconds`."""
@@ -570,6 +588,8 @@ class HttpConnection(asyncio.Protocol):
             return
         if self._deferred_at is not None and now - self._deferred_at > limits.queue_timeout_seconds:
             self._refuse_deferred()
+        if self._stream is not None and self._output.is_paused:
+            self._count_memory()  # `Stream.held_bytes` changes by itself
         unread_bytes, taken_bytes = self._transport.get_write_buffer_size(), self._output.taken_bytes
         if unread_bytes == 0 or taken_bytes != self._taken_bytes:
             self._taken_bytes, self._unread_since = taken_bytes, now

@@ -43,6 +43,11 @@ class Stream(Protocol):
         """True once `read` has returned the last part."""
         ...
 
+    @property
+    def held_bytes(self) -> int:
+        """Approximate memory that only this stream keeps in use, for the parts that are not read yet."""
+        ...
+
     def start(self, on_ready: Callable[[], None]) -> None:
         """Begin the stream. From the next turn of the loop on, call `on_ready` whenever `read` may return a part."""
         ...
@@ -130,15 +135,18 @@ class Deferred:
 
     Attributes:
         make: returns the answer. It may raise an error, or return another deferred answer to continue later.
-        may_refuse: True if the request has had no effect yet. It then waits for room in the memory budget, and gets 503
-            if it waits for too long.
+        needs_room: True if it also waits for room in the memory budget.
+        may_refuse: True if the request has had no effect yet, so that it can get 503 instead.
         reserved_bytes: memory to reserve from the call of `make` until the response, for a result of the leader.
     """
 
-    __slots__ = ("make", "may_refuse", "reserved_bytes")
+    __slots__ = ("make", "may_refuse", "needs_room", "reserved_bytes")
 
-    def __init__(self, make: Callable[[], "Answer"], *, may_refuse: bool = True, reserved_bytes: int = 0) -> None:
+    def __init__(
+        self, make: Callable[[], "Answer"], *, needs_room: bool = True, may_refuse: bool = True, reserved_bytes: int = 0
+    ) -> None:
         self.make = make
+        self.needs_room = needs_room
         self.may_refuse = may_refuse
         self.reserved_bytes = reserved_bytes
 

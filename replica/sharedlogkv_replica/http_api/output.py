@@ -39,7 +39,7 @@ class Output:
         self._backlog: list[bytes] = []
         self._offset = 0  # the first part of the backlog is written up to here
         self._written_bytes = 0
-        self._ends = self._closes = False  # what follows the backlog
+        self._ends_after_backlog = self._closes_at_end = False
         self.collected_bytes = 0
         self.is_paused = self.is_blocked = False
 
@@ -96,7 +96,8 @@ class Output:
     def end(self, *, closes: bool) -> None:
         """End the output after the unsent bytes. With `closes`, also close the connection then."""
         self.flush()
-        self._ends, self._closes = True, self._closes or closes
+        self._ends_after_backlog = True
+        self._closes_at_end = self._closes_at_end or closes
         self._end_if_due()
 
     def clear(self) -> None:
@@ -118,9 +119,9 @@ class Output:
             self._transport.write(data)
 
     def _end_if_due(self) -> None:
-        if not self._ends or self._backlog or self._transport.is_closing():
+        if not self._ends_after_backlog or self._backlog or self._transport.is_closing():
             return
-        if self._closes:
+        if self._closes_at_end:
             self._transport.close()
         else:
             self._transport.write_eof()

@@ -59,6 +59,7 @@ class RequestParser:
 
     Attributes:
         session: the session of all requests; None until the connection is made.
+        body_bytes: size of the incomplete body.
         phase: `IDLE`, `HEAD`, `BODY` or `CLOSED`.
         phase_began_at: time when the phase began, by the coarse clock. The connection moves it after it has paused
             reading or sent a response.
@@ -81,14 +82,14 @@ class RequestParser:
         self._buffered_bytes = 0  # see `_limit_buffered`
         self._valid_host = b""  # the latest valid value, which most clients repeat
         self._body: list[bytes] = []
-        self._body_bytes = 0
+        self.body_bytes = 0
         self._body_limit_bytes = 0
         self._upgrade_with_body = False
 
     @property
     def held_bytes(self) -> int:
         """Approximate size of the incomplete request."""
-        return self._body_bytes + max(self._buffered_bytes, self._head_bytes + len(self._request.target))
+        return self.body_bytes + max(self._buffered_bytes, self._head_bytes + len(self._request.target))
 
     def feed(self, data: bytes) -> None:
         """Parse at most `CHUNK_BYTES` bytes, and pass on every request that is complete."""
@@ -212,9 +213,9 @@ class RequestParser:
         """Append a part of the body."""
         self._buffered_bytes = -CHUNK_BYTES  # the current call of `feed` does not count
         self._body.append(data)
-        self._body_bytes += len(data)
+        self.body_bytes += len(data)
         self._server.counters.held_body_bytes += len(data)
-        if self._body_bytes > self._body_limit_bytes:
+        if self.body_bytes > self._body_limit_bytes:
             raise self._value_too_large()
 
     def on_message_complete(self) -> None:
@@ -223,7 +224,7 @@ class RequestParser:
             self._upgrade_with_body = False  # httptools expects no body after an upgrade, but it follows
             return
         self._request.body = b"".join(self._body)
-        self._body, self._body_bytes = [], 0  # from here on the connection counts the body
+        self._body, self.body_bytes = [], 0  # from here on the connection counts the body
         self._pass_on()
 
     # --- helpers ---
@@ -245,8 +246,8 @@ class RequestParser:
         self._head_bytes = self._buffered_bytes = 0
 
     def _drop_body(self) -> None:
-        self._server.counters.held_body_bytes -= self._body_bytes
-        self._body_bytes = 0
+        self._server.counters.held_body_bytes -= self.body_bytes
+        self.body_bytes = 0
         self._body = []
 
     def _feed_past_upgrade(self, rest: bytes) -> None:

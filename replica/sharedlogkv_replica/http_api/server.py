@@ -17,7 +17,7 @@ from sharedlogkv_replica.http_api.connection import MIN_CONNECTIONS, HttpConnect
 from sharedlogkv_replica.http_api.server_state import ServerState
 
 _SWEEP_CONNECTIONS = 500  # connections checked in one turn of the loop, about a microsecond each
-_SHED_CONNECTIONS = 32  # connections closed for each measurement of the memory; with TLS, they free about 2 MiB
+_SHED_CONNECTIONS = 128  # connections that end at the same time in a shortage; with TLS, they free about 4 MiB
 
 
 class HttpServer:
@@ -81,7 +81,8 @@ class HttpServer:
         transfers = self.state.transfers
         transfers.resume()
         if transfers.budget.shortage >= Shortage.SEVERE:
-            for connection in list(self._connections)[MIN_CONNECTIONS:][-_SHED_CONNECTIONS:]:
+            accepted = [connection for connection in self._connections if not connection.is_refused]
+            for connection in accepted[MIN_CONNECTIONS:][-_SHED_CONNECTIONS:]:
                 connection.shed()
 
     def drain(self) -> None:

@@ -5,7 +5,7 @@
 | | |
 |---|---|
 | a `Deferred` answer, such as a page of a list | waits; 503 after `Limits.queue_timeout_seconds` |
-| the next events of a watch | wait |
+| the next events of a watch | wait, once they have used up some additional room |
 | a large request body | 503 |
 | a connection that has held memory for `Limits.hold_timeout_seconds` | is ended |
 """
@@ -14,7 +14,7 @@ from collections import OrderedDict
 from typing import Protocol, final
 
 from sharedlogkv_replica.aio.long_work import Job, WorkQueue
-from sharedlogkv_replica.core.memory_budget import MemoryBudget
+from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget
 
 
 class Holder(Protocol):
@@ -30,28 +30,35 @@ class Transfers:
 
     Attributes:
         budget: counts their memory.
-        for_processor: jobs that only wait for their share of the event loop.
-        for_room: jobs that also wait for room in the budget.
-        for_reservation: jobs that also wait until they may call `reserve`.
+        cpu_queue: jobs that only wait for their share of the event loop.
+        memory_queue: jobs that also wait for room in the budget.
+        stream_queue: jobs that also wait for `has_room_for_stream`.
+        reservation_queue: jobs that also wait until they may call `reserve`.
     """
 
     def __init__(self, budget: MemoryBudget | None = None) -> None:
         self.budget = MemoryBudget() if budget is None else budget
-        self.for_processor = WorkQueue()
-        self.for_room = WorkQueue(self.budget.has_room)
-        self.for_reservation = WorkQueue(self._may_reserve)
+        self.cpu_queue = WorkQueue()
+        self.memory_queue = WorkQueue(self.budget.has_room)
+        self.stream_queue = WorkQueue(self.has_room_for_stream)
+        self.reservation_queue = WorkQueue(self._may_reserve)
         self._holders: OrderedDict[Holder, float] = OrderedDict()  # with the start of their transfers, the oldest first
         self._reserved_bytes = 0
 
     def resume(self) -> None:
         """Continue the waiting jobs, because the budget may have room again."""
-        self.for_room.resume()
-        self.for_reservation.resume()
+        self.stream_queue.resume()
+        self.memory_queue.resume()
+        self.reservation_queue.resume()
 
     def discard(self, job: Job) -> None:
         """Remove `job` from all queues."""
-        for queue in (self.for_processor, self.for_room, self.for_reservation):
+        for queue in (self.cpu_queue, self.memory_queue, self.stream_queue, self.reservation_queue):
             queue.discard(job)
+
+    def has_room_for_stream(self) -> bool:
+        """Return whether a stream may send more. Streams have additional room, so that lists can't hold them back."""
+        return self.budget.transfer_bytes < self.budget.transfer_limit_bytes + MIN_TRANSFER_BYTES
 
     def reserve(self, size_bytes: int) -> None:
         """Reserve room for a result that will come from the leader. A negative size ends a reservation.
@@ -59,13 +66,13 @@ class Transfers:
         Reservations only hold back other reservations. Otherwise a failover would hold back lists and watches.
         """
         self._reserved_bytes += size_bytes
-        self.for_reservation.resume()
+        self.reservation_queue.resume()
 
     def _may_reserve(self) -> bool:
         return self.budget.transfer_bytes + self._reserved_bytes < self.budget.transfer_limit_bytes
 
     def add_holder(self, holder: Holder, now: float) -> None:
-        """Note that `holder` has a transfer. One that had it before keeps its start."""
+        """Note that `holder` has a transfer. A known holder keeps its start time."""
         self._holders.setdefault(holder, now)
 
     def remove_holder(self, holder: Holder) -> None:
@@ -73,15 +80,21 @@ class Transfers:
         self._holders.pop(holder, None)
 
     def end_slow_holders(self, *, began_before: float) -> None:
-        """End transfers that began before this time, the oldest first, until the budget has room."""
-        while self._holders and not self.budget.has_room():
+        """If the budget has no room, free up to half of it: end transfers that began before this time, oldest first."""
+        budget = self.budget
+        if budget.has_room():
+            return
+        while self._holders and 2 * budget.transfer_bytes > budget.transfer_limit_bytes:
             holder, began_at = next(iter(self._holders.items()))
             if began_at >= began_before:
                 return
             self._end(holder)
 
     def end_overdraft(self) -> None:
-        """End transfers, the oldest first, until the budget is not overdrawn. A single one may be of any size."""
+        """End transfers, the oldest first, until the budget is not overdrawn.
+
+        The last transfer is never ended, so that a single large one can complete.
+        """
         while len(self._holders) > 1 and self.budget.is_overdrawn():
             self._end(next(iter(self._holders)))
 

@@ -20,7 +20,7 @@ from typing import Final
 import orjson
 
 from sharedlogkv_replica.core.authorization import Action, allowed_ranges
-from sharedlogkv_replica.core.feeds import READ_BYTES, Changes, Ranges
+from sharedlogkv_replica.core.feeds import READ_BYTES, Changes, Ranges, sent_bytes
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.token import Token
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, HistoryGone, ReplicaError, TokenOfAnotherLog
@@ -36,6 +36,8 @@ from sharedlogkv_replica.http_api.watch_options import WatchOptions
 from sharedlogkv_replica.replication.replica import Replica
 
 PATH: Final = "/v1/watch"
+
+_SAMPLE_EVENTS: Final = 32
 
 _NO_BUFFERING: Final = NO_STORE + b"X-Accel-Buffering: no\r\n"  # nginx would hold the lines back
 _JSON_LINES_TYPE: Final = b"Content-Type: application/x-ndjson\r\n"
@@ -111,6 +113,15 @@ class WatchStream:
         self._revision_due_at = time.monotonic() + options.progress_seconds
         self._timer: asyncio.TimerHandle | None = None
 
+    @property
+    def held_bytes(self) -> int:
+        """See `Stream`. Unsent events count once the history has dropped them. A sample gives their size."""
+        if not self._unsent or self._unsent[-1].first_revision > self._endpoint.replica.history.oldest_revision:
+            return 0
+        events = self._unsent[-1].events  # the earlier changes are small together
+        step = 1 + len(events) // _SAMPLE_EVENTS
+        return step * sum([sent_bytes(event, with_previous=True) for event in events[::step]])
+
     def start(self, on_ready: Callable[[], None]) -> None:
         """See `Stream`."""
         self._watch.on_ready = on_ready
@@ -134,7 +145,7 @@ class WatchStream:
         was_inside_line = self._next_event > 0
         self._take_events(parts)
         self.is_ended = self._is_ending and not self._next_event
-        if self._unsent or was_inside_line:  # the next read checks what this one has skipped
+        if self._unsent or was_inside_line:  # the next read checks access, and sends a due progress line
             self._watches.wake(watch)
         elif not self._watches.is_current(watch):
             return parts or self._report_revision()

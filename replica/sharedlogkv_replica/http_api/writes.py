@@ -12,6 +12,7 @@ from sharedlogkv_replica.core.authorization import Action, is_allowed
 from sharedlogkv_replica.core.batch_planner import READ_LIMIT_BYTES
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
 from sharedlogkv_replica.core.revisions import revision_of
+from sharedlogkv_replica.core.store import KEY_OVERHEAD_BYTES, prefix_end
 from sharedlogkv_replica.core.transactions import (
     Condition,
     Delete,
@@ -94,12 +95,17 @@ class Writes:
 
     def _estimate_result_bytes(self, transaction: Transaction) -> int:
         """Return the size that the result may have, judged by the values in this replica's map."""
-        size_bytes = 0
+        store, size_bytes = self._replica.store, 0
         for operation in transaction.then + transaction.otherwise:
-            if isinstance(operation, DescribeLease) or (isinstance(operation, Get) and operation.is_prefix):
-                return READ_LIMIT_BYTES
-            if isinstance(operation, Get) and not operation.keys_only:
-                found = self._replica.store.get(operation.key)
+            if isinstance(operation, DescribeLease):
+                size_bytes += store.leases.deletion_bytes.get(operation.lease) or 0
+            elif isinstance(operation, Get) and operation.is_prefix:
+                for key, (_, value) in store.scan(operation.key, prefix_end(operation.key)):
+                    size_bytes += KEY_OVERHEAD_BYTES + len(key) + len(value)
+                    if size_bytes >= LARGE_BYTES:  # the rest of the scan would be long work itself
+                        return READ_LIMIT_BYTES
+            elif isinstance(operation, Get) and not operation.keys_only:
+                found = store.get(operation.key)
                 size_bytes += 0 if found is None else len(found[1])
         return min(size_bytes, READ_LIMIT_BYTES)
 
@@ -107,7 +113,7 @@ class Writes:
         self, request: Request, transaction: Transaction, finish: Callable[[Request, PendingResponse], Response]
     ) -> PendingResponse:
         def defer_finish(_: Request, pending: PendingResponse) -> Deferred:
-            return Deferred(functools.partial(finish, request, pending), may_refuse=False)
+            return Deferred(functools.partial(finish, request, pending), needs_room=False, may_refuse=False)
 
         self._replica.require_ready()
         return PendingResponse(self._replica.write(transaction), defer_finish, abandonable=False)

@@ -48,7 +48,7 @@ class MemoryKeeper:
         self._max_bytes, self._history_bytes = store.max_bytes, history.limit_bytes
         self._max_requests = window.max_requests
         self._sockets = SocketMemory()
-        self._least_unused_bytes = 0  # since the last trim; see `_give_back`
+        self._least_uncounted_bytes = 0  # since the last trim; see `_give_back`
         self._next_trim_at = self._next_log_at = 0.0
 
     async def run(self, on_measured: Callable[[], None]) -> None:
@@ -82,18 +82,21 @@ class MemoryKeeper:
         return used_bytes + self._sockets.read_bytes()
 
     def _give_back(self, used_bytes: int) -> bool:
-        """Give freed memory back to the kernel, in a shortage or if much of it may have gathered. Return whether."""
+        """Give freed memory back to the kernel, in a shortage or if much of it may have gathered.
+
+        Return True if `malloc_trim` was called.
+        """
         counted_bytes = self._store.size_bytes + self._history.size_bytes + self._budget.transfer_bytes
-        unused_bytes = used_bytes - counted_bytes
-        self._least_unused_bytes = min(self._least_unused_bytes, unused_bytes)
-        has_gathered = unused_bytes > self._least_unused_bytes + _TRIM_STEP_BYTES
+        uncounted_bytes = used_bytes - counted_bytes
+        self._least_uncounted_bytes = min(self._least_uncounted_bytes, uncounted_bytes)
+        has_gathered = uncounted_bytes > self._least_uncounted_bytes + _TRIM_STEP_BYTES
         began = time.monotonic()
         if _malloc_trim is None or began < self._next_trim_at or not (has_gathered or self._budget.shortage):
             return False
         _malloc_trim(0)
         ended = time.monotonic()
         self._next_trim_at = ended + min(1.0, _TRIM_PAUSE_FACTOR * (ended - began))
-        self._least_unused_bytes = read_used_memory_bytes() - counted_bytes
+        self._least_uncounted_bytes = read_used_memory_bytes() - counted_bytes
         return True
 
     def _log_shortage(self) -> None:

@@ -40,6 +40,6 @@ def test_the_limits_are_those_of_the_server() -> None:
         f"| time in which the client reads nothing of an answer | {limits.stall_timeout_seconds:g} s |",
         f"| open connections of a replica | {limits.connections:,} (`--max-connections`) |",
         f"| time that a list, a past read or a large value waits for its turn | {limits.queue_timeout_seconds:g} s |",
-        f"| time for which a client may hold memory that others wait for | {limits.hold_timeout_seconds:g} s |",
+        f"| time for a slow request or answer while that memory is used up | {limits.hold_timeout_seconds:g} s |",
     ):
         assert row in page

@@ -109,15 +109,15 @@ async def test_the_refusal_of_a_large_value_reaches_a_client_that_goes_on_sendin
 
 async def test_bodies_of_all_clients_together_are_bounded() -> None:
     async with serving(transfer_bytes=5000, limits=Limits(hold_timeout_seconds=60)) as service:
-        head = b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 9000\r\n\r\n"
+        head = b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 90000\r\n\r\n"
         first, second = await service.connect(), await service.connect()
-        await first.send(head + b"x" * 6000)
-        await eventually(lambda: service.counters.held_body_bytes == 6000)
-        await second.send(head + b"x" * 6000)
+        await first.send(head + b"x" * 60_000)
+        await eventually(lambda: service.counters.held_body_bytes == 60_000)
+        await second.send(head + b"x" * 60_000)
         reply = await second.reply()
         assert (reply.problem, reply.header("retry-after")) == ("overloaded", "1")
-        await eventually(lambda: service.counters.held_body_bytes == 6000)
-        await first.send(b"x" * 3000)
+        await eventually(lambda: service.counters.held_body_bytes == 60_000)
+        await first.send(b"x" * 30_000)
         assert (await first.reply()).status == 204
         assert service.counters.held_body_bytes == 0
 

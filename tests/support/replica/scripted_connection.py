@@ -29,7 +29,7 @@ class ScriptedStream:
 
     def __init__(self) -> None:
         self.is_ended = self.is_closed = False
-        self.reads = 0
+        self.reads = self.held_bytes = 0
         self._parts: list[tuple[bytes | Exception, bool]] = []
         self._on_ready: Callable[[], None] = lambda: None
 

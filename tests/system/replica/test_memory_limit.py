@@ -4,6 +4,7 @@ import contextlib
 import http.client
 import json
 import resource
+import ssl
 from collections.abc import Iterable, Iterator
 
 import pytest
@@ -35,12 +36,16 @@ class Subject:
         return float(next(line for line in lines if line.startswith(f"slkv_replica_{name} ")).split()[1])
 
     def ask(self, method: str, target: str, body: bytes | None = None) -> bytes:
-        """Send a request until the answer is not 503, as docs/errors.md says. It must then be a success."""
+        """Send a request until the replica has room for it, as docs/errors.md says. It must then succeed."""
 
         def attempt() -> tuple[int, bytes] | None:
-            self.connection.request(method, target, body)
-            answer = self.connection.getresponse()
-            content = answer.read()
+            try:
+                self.connection.request(method, target, body)
+                answer = self.connection.getresponse()
+                content = answer.read()
+            except (ConnectionError, ssl.SSLError):  # a refused upload ends its connection
+                self.connection.close()
+                return None
             return None if answer.status == 503 else (answer.status, content)
 
         status, content = wait_until(attempt, what=f"an answer to {method} {target}", timeout_seconds=60)
@@ -61,8 +66,7 @@ class Subject:
         """Wait until the memory of clients that have left is free."""
 
         def is_free() -> bool:
-            is_alone = self.metric("http_connections") <= 1
-            return is_alone and self.metric("memory_transfer_bytes") == self.metric("memory_shortage") == 0
+            return self.metric("http_connections") <= 1 and self.metric("memory_transfer_bytes") == 0
 
         wait_until(is_free, what="free memory", timeout_seconds=60)
 
@@ -90,7 +94,7 @@ def subject(kafka_cluster: KafkaCluster, tmp_path_factory: pytest.TempPathFactor
 def test_the_start_fits(subject: Subject) -> None:
     assert (subject.metric("keys"), subject.metric("memory_limit_bytes")) == (KEYS, 256 * MIB)
     assert subject.metric("size_bytes") > 0.85 * subject.metric("max_bytes")
-    subject.await_recovery()
+    assert subject.metric("memory_shortage") == 0
 
 
 def test_slow_watchers_of_large_transactions(subject: Subject) -> None:

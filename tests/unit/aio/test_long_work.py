@@ -28,11 +28,11 @@ async def test_a_turn_has_one_slice_and_the_queues_take_turns() -> None:
     assert done == ["a1", "b1", "a2", "a3"]
 
 
-async def test_short_work_gets_several_turns_between_two_slices() -> None:
+async def test_short_work_gets_several_turns_between_two_slices(monkeypatch: pytest.MonkeyPatch) -> None:
     queue, turns, seen = WorkQueue(), 0, []
+    monkeypatch.setattr(time, "perf_counter", lambda: float(len(seen)))  # only jobs take time
 
     def job(_: int) -> None:
-        time.sleep(0.1)  # the free turns may take as long
         seen.append(turns)
 
     for number in range(3):

@@ -153,3 +153,14 @@ def test_a_large_transaction_is_not_copied_for_each_feed_or_watch() -> None:
     assert read(made, feed, 0) == ({1: list(changes)}, 1)
     first, second = (made.feeds.read(feed, Revision(0), with_previous=False)[0] for _ in range(2))
     assert first is second
+
+
+def test_a_quiet_watch_behind_the_history_gets_a_transaction_that_overflows_its_feed() -> None:
+    made = RecordedStore(limit_bytes=200_000)
+    feed = made.feeds.open(A_KEYS)
+    for _ in range(1000):
+        made.commit({b"b": b""})
+    changes = {b"a%d" % number: b"" for number in range(2 * FEED_EVENTS + 1)}
+    made.commit(changes)
+    assert made.history.oldest_revision > 0
+    assert read(made, feed, 0) == ({1001: list(changes)}, 1001)

@@ -78,27 +78,59 @@ async def test_a_part_that_many_slow_clients_read_is_in_memory_once() -> None:
     assert all(client.transport.output.endswith(b"100000\r\n%b\r\n" % event) for client in clients)
 
 
-async def test_long_requests_and_streams_wait_for_room_and_short_requests_do_not() -> None:
+async def test_long_requests_wait_for_room_and_short_requests_and_streams_do_not() -> None:
     port = Port()
     stream = port.send(STREAM)
     stalled = await port.fill()
     page, short = port.send(PAGE), port.send(NOW)
     port.handler.streams[0].offer(b"event")
     await turn()
-    assert (page.status, short.status, b"event" in stream.transport.output) == (b"", b"200", False)
+    assert (page.status, short.status, b"event" in stream.transport.output) == (b"", b"200", True)
     stalled[0].transport.release()
-    await eventually(lambda: bodies(page.transport.output) == [bytes(MIB)] and b"event" in stream.transport.output)
+    await eventually(lambda: bodies(page.transport.output) == [bytes(MIB)])
 
 
-async def test_only_the_oldest_slow_clients_are_cut_and_only_while_there_is_no_room() -> None:
+async def test_streams_wait_once_slow_ones_hold_their_additional_room() -> None:
     port = Port()
-    first, second = await port.fill()
-    port.transfers.end_slow_holders(began_before=port.clock.now)
-    assert not first.transport.closed
+    slow, other = port.send(STREAM, is_stalled=True), port.send(STREAM)
+    port.handler.streams[0].held_bytes = 8 * MIB
+    port.handler.streams[0].offer(bytes(LARGE_BYTES - 100))
+    port.handler.streams[1].offer(b"event")
+    await turn()
+    assert b"event" not in other.transport.output
     port.end_slow_holders()
-    assert (first.transport.closed, second.transport.closed) == (True, False)
-    second.transport.close()
+    await eventually(lambda: b"event" in other.transport.output)
+    assert slow.transport.closed
+
+
+async def test_without_room_the_oldest_slow_clients_are_cut_until_half_of_the_budget_is_free() -> None:
+    port = Port(5 * MIB)
+    clients = [port.send(PAGE, is_stalled=True) for _ in range(4)]
+    await eventually(lambda: port.budget.transfer_bytes > 4 * MIB)
+    port.end_slow_holders()
+    clients.append(port.send(PAGE, is_stalled=True))
+    await eventually(lambda: not port.budget.has_room())
+    port.transfers.end_slow_holders(began_before=port.clock.now)
+    assert not any(client.transport.closed for client in clients)
+    port.end_slow_holders()
+    assert [client.transport.closed for client in clients] == [True, True, True, False, False]
+    for client in clients:
+        client.transport.close()
     assert port.budget.transfer_bytes == 0
+
+
+async def test_a_large_request_that_waits_for_the_replica_gets_503_instead_of_a_reset() -> None:
+    port = Port(10_000)
+    client = port.send(request("PUT", "/now", body=bytes(LARGE_BYTES)))
+    port.end_slow_holders()
+    assert (client.status, client.transport.closed, port.handler.handled) == (b"503", False, [])
+
+
+async def test_a_small_put_does_not_overtake_a_large_one() -> None:
+    port = Port()
+    port.send(request("PUT", "/later-blob", body=bytes(LARGE_BYTES)) + request("PUT", "/later-pointer", body=b"1"))
+    await eventually(lambda: len(port.handler.handled) == 2)
+    assert port.handler.handled == [b"/later-blob", b"/later-pointer"]
 
 
 async def test_a_slow_upload_is_told_why_it_ends() -> None:
@@ -165,3 +197,17 @@ async def test_a_shortage_refuses_and_then_closes_the_connections_above_the_mini
     port.budget.update(250 * MIB)
     port.server.follow_budget()
     assert [client.transport.closed for client in clients] == [False] * MIN_CONNECTIONS + [True] * 2
+
+
+async def test_a_connection_that_is_shed_keeps_its_write_and_is_cut_only_after_some_time() -> None:
+    port = Port()
+    *_, writer = [port.send(request("PUT", "/later", body=b"1")) for _ in range(MIN_CONNECTIONS + 1)]
+    port.budget.update(250 * MIB)
+    port.server.follow_budget()
+    port.clock.now += 2
+    port.server.follow_budget()
+    port.handler.pending[-1].set_result(b"written")
+    await eventually(lambda: bodies(writer.transport.output) == [b"written"])
+    assert not writer.transport.closed
+    port.server.follow_budget()
+    assert writer.transport.closed
