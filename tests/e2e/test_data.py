@@ -63,7 +63,14 @@ def test_an_invalid_key_or_value_is_refused_with_the_reason(store: Store) -> Non
 def test_a_hundred_thousand_keys_that_another_program_wrote_are_listed_by_pages(
     store: Store, environment: Environment
 ) -> None:
-    producer = Producer({"bootstrap.servers": environment.kafka, "enable.idempotence": True, "linger.ms": 5})
+    producer = Producer(
+        {
+            "bootstrap.servers": environment.kafka,
+            "allow.auto.create.topics": False,
+            "enable.idempotence": True,
+            "linger.ms": 5,
+        }
+    )
     for number in range(LISTED):
         producer.produce(store.topic, key=b"key-%06d" % number, value=b"%d" % number)
         producer.poll(0)

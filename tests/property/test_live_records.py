@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
 from sharedlogkv_replica.core.lease_records import Lease, encode_lease
-from sharedlogkv_replica.core.live_records import SURVEY_KEY_BYTES, Survey
+from sharedlogkv_replica.core.live_records import SURVEY_KEY_BYTES, LiveRecordScan
 from sharedlogkv_replica.core.records import Batch, Entry, LeaseId, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.store import Store
 
@@ -22,12 +22,12 @@ def batch_of(entries: list[Entry]) -> Batch:
     return Batch(records_from(FIRST, entries), Position(FIRST + len(entries)), 0)
 
 
-def survey_of(batch: Batch, end: Position, *, room_keys: int) -> Survey:
-    survey = Survey(end, room_bytes=room_keys * (SURVEY_KEY_BYTES + 20))
-    while not survey.is_complete:
-        survey.add(batch)
-        list(survey.end_pass())
-    return survey
+def scan_of(batch: Batch, end: Position, *, room_keys: int) -> LiveRecordScan:
+    scan = LiveRecordScan(end, room_bytes=room_keys * (SURVEY_KEY_BYTES + 20))
+    while not scan.is_complete:
+        scan.add(batch)
+        list(scan.end_pass())
+    return scan
 
 
 def replay(batch: Batch) -> tuple[object, ...]:
@@ -40,7 +40,7 @@ def replay(batch: Batch) -> tuple[object, ...]:
 @settings(max_examples=50)
 def test_the_live_records_make_the_same_map(entries: list[Entry], count: int, room_keys: int) -> None:
     batch = batch_of(entries)
-    live = survey_of(batch, Position(FIRST + count), room_keys=room_keys).live
+    live = scan_of(batch, Position(FIRST + count), room_keys=room_keys).live
     assert replay(live.compact(batch)) == replay(batch)
     assert live.size_bytes == replay(batch_of(entries[:count]))[0]
 
@@ -48,4 +48,4 @@ def test_the_live_records_make_the_same_map(entries: list[Entry], count: int, ro
 def test_a_foreign_value_stays_before_its_rewrite_which_may_be_outdated() -> None:
     header = encode_control_record(BatchHeader(Term(0), 1, 1, Revision(7), rewrites_below=FIRST + 1))
     batch = batch_of([Entry(b"a", b"old"), Entry(b"a", b"new"), header, Entry(b"a", b"old", b"7")])
-    assert survey_of(batch, batch.position, room_keys=1).live.compact(batch).records == batch.records[1:]
+    assert scan_of(batch, batch.position, room_keys=1).live.compact(batch).records == batch.records[1:]

@@ -1,8 +1,8 @@
 r"""The keys that users may have, and the keys that are reserved for the store's own records.
 
-A key is *reserved* if it has a zero byte, a capital letter, and then only ASCII text. All other keys that begin with a
-zero byte belong to users, because the serializers for Integer, Long and schema registries make such keys.
-docs/topic-format.md lists the few collisions.
+A key is *reserved* if it begins with a zero byte and a capital letter, and the rest is printable ASCII or white space.
+All other keys that begin with a zero byte belong to users, because the serializers for Integer, Long and schema
+registries make such keys. docs/topic-format.md lists the few collisions.
 
 For Integer, keys of four bytes are not reserved. The exception is `\0P` with a number, which names a producer id.
 Earlier releases accept signs and white space in this number.

@@ -1,8 +1,8 @@
 """The deadlines of the leases in one term, and the times of their checkpoints. `core/leases.py` explains both.
 
-A checkpoint is due after a time without a keepalive or checkpoint. This time is the age that the term had at the last
-one, within the limits below. So a short term counts for a lease too, and a long term writes few checkpoints. A lease
-that is kept alive at shorter intervals gets none.
+The interval until the next checkpoint equals the age of the term at the last keepalive or checkpoint, within the limits
+below. So a short term counts for a lease too, and a long term writes few checkpoints. A lease that is kept alive at
+shorter intervals gets none.
 
 Each call does a limited amount of work, however many leases there are.
 """

@@ -1,10 +1,10 @@
 """Finds the records that a replay needs, without keeping any value.
 
 A replay applies a put before the deletion that follows it. So it needs memory for the largest size that the store has
-had in the log. A *survey* finds the newest put of each key. A replay of only these *live* records needs no more memory
+had in the log. A *scan* finds the newest put of each key. A replay of only these *live* records needs no more memory
 than the final map. To the follower, the log then looks as if it had just been compacted.
 
-The survey needs memory for the keys. If they do not fit, one pass over the log covers only some shards of the keys
+The scan needs memory for the keys. If they do not fit, one pass over the log covers only some shards of the keys
 (`core/sharded_dict.py`), and further passes cover the others.
 """
 
@@ -20,7 +20,7 @@ from sharedlogkv_replica.core.sharded_dict import SHARDS, shard_of
 from sharedlogkv_replica.core.store import LEASE_OVERHEAD_BYTES, entry_size
 
 SURVEY_KEY_BYTES: Final = 250
-"""Approximate memory that a survey takes for each key, beside the key."""
+"""Approximate memory that a scan takes for each key, beside the key."""
 
 _BLOCK_OFFSETS: Final = 1 << 16
 _NO_OFFSET: Final = -1
@@ -37,10 +37,10 @@ def _takes_memory(key: bytes, value: bytes | None) -> bool:
 
 
 class LiveRecords:
-    """The result of a survey.
+    """The result of a scan.
 
     Attributes:
-        end: the survey has covered the log up to this position.
+        end: the scan has covered the log up to this position.
         size_bytes: `Store.size_bytes` at `end`.
     """
 
@@ -71,11 +71,11 @@ class LiveRecords:
         return rest in self._block[1]
 
 
-class Survey:
+class LiveRecordScan:
     """Call `add` with all batches up to `end`, and then run `end_pass`. Repeat both until `is_complete`.
 
     Args:
-        end: position up to which the log is surveyed.
+        end: position up to which the log is scaned.
         room_bytes: memory for the keys of one pass.
 
     Attributes:

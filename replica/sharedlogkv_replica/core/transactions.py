@@ -192,10 +192,11 @@ def is_read_only(transaction: Transaction) -> bool:
     return all(isinstance(operation, (Get, KeepLeaseAlive, DescribeLease)) for operation in operations)
 
 
-def has_zero_byte_key(transaction: Transaction) -> bool:
-    """Return whether a key or a prefix of `transaction` begins with a zero byte."""
+def has_zero_byte_key(transaction: Transaction, *, counts_empty_prefix: bool) -> bool:
+    """Return whether a key or a prefix of `transaction` begins with a zero byte, or is an empty prefix that counts."""
     parts = (*transaction.conditions, *transaction.then, *transaction.otherwise)
-    return any(isinstance(part, (Condition, Put, Delete, Get)) and part.key.startswith(b"\x00") for part in parts)
+    keys = (part.key for part in parts if isinstance(part, (Condition, Put, Delete, Get)))
+    return any(key[0] == 0 if key else counts_empty_prefix for key in keys)
 
 
 def check_transaction(transaction: Transaction) -> None:

@@ -280,6 +280,8 @@ class Committer:
         epoch = follower.checkpoint_epoch.find(
             intact_from=follower.completeness.intact_from, is_take_over=follower.ownership.missing_record() is not None
         )
+        if follower.has_skipped_records:  # one of them may have removed a checkpoint
+            epoch = 0
         follower.store.leases.start_timers(epoch or 1 + secrets.randbits(48))  # a term may recur in a copy of the log
         self.queue.refusal = None
         self._wake.set()

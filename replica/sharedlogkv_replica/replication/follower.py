@@ -60,7 +60,7 @@ from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.held_batches import HeldBatches
 from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.load import LoadMeter
-from sharedlogkv_replica.replication.memory_guard import RELEASE_SECONDS, MemoryGuard, MemoryShort, MemoryTooLow
+from sharedlogkv_replica.replication.memory_guard import RELEASE_SECONDS, MapNearLimit, MemoryGuard, MemoryTooLow
 from sharedlogkv_replica.replication.open_transaction import OpenTransaction
 from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, no_garbage_collection, release_map
 from sharedlogkv_replica.replication.waiters import Waiters
@@ -79,7 +79,7 @@ REASONS_OF_ERRORS: Final[dict[type[ReplicaError], Reason]] = {
     LogReplaced: Reason.LOG_REPLACED,
     LogTruncated: Reason.LOG_TRUNCATED,
     LogRefused: Reason.LOG_REFUSED,
-    MemoryShort: Reason.REPLAYING,
+    MapNearLimit: Reason.REPLAYING,
     MemoryTooLow: Reason.MEMORY_TOO_LOW,
 }
 RUN_ERRORS: Final = tuple(REASONS_OF_ERRORS)
@@ -131,6 +131,7 @@ class Follower:
         ownership: OwnershipTracker | None = None,
         is_read_only: bool = False,
         on_open: Callable[[LogDescription], None] = lambda _: None,
+        is_only_copy: Callable[[], bool] = lambda: False,
         memory: MemoryGuard | None = None,
         now: Callable[[], Moment] = lambda: Moment(time.monotonic(), time.time_ns() // 1_000_000),
     ) -> None:
@@ -144,6 +145,7 @@ class Follower:
             ownership: keeps track of the log's owner. By default, this replica belongs to a store without a name.
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
+            is_only_copy: returns True if the log has lost records that the map has.
             memory: watches the memory. By default, it uses the limit of this process.
             now: returns the time.
         """
@@ -151,6 +153,9 @@ class Follower:
         self._is_read_only = is_read_only
         self._required_end = START  # the log's end; for a read-only replica, the last stable offset
         self._skipped_at_start = 0  # the log's count of skipped records when the current run began
+        self._deleted_at_start = 0  # the same for offsets that were deleted before they were read
+        self._has_had_map = False  # in the current run; unlike `has_map`, it stays True in `_catch_up`
+        self._is_only_copy = is_only_copy
         self._now = now
         self._memory = memory or MemoryGuard()
         self._on_open = on_open
@@ -220,6 +225,13 @@ class Follower:
         return self._now().monotonic - self._record_read_at
 
     @property
+    def has_skipped_records(self) -> bool:
+        """True if the map lacks records that were damaged, or that were deleted before this replica read them."""
+        counters = self._log.counters
+        is_damaged = counters.undecodable_records > self._skipped_at_start
+        return is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
+
+    @property
     def copy_problem(self) -> str:
         """The reason why a copied log can't be used yet, and the remedy; empty if there is none."""
         offset = self.completeness.repeated_from
@@ -246,7 +258,10 @@ class Follower:
         An earlier release lacks the keys that begin with a zero byte. It would check their conditions wrongly, and
         confirm deletions without a record.
         """
-        if self._leader_version >= LEADER_VERSION or not has_zero_byte_key(transaction):
+        if self._leader_version >= LEADER_VERSION:
+            return None
+        has_such_keys = any(True for _ in self.store.scan_keys(b"\x00", b"\x01"))
+        if not has_zero_byte_key(transaction, counts_empty_prefix=has_such_keys):
             return None
         return NoLeader(
             "the leader runs an earlier release, which has no keys that begin with a zero byte; nothing was written; "
@@ -318,7 +333,7 @@ class Follower:
         readiness = Readiness(False, reason, str(error))
         if readiness != self.readiness:  # otherwise another attempt has failed in the same way
             logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
-        self.has_map = False
+        self.has_map = self._has_had_map = False
         self.readiness = readiness
         self.store.clear()
         self.recorder.map_lost()
@@ -361,6 +376,7 @@ class Follower:
         )
         self.recorder.history.has_every_change = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
         self._skipped_at_start = self._log.counters.undecodable_records
+        self._deleted_at_start = self._log.counters.deleted_unread_offsets
         await self.ask_end()
         target = self._required_end
         if self.readiness.reason is not Reason.MEMORY_TOO_LOW:  # this reason stays until an attempt succeeds
@@ -370,7 +386,7 @@ class Follower:
         backoff = FIRST_BACKOFF_SECONDS
         while True:
             try:
-                reading = self._log.read_remaining(self.position, may_skip=lambda: self.has_map)
+                reading = self._log.read_remaining(self.position, may_skip=lambda: self._has_had_map)
                 async with contextlib.aclosing(reading) as batches:
                     if self.replay.seconds is None:
                         await self._replay(batches, self.replay, description)
@@ -393,7 +409,7 @@ class Follower:
                         self.load.wait_for_batch()
                 raise LogUnavailable("the log stopped delivering records; the replica opens it again")
             except (LogRefused, LogUnavailable) as error:
-                if self.replay.seconds is None:
+                if not self._has_had_map:
                     raise
                 # Reads go on after a revoked permission or a broken reader. The map is still a prefix of the log, its
                 # lag is visible, and the watch ends this run if the log is replaced.
@@ -414,8 +430,6 @@ class Follower:
             self._apply_in_replay(held.pop(0), replay)
             await asyncio.sleep(0)
         await self._replay(batches, replay, description)
-        if not self.recorder.history.has_every_change:  # the history would have states that the log never had
-            self.recorder.restart(self.revisions.revision)
 
     async def _replay(self, batches: AsyncGenerator[Batch, None], replay: Replay, description: LogDescription) -> None:
         """Apply `batches` until the map is complete, and become Ready.
@@ -423,7 +437,7 @@ class Follower:
         Raises:
             LogTruncated: the log has lost records, or a deletion may have expired during the replay.
             LogUnavailable: the reader has stopped.
-            MemoryShort, MemoryTooLow: the map does not fit.
+            MapNearLimit, MemoryTooLow: the map does not fit.
         """
         logged_at, began = replay.started, self._now()
         logger.info("replay started", extra={"log": description.log_id, "target": replay.target})
@@ -463,20 +477,25 @@ class Follower:
         replay.seconds = now - replay.started
         self._replay_time_check.check(began.seconds_until(self._now()), tombstone_seconds=description.tombstone_seconds)
         self._memory.end_replay()
-        self.has_map = True
+        if self._has_had_map and not self.recorder.history.has_every_change:
+            self.recorder.restart(self.revisions.revision)  # the history has states that the log never had
+        self.has_map = self._has_had_map = True
         self.recorder.map_complete()
         self._check_owner()
         logger.info("replay finished", extra={**replay.describe(now), "keys": len(self.store)})
 
     def _apply_in_replay(self, batch: Batch, replay: Replay) -> None:
-        """Apply the records that the map lacks. Raises the errors of `MemoryGuard.check_replay`."""
+        """Apply the records that the map lacks. Raises `MapNearLimit` or `MemoryTooLow`."""
         if batch.position > self.position:
             self._apply(batch.split(self.position)[1])
         replay.records += len(batch.records)
         replay.position = self.position
         if not self._memory.has_room_for_history(self.recorder.history.limit_bytes):
             self.recorder.restart(self.revisions.revision)
-        self._memory.check_replay()
+        if self._has_had_map:
+            self._memory.check_growth(self.store.size_bytes)
+        else:
+            self._memory.check_replay()
 
     def _note_read(self, batch: Batch) -> None:
         """Process a batch that the reader has delivered, before it is applied or held back.
@@ -485,13 +504,12 @@ class Follower:
             LogTruncated: the map may lack deletions.
         """
         now = self._now()
-        counters = self._log.counters
-        has_skipped = counters.undecodable_records > self._skipped_at_start or counters.deleted_unread_offsets > 0
-        self.completeness.add(batch, now, is_damaged=has_skipped)
+        self.completeness.add(batch, now, is_damaged=self.has_skipped_records)
         if batch.records:
             self._record_read_at = now.monotonic
         # If the log has lost its beginning, the map is the only copy. Then a missed deletion is the smaller harm.
-        if self.completeness.may_lack_deletions and not counters.deleted_unread_offsets:
+        has_passed_beginning = self._log.counters.deleted_unread_offsets > self._deleted_at_start
+        if self.completeness.may_lack_deletions and not (has_passed_beginning or self._is_only_copy()):
             # The held records may end inside a transaction, and `ask_end` would show them while the reader closes.
             self._held.clear()
             raise LogTruncated(

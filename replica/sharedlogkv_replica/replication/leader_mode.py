@@ -107,7 +107,9 @@ class LeaderMode:
         self._expire_leases = functools.partial(expire_leases, follower.store.leases, committer, clock=clock)
         self.local_leader = LocalLeader(committer, self.election_driver, follower)
         limits = WriteRouterLimits(settings.write_timeout_seconds, waiting_bytes=committer.queue.limits.size_bytes)
-        self.write_router = WriteRouter(self.local_leader, limits, connect=connect)
+        self.write_router = WriteRouter(
+            self.local_leader, limits, connect=connect, find_problem=follower.find_leader_problem
+        )
 
     @property
     def view(self) -> LeaderView:

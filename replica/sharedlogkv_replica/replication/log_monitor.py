@@ -50,6 +50,10 @@ class LogMonitor:
         self._skipped_at_replay = self._log.counters.deleted_unread_offsets
         self._opened.set()
 
+    def has_lost_read_records(self) -> bool:
+        """Return whether the log has lost records that the current map could read."""
+        return self._replay_beginning is not None and self.beginning > self._replay_beginning
+
     def warnings(self) -> dict[str, str]:
         """Return the problems that need manual action: messages by reason, the gravest first."""
         warnings = {}

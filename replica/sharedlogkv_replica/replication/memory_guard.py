@@ -12,7 +12,7 @@ import logging
 from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
-from sharedlogkv_replica.core.live_records import LiveRecords, Survey
+from sharedlogkv_replica.core.live_records import LiveRecords, LiveRecordScan
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogUnavailable, NotReady
 from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes, read_used_memory_bytes
@@ -29,7 +29,7 @@ _MIB: Final = 1 << 20
 _PROGRAM_BYTES: Final = 96 * _MIB  # with the reader's queues, and the reserve of a small replica
 
 
-class MemoryShort(NotReady):
+class MapNearLimit(NotReady):
     """The map was about to exceed the memory limit. Its live records may still fit."""
 
 
@@ -58,7 +58,7 @@ class MemoryGuard:
         self._read_used_bytes = read_used_bytes
         self.limit_bytes = read_limit_bytes()
         self.live: LiveRecords | None = None
-        self._needs_survey = False
+        self._needs_scan = False
         self._size_bytes = 0  # of the map at the last `check_growth`
         self._retry_seconds = FIRST_RETRY_SECONDS
 
@@ -74,7 +74,7 @@ class MemoryGuard:
         return used_bytes + free_bytes > self.limit_bytes
 
     def check_replay(self) -> None:
-        """Check the memory after a batch of a replay. Raises `MemoryShort` or `MemoryTooLow`."""
+        """Check the memory after a batch of a replay. Raises `MapNearLimit` or `MemoryTooLow`."""
         if self._has_less_than(self._reserve_bytes):
             raise self._report_shortage() if self.live is None else self._report_too_low(self.live.size_bytes)
 
@@ -84,7 +84,7 @@ class MemoryGuard:
         self._retry_seconds = FIRST_RETRY_SECONDS
 
     def check_growth(self, size_bytes: int) -> None:
-        """Check the memory of a replica that serves a map of this size. Raises `MemoryShort`.
+        """Check the memory of a replica that serves a map of this size. Raises `MapNearLimit`.
 
         A map of the usual size is kept in any shortage, because clients have caused it.
         """
@@ -105,19 +105,19 @@ class MemoryGuard:
             ReplicaError: an error of `read`.
         """
         self.live = None
-        if not self._needs_survey:
+        if not self._needs_scan:
             return
-        survey = Survey(end, room_bytes=max(self.limit_bytes // 8, (self.limit_bytes - _PROGRAM_BYTES) // 2))
-        while not survey.is_complete and survey.live.size_bytes <= self.limit_bytes:
+        scan = LiveRecordScan(end, room_bytes=max(self.limit_bytes // 8, (self.limit_bytes - _PROGRAM_BYTES) // 2))
+        while not scan.is_complete and scan.live.size_bytes <= self.limit_bytes:
             if end > START:
-                await _run_pass(survey, read)
-            for _ in survey.end_pass():
+                await _run_pass(scan, read)
+            for _ in scan.end_pass():
                 await asyncio.sleep(0)
-        size_bytes = survey.estimate_size_bytes()
-        logger.info("surveyed the log", extra={"target": end, "size_bytes": size_bytes})
+        size_bytes = scan.estimate_size_bytes()
+        logger.info("scanned the log for live records", extra={"target": end, "size_bytes": size_bytes})
         if size_bytes > self.limit_bytes:
             raise self._report_too_low(size_bytes)
-        self.live = survey.live
+        self.live = scan.live
 
     async def wait_for_retry(self, on_alive: Callable[[], None]) -> None:
         """Wait after `MemoryTooLow` until the next attempt is due, or the limit is raised. Calls `on_alive` often."""
@@ -130,9 +130,9 @@ class MemoryGuard:
                 return
         self._retry_seconds = min(2 * self._retry_seconds, LAST_RETRY_SECONDS)
 
-    def _report_shortage(self) -> MemoryShort:
-        self._needs_survey = True
-        return MemoryShort(
+    def _report_shortage(self) -> MapNearLimit:
+        self._needs_scan = True
+        return MapNearLimit(
             f"the map has nearly reached the memory limit of {self.limit_bytes // _MIB} MiB; the replica reads the log "
             "again, and leaves out overwritten and deleted values"
         )
@@ -150,11 +150,11 @@ def _estimate_need_bytes(size_bytes: int) -> int:
     return _PROGRAM_BYTES + size_bytes * 9 // 8
 
 
-async def _run_pass(survey: Survey, read: Callable[[Position], AsyncGenerator[Batch, None]]) -> None:
+async def _run_pass(scan: LiveRecordScan, read: Callable[[Position], AsyncGenerator[Batch, None]]) -> None:
     async with contextlib.aclosing(read(START)) as batches:
         async for batch in batches:
-            survey.add(batch)
-            if batch.position >= survey.live.end:
+            scan.add(batch)
+            if batch.position >= scan.live.end:
                 return
             await asyncio.sleep(0)
     raise LogUnavailable("the log stopped delivering records; the replica opens it again")

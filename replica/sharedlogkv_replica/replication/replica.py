@@ -142,14 +142,15 @@ class Replica:
         self._configured_value_limit_bytes = value_limit_bytes
         self._take_over_timer: asyncio.TimerHandle | None = None
         self.ownership = OwnershipTracker(owner, is_checked=write_mode is not WriteMode.READ_ONLY)
+        self.log_monitor = LogMonitor(log, first_offset=first_offset, on_settings=self._use_log_settings)
         self.follower = Follower(
             log,
             ownership=self.ownership,
             is_read_only=write_mode is WriteMode.READ_ONLY,
             on_open=self._log_opened,
+            is_only_copy=self.log_monitor.has_lost_read_records,
             now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
         )
-        self.log_monitor = LogMonitor(log, first_offset=first_offset, on_settings=self._use_log_settings)
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
         self.store: Store = self.follower.store
         self.store.max_bytes = max_bytes
@@ -352,17 +353,12 @@ class Replica:
             OutcomeUnknown: the write was sent, and there was no answer in time.
             LogRefused: this replica has no permission to write to the log, is read-only, or the log has another owner.
         """
-        problem = None
         if self.leader_mode is not None and self.ownership.refusal is None:
-            problem = self.follower.find_leader_problem(transaction)
-            if problem is None:
-                return self.leader_mode.write_router.write(transaction)
+            return self.leader_mode.write_router.write(transaction)
         deadline = asyncio.get_running_loop().time() + self._write_timeout_seconds
         pending = PendingWrite(transaction, deadline, self._completions)
         if self.ownership.refusal is not None:
             pending.fail_attempt(LogRefused(self.ownership.refusal))
-        elif problem is not None:
-            pending.fail_attempt(problem)
         elif self.committer is None:
             pending.fail_attempt(LogRefused("this replica is read-only"))
         else:

@@ -14,9 +14,9 @@ The planner knows the result of a write before the batch is appended, but the an
 Without the leader's lease, another leader may have changed the map. The acknowledgement of the batch rules this out.
 
 **Quotas.** If the log demands a pause after a batch with writes (`log/throttle.py`), the next writes are held until it
-ends. A write that can't wait so long is refused at once. Reads, keepalives and the expiry of leases pass, and so do
-heartbeats: a quota must end neither a client's lease nor the leader's term. The log's answers to them start no pause,
-because they only repeat that the quota was exceeded.
+ends. A write is refused at once if it can't wait so long, or if too many are held. Reads, keepalives, and the expiries
+and checkpoints of leases pass, and so do heartbeats: a quota must end neither a client's lease nor the leader's term. A
+pause that Kafka names in the answer to these batches is ignored.
 
 This module handles single writes, and `replication/committer.py` handles batches.
 """
@@ -35,6 +35,7 @@ from sharedlogkv_replica.core.batch_planner import REQUEST_BYTES, BatchPlanner
 from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.transactions import (
     REQUEST_ID_LIMIT_BYTES,
+    CheckpointLease,
     ExpireLease,
     Transaction,
     TransactionResult,
@@ -61,7 +62,11 @@ REQUEST_LIMIT_BYTES: Final = REQUEST_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
 """Maximum size of one request in a batch header. JSON may double the length of an id."""
 
 BATCH_HEADER_BYTES: Final = 1024
-"""Maximum size of a batch header without its requests: five numbers, and the names of a few standbys."""
+"""Maximum size of a batch header without its requests: its numbers, and the names of a few standbys."""
+
+HELD_BYTES: Final = 2 << 20
+HELD_WRITES: Final = 5000
+"""Limits of the writes that a quota holds. They leave room for keepalives in the queue, and on a peer's connection."""
 
 SINGLE_RECORD_OVERHEAD_BYTES: Final = BATCH_OVERHEAD_BYTES + BATCH_HEADER_BYTES + REQUEST_LIMIT_BYTES
 """Maximum size of a batch of one record, without this record."""
@@ -181,6 +186,7 @@ class WriteQueue:
         self._unanswered: Deadlines[PendingWrite] = Deadlines(self._expire)
         self._waiting: collections.deque[PendingWrite] = collections.deque()  # some may have ended
         self._held: dict[PendingWrite, None] = {}  # until the end of the pause, in order of arrival
+        self._held_bytes = 0  # also of writes that have ended during this pause
         self._waiting_writes = 0  # this and the size include the held writes
         self._waiting_bytes = 0
         self._has_sent_writes = False  # the last batch had writes that a pause would have held
@@ -289,10 +295,12 @@ class WriteQueue:
                 self._hold(pending)
 
     def _hold(self, pending: PendingWrite) -> None:
-        """Hold a write that counts as waiting, or refuse it if the pause is too long for it."""
+        """Hold a write that counts as waiting, or refuse it if the pause is too long or too many are held."""
         now = asyncio.get_running_loop().time()
         pause_seconds = self._pause_end - now
-        if pause_seconds <= HOLD_SHARE * (pending.deadline - now):
+        has_room = len(self._held) < HELD_WRITES and self._held_bytes + pending.size_bytes <= HELD_BYTES
+        if (has_room or not self._held) and pause_seconds <= HOLD_SHARE * (pending.deadline - now):
+            self._held_bytes += pending.size_bytes
             self.counters.quota_delayed += 1
             self._held[pending] = None
             return
@@ -303,7 +311,7 @@ class WriteQueue:
         self._fail(pending, LogUnavailable(f"{text}; nothing was written; retry then, or have the quota raised"))
 
     def _resume(self) -> None:
-        self._is_paused = False
+        self._is_paused, self._held_bytes = False, 0
         self._waiting.extend(self._held)
         self._held.clear()
         self._commit_delay.write_queued(self._waiting_writes)
@@ -420,4 +428,6 @@ class WriteQueue:
 
 def _passes_quota(transaction: Transaction) -> bool:
     """Return whether `transaction` is carried out during a quota's pause."""
-    return is_read_only(transaction) or any(isinstance(operation, ExpireLease) for operation in transaction.then)
+    return is_read_only(transaction) or any(
+        isinstance(each, (ExpireLease, CheckpointLease)) for each in transaction.then
+    )

@@ -29,6 +29,7 @@ Invariants:
 
 import asyncio
 from collections import OrderedDict
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
@@ -84,17 +85,26 @@ class WriteRouter:
         counters: for the metrics.
     """
 
-    def __init__(self, local_leader: Leader, limits: WriteRouterLimits, *, connect: ConnectLeader | None) -> None:
+    def __init__(
+        self,
+        local_leader: Leader,
+        limits: WriteRouterLimits,
+        *,
+        connect: ConnectLeader | None,
+        find_problem: Callable[[Transaction], ReplicaError | None] = lambda _: None,
+    ) -> None:
         """Create a router that knows no leader yet.
 
         Args:
             local_leader: this replica, for the time when it leads.
             limits: limits of the router.
             connect: returns a leader on another replica; None if there are no peers.
+            find_problem: returns why the current leader must not get a transaction; None if it may.
         """
         self._local_leader = local_leader
         self._limits = limits
         self._connect = connect
+        self._find_problem = find_problem
         self._view = NO_LEADER
         self._address: str | None = None  # of `leader`, if it is on another replica
         self.leader: Leader | None = None
@@ -185,6 +195,10 @@ class WriteRouter:
         return pending
 
     def _send(self, pending: PendingWrite, leader: Leader) -> None:
+        problem = self._find_problem(pending.transaction)
+        if problem is not None:
+            self._give_up(pending, problem)
+            return
         self.counters.retries += pending.last_leader is not None
         pending.last_leader = leader
         leader.write(pending)

@@ -26,6 +26,7 @@ async def test_the_pause_of_a_quota_is_reported_and_holds_up_neither_heartbeats_
             await writer.append([Entry(b"large", bytes(100_000))], timeout_seconds=DEADLINE_SECONDS)
     assert log.throttle.until - log.throttle.since > 10
     resends = log.counters.resends
-    await writer.append([Entry(b"heartbeat", b"")], timeout_seconds=DEADLINE_SECONDS)
+    for _ in range(5):
+        await writer.append([Entry(b"heartbeat", b"")], timeout_seconds=DEADLINE_SECONDS)
     await claim(writer, "a")
-    assert log.counters.resends - resends < 3  # on a paused connection, each of the three batches would time out
+    assert log.counters.resends - resends < 7  # on a paused connection, each of the seven batches would time out

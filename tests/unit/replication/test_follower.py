@@ -9,6 +9,7 @@ import pytest
 from sharedlogkv_replica.core.control_records import CLAIM_KEY
 from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
+from sharedlogkv_replica.core.transactions import Delete, Transaction
 from sharedlogkv_replica.errors import LogRefused, LogReplaced, NoLeader
 from sharedlogkv_replica.replication import follower
 from sharedlogkv_replica.replication.follower import Follower
@@ -231,5 +232,9 @@ async def test_a_leader_of_an_earlier_release_gets_no_key_that_begins_with_a_zer
         await ready(follower)
         assert isinstance(follower.find_leader_problem(put(bytes(8), b"")), NoLeader)
         assert follower.find_leader_problem(put(b"key", b"")) is None
+        delete_all = Transaction((Delete(b"", is_prefix=True),))
+        assert follower.find_leader_problem(delete_all) is None
+        broker.append([Entry(bytes(8), b"")])
+        await eventually(lambda: follower.find_leader_problem(delete_all) is not None)
         broker.append([Entry(CLAIM_KEY, claim % b',"version":2')])
         await eventually(lambda: follower.find_leader_problem(put(bytes(8), b"")) is None)

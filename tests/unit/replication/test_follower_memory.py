@@ -10,7 +10,7 @@ import pytest
 
 from sharedlogkv_replica.core.completeness import YOUNG_SECONDS, Moment
 from sharedlogkv_replica.core.readiness import Reason
-from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.held_batches import HELD_LIMIT_RECORDS
 from sharedlogkv_replica.replication.memory_guard import FIRST_RETRY_SECONDS, MemoryGuard
@@ -28,9 +28,13 @@ class Pod:
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.limit_bytes, self.other_bytes, self.peak_bytes = 256 * MIB, 50 * MIB, 0
+        self.is_only_copy = False
         loop, memory = asyncio.get_running_loop(), MemoryGuard(lambda: self.limit_bytes, self._read_used_bytes)
         self.follower = Follower(
-            FaultyLog(broker), memory=memory, now=lambda: Moment(loop.time(), time.time_ns() // 1_000_000)
+            FaultyLog(broker),
+            is_only_copy=lambda: self.is_only_copy,
+            memory=memory,
+            now=lambda: Moment(loop.time(), time.time_ns() // 1_000_000),
         )
         self.follower.recorder.history.limit_bytes = 8 * MIB
 
@@ -129,5 +133,40 @@ def test_too_many_held_records_are_applied_to_the_same_map_while_it_is_not_serve
             await eventually(lambda: follower.readiness.ready and len(follower.store) == count)
             assert seen == {False}
             assert follower.recorder.history.oldest_revision == follower.revisions.revision
+
+    virtual_time.run(main())
+
+
+@pytest.mark.parametrize(("is_only_copy", "keys"), [(True, 11), (False, 2)])
+def test_the_only_copy_is_kept_after_an_outage_in_which_deletions_may_have_expired(is_only_copy, keys) -> None:
+    async def main() -> None:
+        broker = write(MemoryBroker(tombstone_seconds=60), 10, b"x")
+        async with running(broker) as pod:
+            await pod.reach(Reason.SERVING)
+            broker.delete_before(Position(9))
+            pod.is_only_copy, broker.fault = is_only_copy, Fault.UNREACHABLE
+            await asyncio.sleep(100)
+            broker.skip(1)
+            broker.append([Entry(b"new", b"1")])
+            broker.fault = None
+            await eventually(lambda: pod.follower.store.get(b"new") is not None, every_seconds=0.1)
+            assert len(pod.follower.store) == keys
+
+    virtual_time.run(main())
+
+
+def test_a_map_that_catches_up_is_kept_in_a_shortage_that_clients_have_caused() -> None:
+    async def main() -> None:
+        broker = write(MemoryBroker(tombstone_seconds=3600), 10, b"x")
+        async with running(broker) as pod:
+            await pod.reach(Reason.SERVING)
+            broker.fault = Fault.UNREACHABLE
+            await asyncio.sleep(10)
+            broker.append([Entry(b"lost", b"1")])
+            broker.delete_before(Position(11))
+            broker.append([Entry(b"new%d" % number, VALUE) for number in range(3000)])
+            broker.fault, pod.other_bytes = None, 200 * MIB
+            await eventually(lambda: len(pod.follower.store) == 3010, every_seconds=0.1)
+            assert pod.follower.starts == 1
 
     virtual_time.run(main())

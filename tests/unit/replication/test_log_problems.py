@@ -91,5 +91,6 @@ async def test_a_write_that_an_earlier_release_would_get_wrong_is_not_sent_to_it
         claim = Claim(broker.next_epoch(), "old", "old:8081", 3000, version=1)
         offset = broker.append([encode_control_record(claim)])
         await eventually(lambda: replica.position > offset)
-        with pytest.raises(NoLeader, match="earlier release"):
-            await replica.write(put(bytes(8), b""))
+        assert isinstance(replica.leader_mode.write_router._find_problem(put(bytes(8), b"")), NoLeader)
+        await eventually(replica.is_latest, timeout_seconds=60)  # the old leader does not answer
+        assert (await replica.write(put(bytes(8), b""))).succeeded

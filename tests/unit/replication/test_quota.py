@@ -109,3 +109,16 @@ async def test_held_writes_count_against_the_limit_and_end_with_the_term() -> No
         with pytest.raises(NoLeader):
             await held
         assert len(made.committer.queue) == made.committer.queue.held_writes == 0
+
+
+async def test_held_writes_leave_room_for_keepalives() -> None:
+    async with over_quota(WriteMode.LEADER, pause_seconds=3) as replica:
+        replica.committer.queue.limits = QueueLimits(size_bytes=4 << 20)
+        first = replica.write(put(b"key", b""))
+        await asyncio.sleep(0.1)
+        sizes = [900_000] * 4 + [1000] * 700 + [0] * 100
+        writes = [replica.write(put(b"key", bytes(size))) for size in sizes]
+        assert (await replica.write(Transaction((KeepLeaseAlive(LEASE),)))).succeeded
+        assert not writes[0].done()
+        assert "Kafka quota" in str(writes[3].exception())
+        await asyncio.gather(first, *writes, return_exceptions=True)
