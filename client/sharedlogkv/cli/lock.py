@@ -42,10 +42,12 @@ class _Holder:
         self._arguments = arguments
         self._task = asyncio.current_task()
         self._command: ProcessGroup | None = None
-        self._signal: int | None = None
+        self._signal: int | None = None  # that has cancelled the task
+        self._has_forwarded = False
 
     def handle_signal(self, number: int) -> None:
         if self._command is not None:
+            self._has_forwarded = True
             self._command.send_signal(number)
         elif self._task is not None:
             self._signal = number
@@ -83,9 +85,12 @@ class _Holder:
         with ProcessGroup(self._arguments.program, variables) as command:
             self._command = command
             try:
-                return await command.wait()
+                status = await command.wait()
             except asyncio.CancelledError:  # The lock is lost.
                 await command.end(lock.lease.ttl_seconds * GRACE_FRACTION)
                 raise
             finally:
                 self._command = None
+            if self._has_forwarded:  # A shell ends at once, and its children would outlast the lock.
+                command.send_signal(signal.SIGKILL)
+            return status

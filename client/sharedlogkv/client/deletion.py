@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from sharedlogkv.client.errors import Forbidden, Refused, ResultsLost
+from sharedlogkv.client.errors import Forbidden, OutcomeUnknown, Refused, ResultsLost, Unavailable
 from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import PAGE_ITEMS, parse_key, to_bytes
 from sharedlogkv.client.transactions import Delete, Operation, TransactionResult
@@ -43,9 +43,18 @@ class PrefixDeletion:
         self._prefix = prefix
         self._start_revision: int | None = None
         self._revision = 0
+        self._may_have_deleted = False
 
     async def run(self, on_progress: Callable[[int, int], None] | None) -> Deleted:
         """Delete the keys. With `on_progress`, count them first."""
+        try:
+            return await self._run(on_progress)
+        except Unavailable as error:  # It would say that nothing was written.
+            if not self._may_have_deleted:
+                raise
+            raise OutcomeUnknown(f"only some keys were deleted; repeat the deletion: {error}") from error
+
+    async def _run(self, on_progress: Callable[[int, int], None] | None) -> Deleted:
         total = count = 0
         if on_progress is not None:
             async for keys in self._walk():
@@ -86,11 +95,14 @@ class PrefixDeletion:
         """Delete keys, and return how many existed. Long keys may exceed a small limit of the store or the topic."""
         try:
             result = await self._transact(then=[Delete(key) for key in keys])
+        except OutcomeUnknown:
+            self._may_have_deleted = True
+            raise
         except Refused as error:
             if error.code not in ("transaction-too-large", "value-too-large") or len(keys) == 1:
                 raise
             return await self._delete(keys[: len(keys) // 2]) + await self._delete(keys[len(keys) // 2 :])
-        self._revision = max(self._revision, result.revision)
+        self._revision, self._may_have_deleted = max(self._revision, result.revision), True
         try:
             return sum(each.deleted or 0 for each in result.results)
         except ResultsLost:

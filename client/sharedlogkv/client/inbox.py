@@ -100,7 +100,7 @@ class Inbox:
         self._append(Entry(change, payload))
 
     def add_progress(self, revision: int, *, fresh_at: float, now: float, interval_seconds: float) -> None:
-        """Add a progress line of a stream that has one in each `interval_seconds`, which may be too often."""
+        """Add a progress line. Skip it if the stream, with its `interval_seconds`, sends more than the watch wants."""
         self.received = max(self.received, revision)
         if self.is_awaited and not self._entries and not self._yields_progress:
             self.delivered, self.fresh_at = self.received, max(self.fresh_at, fresh_at)

@@ -74,6 +74,7 @@ class Keepalives:
         self._workers: set[asyncio.Task[None]] = set()
         self._due: list[tuple[float, int, Renewal]] = []  # a heap by `trusted_until`
         self._numbers = itertools.count()
+        self._is_closed = False
 
     async def send(self, lease_id: str, timeout_seconds: float) -> Answer:
         """Send one keepalive with retries."""
@@ -99,7 +100,8 @@ class Keepalives:
         )
 
     async def close(self) -> None:
-        """Stop the keepalives that are due or under way."""
+        """Stop all keepalives."""
+        self._is_closed = True
         self._due.clear()
         for worker in self._workers:
             worker.cancel()
@@ -108,6 +110,8 @@ class Keepalives:
         self._workers.clear()
 
     def _enqueue(self, renewal: Renewal) -> None:
+        if self._is_closed:
+            return
         heapq.heappush(self._due, (renewal.trusted_until, next(self._numbers), renewal))
         if len(self._workers) < CONCURRENT_KEEPALIVES:
             self._workers.add(asyncio.create_task(self._work()))

@@ -23,7 +23,7 @@ from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch_connection import Selection, WatchConnection
 
 UNSHARED_STREAMS: Final = 32
-"""Up to this number, streams are not merged. As many again may be starting, or waiting for their merge."""
+"""Streams are merged only above this number. Twice this number may be open while merges are pending."""
 
 MERGED_STREAMS: Final = 8
 """A merge leaves this many streams with `previous`, and as many without, if the access rules allow it."""
@@ -59,6 +59,12 @@ class Multiplexer:
             TooManyWatches: the access rules keep too many streams apart.
             StoreError: the store has refused the watch, or has not answered in time.
         """
+        await self._wait_for_room()
+        if self._unmergeable >= STREAM_LIMIT:
+            raise TooManyWatches(
+                f"the watches need more than {STREAM_LIMIT} connections, because keys that you may not read lie "
+                "between their ranges; watch a common prefix, or use several Store objects"
+            )
         connection = await self._open(inbox, start)
         inbox.received = inbox.delivered = connection.first_line["revision"]
         self._add_stream(inbox.selection, connection).add(inbox)
@@ -69,6 +75,7 @@ class Multiplexer:
         pauses, connection = backoff_seconds(), None
         while connection is None:
             try:
+                await self._wait_for_room()
                 connection = await self._open(inbox, {"from": f"{log_id}:{inbox.received}"})
             except Unavailable as error:
                 logger.warning("resuming a watch: %s", error)
@@ -88,7 +95,6 @@ class Multiplexer:
             await asyncio.wait(self._tasks)
 
     async def _open(self, inbox: Inbox, start: Query) -> WatchConnection:
-        await self._wait_for_room()
         self._opening += 1
         try:
             return await WatchConnection.open(self._transport, inbox.selection, start)
@@ -107,11 +113,6 @@ class Multiplexer:
                         await self._changed.wait()
                 except TimeoutError:
                     raise Unavailable("the watch was not started: the other watches still wait for the store") from None
-            if self._unmergeable >= STREAM_LIMIT:
-                raise TooManyWatches(
-                    f"the watches need more than {STREAM_LIMIT} connections, because keys that you may not read lie "
-                    "between their ranges; watch a common prefix, or use several Store objects"
-                )
 
     def _add_stream(self, selection: Selection, connection: WatchConnection) -> Stream:
         stream = Stream(self._transport, selection, connection, self.budget, self._handle_change)

@@ -156,7 +156,7 @@ class Call:
         if self._running:
             attempts = list(self._running.values())
             is_full = len(attempts) == PARALLEL_ATTEMPTS
-            # A cancelled write would be in doubt, so it waits until one of its attempts has ended.
+            # Cancelling an attempt would leave the write's outcome unknown, so wait for an attempt to end.
             if any(attempt.has_header for attempt in attempts) or (is_full and self._request.is_write):
                 return
             self._avoid(attempts[-1])
@@ -208,7 +208,7 @@ class Call:
                 answer = task.result()
         if self._running:
             self._endpoints.current = answer.endpoint
-        # The store may have carried out any attempt of a write.
+        # Any attempt may have done the write, so report the start of the first.
         return replace(answer, sent_at=self._started_at) if self._request.is_write else answer
 
     def _cancel(self, task: asyncio.Task[Answer]) -> None:

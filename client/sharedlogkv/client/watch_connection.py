@@ -106,8 +106,7 @@ class WatchConnection:
         while (end := self._buffer.find(b"\n", searched)) < 0:
             searched = len(self._buffer)
             try:
-                async with asyncio.timeout(2 * self._progress_seconds + 1):
-                    chunk = await self._body.content.readany()
+                chunk = await self._read_chunk()
             except (aiohttp.ClientError, OSError) as cause:
                 raise Unavailable(f"the connection of the watch failed: {str(cause) or 'it is silent'}") from cause
             if not chunk:
@@ -116,6 +115,15 @@ class WatchConnection:
         text = self._buffer[:end]
         del self._buffer[: end + 1]
         return _parse_line(text), end
+
+    async def _read_chunk(self) -> bytes:
+        try:
+            async with asyncio.timeout(2 * self._progress_seconds + 1):
+                return await self._body.content.readany()
+        except TimeoutError:  # The timer also fires if the program has blocked the loop while lines arrived.
+            if chunk := self._body.content.read_nowait():
+                return chunk
+            raise
 
     def estimate_progress_time(self) -> float:
         """Return the estimated monotonic time at which the replica sent the progress line that was just read.

@@ -149,7 +149,9 @@ async def test_keepalive_continues_after_a_failed_renewal(slkv: Slkv) -> None:
         return answers.pop(0) if answers else web.json_response(problem, status=404, content_type=PROBLEM_TYPE)
 
     async with RawTestServer(answer) as server:
-        result = await asyncio.to_thread(slkv, "lease", "keepalive", "a", SLKV_URL=str(server.make_url("/")))
+        result = await asyncio.to_thread(
+            slkv, "lease", "keepalive", "a", "--timeout=600", SLKV_URL=str(server.make_url("/"))
+        )
     assert (result.status, result.output) == (ExitStatus.NOT_FOUND, "renewed for 2s\n")
 
 

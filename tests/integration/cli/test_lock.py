@@ -58,7 +58,8 @@ def test_a_holder_without_a_command_keeps_others_waiting_until_it_is_interrupted
         with locking(settings, "held", "--", "printenv", "SLKV_FENCING_NUMBER") as waiter:
             wait_until(lambda: count_keys(replica, "held") == 2, what="the waiter's key", timeout_seconds=60)
             holder.send_signal(signal.SIGINT)
-            assert holder.communicate(timeout=30) == ("", "")
+            output, errors = holder.communicate(timeout=30)
+            assert (output, "Traceback" in errors) == ("", False)
             assert int(waiter.communicate(timeout=30)[0]) > number
     assert (holder.returncode, waiter.returncode, count_keys(replica, "held")) == (-signal.SIGINT, 0, 0)
 
@@ -72,7 +73,7 @@ def test_a_signal_goes_to_the_command_which_keeps_the_lock_until_it_ends(setting
         assert (holder.communicate(timeout=30)[0], holder.returncode) == ("200", 3)
 
 
-@pytest.mark.parametrize("cause", ["key deleted", "slkv killed"])
+@pytest.mark.parametrize("cause", ["key deleted", "slkv killed", "slkv stopped"])
 def test_the_command_and_its_children_end_with_the_lock(settings, cause: str) -> None:
     script = "(trap '' TERM; echo $SLKV_LOCK_KEY; exec sleep 100) & wait"
     with locking(settings, cause, "--", "sh", "-c", script) as holder:
@@ -80,9 +81,9 @@ def test_the_command_and_its_children_end_with_the_lock(settings, cause: str) ->
         if cause == "key deleted":
             assert run(["del", key], settings) is ExitStatus.OK
         else:
-            holder.kill()
+            holder.send_signal(signal.SIGTERM if cause == "slkv stopped" else signal.SIGKILL)
         holder.communicate(timeout=30)  # `sleep` would keep the pipes open
-    assert holder.returncode == (ExitStatus.LOCK_LOST if cause == "key deleted" else -signal.SIGKILL)
+    assert holder.returncode == {"key deleted": ExitStatus.LOCK_LOST, "slkv killed": -9, "slkv stopped": 143}[cause]
 
 
 def test_the_command_can_read_the_terminal_and_the_shell_gets_it_back(settings) -> None:

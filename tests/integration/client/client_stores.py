@@ -13,6 +13,9 @@ from tests.support.certificates import mount_secret
 from tests.support.replica.process import Running
 from tests.support.tcp_proxy import TcpProxy, tcp_proxy
 
+UNHEDGED_SECONDS = 600
+"""With this timeout, the client begins no second attempt because a busy machine is slow."""
+
 
 def url_of(replica: Running) -> str:
     """Return the URL of a replica's data port."""

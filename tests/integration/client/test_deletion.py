@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv.client import Forbidden, Put, Store
+from sharedlogkv.client import Forbidden, OutcomeUnknown, Put, Store, Unavailable
 from tests.integration.client.client_stores import mount_access_file, url_of
 from tests.support.replica.access import build_user, token_of
 from tests.support.replica.process import running
@@ -46,3 +46,19 @@ async def test_parts_shrink_to_the_limits_and_a_partly_readable_prefix_is_refuse
                 with pytest.raises(Forbidden, match="whole prefix"):
                     await shop.delete_in_parts("a/")
             assert (await store.delete_in_parts("a/")).count == 20
+
+
+async def test_an_outage_after_some_parts_is_not_reported_as_if_nothing_was_written(store: Store, monkeypatch) -> None:
+    await asyncio.gather(*(store.put(f"half/{number:03}", "") for number in range(129)))
+    transaction = store.transaction
+
+    async def fail_last_part(*, then):
+        if len(then) == 1:
+            raise Unavailable("no leader")
+        return await transaction(then=then)
+
+    monkeypatch.setattr(store, "transaction", fail_last_part)
+    with pytest.raises(OutcomeUnknown, match="only some keys"):
+        await store.delete_in_parts("half/")
+    with pytest.raises(Unavailable):
+        await store.delete_in_parts("half/")

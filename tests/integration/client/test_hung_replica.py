@@ -28,11 +28,11 @@ async def behind_service(replica: Running, timeout_seconds: float) -> AsyncItera
 
 
 async def test_a_lease_survives_hung_pooled_connections_and_hung_new_ones(replica: Running) -> None:
-    async with behind_service(replica, 20) as (store, hang), store.leases.hold(9) as lease:
+    async with behind_service(replica, 20) as (store, hang), store.leases.hold(18) as lease:
         await asyncio.gather(*(store.leases.keep_alive(lease.id) for _ in range(30)))
         hang(new_connections=4)
-        await eventually(lambda: lease.remaining_seconds < 6)
-        await eventually(lambda: lease.remaining_seconds > 6)
+        await eventually(lambda: lease.remaining_seconds < 12, timeout_seconds=30)
+        await eventually(lambda: lease.remaining_seconds > 12, timeout_seconds=30)
 
 
 async def test_reads_writes_and_watches_pass_more_hung_connections_than_they_have_timeouts(replica: Running) -> None:

@@ -48,9 +48,10 @@ async def test_the_holder_is_interrupted_before_an_unreachable_lease_expires(rep
     was_in_time = loop.create_future()
 
     async def hold(distant: Store) -> None:
-        task, earliest_expiry = asyncio.current_task(), loop.time() + 5
+        task = asyncio.current_task()
         assert task is not None
-        async with distant.leases.hold(5):
+        async with distant.leases.hold(5) as lease:
+            earliest_expiry = lease._renewal.confirmed_at + 5
             proxy.is_closing = True
             proxy.freeze()
             # The timers of a loop fire in their order, also on a busy machine.
@@ -65,7 +66,7 @@ async def test_the_holder_is_interrupted_before_an_unreachable_lease_expires(rep
 
 async def test_the_holder_of_a_revoked_lease_is_interrupted(store: Store) -> None:
     async def hold() -> None:
-        async with store.leases.hold(3) as lease:
+        async with store.leases.hold(9) as lease:
             await store.leases.revoke(lease.id)
             await asyncio.Event().wait()
 

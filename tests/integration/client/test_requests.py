@@ -26,7 +26,7 @@ from sharedlogkv.client import (
     Unavailable,
     Unsupported,
 )
-from tests.integration.client.client_stores import mount_access_file, proxied, refusing_url, url_of
+from tests.integration.client.client_stores import UNHEDGED_SECONDS, mount_access_file, proxied, refusing_url, url_of
 from tests.support.certificates import create_authority, issue, mount_secret
 from tests.support.replica.access import build_user, token_of
 from tests.support.replica.process import Running, running
@@ -92,7 +92,7 @@ async def test_a_write_whose_answers_are_lost_is_carried_out_once(replica: Runni
 
 
 async def test_a_transaction_whose_answer_is_lost_has_results_only_if_it_did_not_write(replica: Running) -> None:
-    async with proxied(replica) as (proxy, url), Store(url) as store:
+    async with proxied(replica) as (proxy, url), Store(url, timeout_seconds=UNHEDGED_SECONDS) as store:
         results = []
         for _ in range(2):
             proxy.answers_to_cut = 1
@@ -239,6 +239,9 @@ async def test_a_token_file_that_is_missing_for_a_moment_is_read_again() -> None
     async def answer(_: web.BaseRequest) -> web.Response:
         return web.Response(body=b"value", headers={"ETag": '"7"', "SLKV-Token": "log:7"})
 
-    async with RawTestServer(answer) as server, Store(str(server.make_url("/")), bearer_token=read_token) as store:
+    async with (
+        RawTestServer(answer) as server,
+        Store(str(server.make_url("/")), bearer_token=read_token, timeout_seconds=UNHEDGED_SECONDS) as store,
+    ):
         assert await store.get("key") == Item("key", b"value", 7)
     assert len(reads) == 2

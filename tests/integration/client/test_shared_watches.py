@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv.client import Delete, Forbidden, HistoryGone, Put, Store, TooManyWatches, inbox, multiplexer
-from tests.integration.client.client_stores import mount_access_file, next_change, proxied, url_of
+from tests.integration.client.client_stores import UNHEDGED_SECONDS, mount_access_file, next_change, proxied, url_of
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_user, token_of
 from tests.support.replica.process import Running, leading, running
@@ -24,7 +24,11 @@ def few_streams(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 async def test_hundreds_of_watches_need_few_connections_also_when_all_break(replica: Running, store: Store) -> None:
-    async with proxied(replica) as (proxy, url), Store(url) as distant, contextlib.AsyncExitStack() as stack:
+    async with (
+        proxied(replica) as (proxy, url),
+        Store(url, timeout_seconds=UNHEDGED_SECONDS) as distant,
+        contextlib.AsyncExitStack() as stack,
+    ):
         starts = (stack.enter_async_context(distant.watch(key=f"many/{number}")) for number in range(250))
         watches = await asyncio.gather(*starts)
         await eventually(lambda: proxy.open_connections <= multiplexer.UNSHARED_STREAMS, timeout_seconds=30)

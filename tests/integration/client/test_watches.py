@@ -11,7 +11,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.client import Change, Delete, Event, Forbidden, HistoryGone, Item, LogChanged, Put, Store, Unavailable
-from tests.integration.client.client_stores import mount_access_file, next_change, proxied, url_of
+from tests.integration.client.client_stores import UNHEDGED_SECONDS, mount_access_file, next_change, proxied, url_of
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_user, token_of
 from tests.support.replica.process import Running, leading, running
@@ -78,7 +78,7 @@ async def test_a_watch_leaves_a_stale_replica(replica: Running, store: Store, mo
     assert store.token is not None
     async with (
         serve_progress(store.token, written.revision - 1, staleness_ms=60_000) as stale,
-        Store([str(stale.make_url("/")), url_of(replica)]) as distant,
+        Store([str(stale.make_url("/")), url_of(replica)], timeout_seconds=UNHEDGED_SECONDS) as distant,
         distant.watch("left/", progress_seconds=60) as watch,
     ):
         assert (await next_change(watch)).revision == written.revision
@@ -149,7 +149,7 @@ async def test_on_another_log_a_watch_raises_and_a_mirror_loads_again(replica: R
             await other_store.put("moved/new", "2")
         async with (
             proxied(replica) as (proxy, url),
-            Store([url, url_of(other)]) as distant,
+            Store([url, url_of(other)], timeout_seconds=UNHEDGED_SECONDS) as distant,
             distant.watch("moved/") as watch,
             distant.mirror("moved/") as mirror,
         ):
