@@ -2,6 +2,10 @@
 
 A restored store has a new uid. Its restored children have no owner, or a reference to the former uid. The same holds
 after `kubectl delete --cascade=orphan`. Such objects are recognized by the operator's labels.
+
+The children of a store that was deleted a moment ago have a reference to the former uid, too. They are not adopted,
+because a new store must not inherit its tokens or its topic. Their `managedFields` still name the operator, whereas a
+restored copy names the tool that has restored it.
 """
 
 from collections.abc import Mapping
@@ -13,7 +17,7 @@ from sharedlogkv_operator.core.manifests import build_labels, build_owner_refere
 from sharedlogkv_operator.core.pods import read_template_variables
 from sharedlogkv_operator.core.resource import Identity, Resource
 
-VARIABLE_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
+REMOVABLE_FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     "Deployment": ("f:spec", "f:template", "f:spec"),
     "Service": ("f:spec", "f:ports"),
 }
@@ -34,8 +38,11 @@ def is_orphan(live: JsonObject, identity: Identity) -> bool:
     """Return True if the object was a child of a former store of this name, and nothing else controls or deletes it."""
     metadata = get_object(live, "metadata")
     owners = get_objects(metadata, "ownerReferences")
+    managers = [entry.get("manager") for entry in get_objects(metadata, "managedFields")]
+    is_leftover = constants.FIELD_MANAGER in managers and any(names_store(owner, identity) for owner in owners)
     return (
         not is_owned(live, identity)
+        and not is_leftover
         and build_labels(identity).items() <= get_object(metadata, "labels").items()
         and "deletionTimestamp" not in metadata
         and all(names_store(owner, identity) for owner in owners if owner.get("controller"))
@@ -47,7 +54,7 @@ def may_adopt(kind: str, live: JsonObject, resource: Resource) -> bool:
     return is_orphan(live, resource.identity) and (kind != "Deployment" or names_topic(live, resource.spec.topic.name))
 
 
-def is_own_deployment(deployment: JsonObject, resource: Resource) -> bool:
+def is_owned_or_adoptable(deployment: JsonObject, resource: Resource) -> bool:
     """Return True if the store owns the Deployment, or will adopt it."""
     return is_owned(deployment, resource.identity) or may_adopt("Deployment", deployment, resource)
 
@@ -85,7 +92,7 @@ def _take_over_fields(kind: str, live: JsonObject) -> list[JsonObject] | None:
         return None
     # Without any managed field, the API server would give all fields to the manager `before-first-apply`.
     fields: JsonObject = {"f:metadata": {"f:labels": {f"f:{constants.STORE_LABEL}": {}}}}
-    if (path := VARIABLE_FIELDS.get(kind)) is not None:
+    if (path := REMOVABLE_FIELDS.get(kind)) is not None:
         for entry in updates:
             fields = _merge(fields, _select_path(get_object(entry, "fieldsV1"), path))
     return [{**updates[0], **ours, "fieldsV1": fields}, *(entry for entry in entries if entry not in updates)]

@@ -79,7 +79,8 @@ class ForeignChild:
 class AlteredWrites:
     """The children that were stored differently than their dry run. Writing them again would never end.
 
-    Any write could be altered again, so the digests are kept in memory. A restart of the operator costs one write.
+    The digests can't be stored in a label, because that write would be altered too. So a restart of the operator costs
+    one write.
     """
 
     def __init__(self) -> None:

@@ -35,14 +35,14 @@ def check_first_offset(
     return structs.replace(binding, first_offset=binding.first_offset or 0, beginning_lost=True), ()
 
 
-def expects_same_beginning(pod: PodView, binding: TopicBinding) -> bool:
+def has_current_first_offset(pod: PodView, binding: TopicBinding) -> bool:
     """Return True if the pod's warning `BeginningLost` counts. An older pod also warns of an accepted loss."""
     return (pod.topic_id, pod.first_offset) == (binding.id, binding.first_offset or 0)
 
 
 def describe_lost_beginning(binding: TopicBinding, first_offset: int | None) -> Finding:
     """Return the problem and its remedy. `first_offset` is None if Kafka has not told it."""
-    lost, acceptance = "its oldest records", "This message has the next step once Kafka answers the operator"
+    lost, acceptance = "its oldest records", "The value for accepting the loss appears here when Kafka answers"
     if first_offset is not None:
         lost = f"the records before offset {first_offset}"
         acceptance = (

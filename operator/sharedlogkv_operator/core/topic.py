@@ -22,7 +22,7 @@ from typing import Final
 from msgspec import structs
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.adoption import is_own_deployment, names_topic
+from sharedlogkv_operator.core.adoption import is_owned_or_adoptable, names_topic
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.pods import read_first_offset, read_template_variables
 from sharedlogkv_operator.core.reasons import Reason
@@ -154,7 +154,7 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     is_ownerless = not get_objects(deployment, "metadata", "ownerReferences")
     if topic_id is None or not names_topic(deployment, name):
         return None
-    if not is_ownerless and not is_own_deployment(deployment, resource):
+    if not is_ownerless and not is_owned_or_adoptable(deployment, resource):
         return None
     first_offset = read_first_offset(get_object(deployment, "spec", "template"))
     is_paused = constants.PAUSE_LABEL in get_object(deployment, "metadata", "labels")
@@ -217,7 +217,7 @@ def decide_topic(
             annotation = f"{constants.TAKE_OVER_ANNOTATION}={store_id}"
             copy = f"If it is a copy, set topic.allowDataLoss to true and annotate this SharedLogKV with {annotation}. "
         if bound_id == NO_TOPIC_ID:
-            copy = f"Kafka had no topic ids at the binding, so it may be the same topic, which counts as a copy. {copy}"
+            copy = f"Kafka had no topic ids at the binding, so it may be the same topic; treat it as a copy. {copy}"
         return RefuseTopic(
             Reason.TOPIC_REPLACED,
             f"topic {topic.name} has the id {observed.id}, but this resource is bound to {bound_id}: it is another "

@@ -27,7 +27,6 @@ STARTED_LABEL: Final = f"{constants.GROUP}/applied-upgrade-time"
 URGENT_VARIABLES: Final = (
     constants.ENV_LOG,
     constants.ENV_TOPIC_ID,
-    constants.ENV_FIRST_OFFSET,
     constants.ENV_OWNER,
     constants.ENV_WRITE_MODE,
 )

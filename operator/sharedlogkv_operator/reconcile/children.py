@@ -96,6 +96,7 @@ class Children:
             finding = outcome.problem or finding or not_paused or not_banned
         else:
             is_topic_seen = outcome.topic is not None and outcome.topic.reason in TOPIC_USABLE
+            is_topic_seen = is_topic_seen and outcome.binding.first_offset is not None  # it may have lost records
             apply = partial(self._apply, resource, topic_id=outcome.binding.id, keeps_brokers=not is_topic_seen)
             finding = outcome.problem or finding or await _catch_failure(apply())
             if finding is None or finding is UPGRADE_PENDING:

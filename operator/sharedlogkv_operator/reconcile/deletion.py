@@ -36,6 +36,8 @@ from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS, Result
 DELETION_DEADLINE: Final = timedelta(seconds=120)
 """After failing for this long, the operator keeps the topic. A finalizer must not block a namespace for ever."""
 
+_ABSENT: Final = "it does not exist"
+
 
 class Deletion:
     """Sets and removes the finalizer. Calls raise `FinalizerRefused` if the API server forbids that."""
@@ -101,6 +103,8 @@ class Deletion:
             )
         async with self._kafka.borrow(resource) as admin:
             reason = await self._check_binding(admin, resource, binding) or await self._check_owner(resource, binding)
+            if reason == _ABSENT:  # perhaps an earlier pass has deleted it
+                return Event(False, EventReason.TOPIC_DELETED.value, f"topic {binding.name} is already gone")
             if reason is not None:
                 return Event(True, EventReason.TOPIC_KEPT.value, f"topic {binding.name} stays: {reason}")
             await admin.delete_topic(binding.name)
@@ -127,7 +131,7 @@ class Deletion:
             return "it was adopted, so other programs may use it"
         observed = await admin.describe_topic(binding.name)
         if observed is None:
-            return "it does not exist, so there is nothing to delete"
+            return _ABSENT
         if observed.id != binding.id:
             return f"its id is {observed.id}, not {binding.id}, so it is another topic"
         return None

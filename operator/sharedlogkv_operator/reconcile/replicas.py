@@ -9,10 +9,10 @@ from msgspec import structs
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
-from sharedlogkv_operator.core.adoption import is_own_deployment
+from sharedlogkv_operator.core.adoption import is_owned_or_adoptable
 from sharedlogkv_operator.core.conditions import Finding, Outcome, Replicas
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
-from sharedlogkv_operator.core.first_offset import expects_same_beginning
+from sharedlogkv_operator.core.first_offset import has_current_first_offset
 from sharedlogkv_operator.core.leader import Leader, find_deletion_costs, find_leader
 from sharedlogkv_operator.core.manifests import (
     build_selector_text,
@@ -68,7 +68,7 @@ class ReplicaObserver:
         """
         identity = resource.identity
         deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
-        if deployment is None or not is_own_deployment(deployment, resource):
+        if deployment is None or not is_owned_or_adoptable(deployment, resource):
             return None
         modes = {mode.value: mode for mode in WriteMode}
         write_mode = modes.get(parse_template_mode(deployment) or "", resource.spec.write_mode)
@@ -180,7 +180,7 @@ def _collect_warnings(
     """Return the warnings by pod, without those about a loss that was accepted."""
     warnings = {name: dict(status.warnings) for name, status in statuses.items()}
     for pod in pods:
-        if resource.binding is None or not expects_same_beginning(pod, resource.binding):
+        if resource.binding is None or not has_current_first_offset(pod, resource.binding):
             warnings.get(pod.name, {}).pop(Reason.BEGINNING_LOST, None)
     return warnings
 

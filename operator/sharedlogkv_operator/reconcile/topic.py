@@ -4,6 +4,7 @@
 creating a topic and writing the binding, the next pass adopts the topic. An adopted topic is never deleted.
 """
 
+import asyncio
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -45,6 +46,9 @@ from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 from sharedlogkv_operator.reconcile.topic_conflicts import TopicConflicts
+
+OFFSET_ATTEMPTS: Final = 4
+OFFSET_PAUSE_SECONDS: Final = 0.2
 
 CREATION_MEMORY: Final = timedelta(seconds=120)
 """A topic that appears within this time after the operator created it counts as created.
@@ -174,9 +178,7 @@ class TopicStep:
         if binding is None or binding.id != decision.id:
             origin = TopicOrigin.ADOPTED if decision.adopted else TopicOrigin.CREATED
             is_exempt = binding is not None and binding.exempt_from_prefixes  # the exemption is for the name
-            first_offset = await admin.read_first_offset(name) if decision.adopted else 0
-            if first_offset is None:
-                raise KafkaUnavailable(f"no broker tells at which offset topic {name} begins; check its leader")
+            first_offset = await _require_first_offset(admin, name) if decision.adopted else 0
             binding = TopicBinding(name, decision.id, origin, exempt_from_prefixes=is_exempt, first_offset=first_offset)
             events += _build_binding_events(resource, binding)
         is_new_topic = binding != resource.binding and binding.is_created
@@ -228,6 +230,15 @@ class TopicStep:
 def format_settings(settings: Mapping[str, str]) -> str:
     """Return topic settings as `a=1, b=2`."""
     return ", ".join(f"{name}={value}" for name, value in sorted(settings.items()))
+
+
+async def _require_first_offset(admin: KafkaAdmin, name: str) -> int:
+    """Return the first offset of a topic. A new topic has a leader only after a moment, so this asks several times."""
+    for _ in range(OFFSET_ATTEMPTS):
+        if (first_offset := await admin.read_first_offset(name)) is not None:
+            return first_offset
+        await asyncio.sleep(OFFSET_PAUSE_SECONDS)
+    raise KafkaUnavailable(f"no broker tells at which offset topic {name} begins; check its leader")
 
 
 async def _read_first_offset(admin: KafkaAdmin, resource: Resource, observed: ObservedTopic | None) -> int | None:

@@ -122,6 +122,11 @@ async def add_topic(admin: ConfluentAdmin, name: str, **changes: str) -> str:
     await admin.create_topic(CreateTopic(name, 1, settings))
     found = await admin.describe_topic(name)
     assert found is not None
+
+    async def has_leader() -> bool:
+        return await admin.read_first_offset(name) is not None
+
+    await until(has_leader, what=f"a leader of the topic {name}")
     return found.id
 
 

@@ -26,6 +26,7 @@ VARIANTS: dict[str, tuple[Any, dict[str, Any]]] = {
     "watchNamespaces": (["default"], {}),
     "topicPrefixes": ([], {}),
     "extraTopicPrefixes": ({"reports": ["shop."]}, {}),
+    "extraEnv": ([{"name": "NO_PROXY", "value": "example.test"}], {}),
     "workers": (3, {}),
     "resyncSeconds": (60, {}),
     "logLevel": ("debug", {}),

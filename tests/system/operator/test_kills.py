@@ -29,7 +29,7 @@ pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(240)]
 
 CHILDREN = ("Deployment", "Service", "PodDisruptionBudget")
 PASSES = 3
-CREATION_STRIDE, DELETION_STRIDE = 5, 3
+CREATION_STRIDE, DELETION_STRIDE = 7, 3
 
 
 class Killed(BaseException):

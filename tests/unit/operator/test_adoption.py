@@ -6,6 +6,7 @@ import hashlib
 import pytest
 
 from sharedlogkv_operator.core.adoption import build_adoption_patch
+from sharedlogkv_operator.core.constants import FIELD_MANAGER
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from tests.support.operator.objects import build_resource
 from tests.support.operator.world import World, settled
@@ -27,6 +28,18 @@ def restore(world, *, keeps_references=False):
     del world.body["status"]
     world.body["metadata"]["uid"] = "restored"
     world.restart_operator()
+
+
+@pytest.mark.asyncio
+async def test_the_leftovers_of_a_deleted_store_are_not_adopted():
+    world = await settled()
+    for child in list_children(world):
+        child["metadata"]["managedFields"] = [{"manager": FIELD_MANAGER}]
+    former = world.body["metadata"]["uid"]
+    restore(world, keeps_references=True)
+    await world.reconcile()
+    assert {child["metadata"]["ownerReferences"][0]["uid"] for child in list_children(world)} == {former}
+    assert world.condition("Ready").reason == "ChildTerminating"
 
 
 def admits(world, token):

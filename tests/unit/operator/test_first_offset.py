@@ -8,6 +8,7 @@ from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused
 from sharedlogkv_operator.core.pods import read_template_variables
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.upgrade import STARTED_LABEL
 from tests.support.operator.objects import build_resource, build_topic
 from tests.support.operator.world import World, failing, set_interference, settled
 
@@ -205,3 +206,24 @@ async def test_a_lost_status_does_not_end_the_pause_while_kafka_is_down():
     set_interference(world, failing("borrow", KafkaUnavailable("down")))
     await world.reconcile()
     assert (world.deployment["spec"]["paused"], read_budget(world)) == (True, 0)
+
+
+async def upgrade_without_first_offset(first_offset):
+    """Return a store that an earlier release has adopted, after the first pass of a new operator."""
+    world = await settled()
+    del world.body["status"]["topic"]["firstOffset"]
+    world.body["status"]["topic"]["origin"] = "Adopted"
+    world.kafka.first_offsets["id-1"] = first_offset
+    world.restart_operator(replica_image="image:2")
+    await world.reconcile()
+    return world
+
+
+async def test_a_recorded_first_offset_rolls_out_as_an_upgrade_in_its_turn():
+    world = await upgrade_without_first_offset(40)
+    assert (read_variable(world), STARTED_LABEL in world.deployment["metadata"]["labels"]) == ("40", True)
+
+
+async def test_no_upgrade_starts_before_the_first_offset_is_known():
+    world = await upgrade_without_first_offset(None)
+    assert world.deployment["spec"]["template"]["spec"]["containers"][0]["image"] != "image:2"

@@ -43,7 +43,7 @@ STEPS: Final = {
     "ReplicasNotReady": Step(
         "Wait for the replicas. If one does not start, its state or its log has the cause.", _LOGS
     ),
-    "NoLeader": Step("Wait for the election. If it does not end, solve the failed claim in the message.", _LOGS),
+    "NoLeader": Step("Wait for the election. The message says why the last claim has failed.", _LOGS),
     "LeaderUnknown": Step("Allow the operator to reach port 9090 of the replicas.", "{kubectl} get networkpolicies"),
     "LeaderUnreachable": Step("Allow the pods to reach each other on port 8081.", "{kubectl} get networkpolicies"),
     "LogUnavailable": Step("Repair Kafka, or the pods' connection to it. Do not restart the pods.", _LOGS),
@@ -83,7 +83,7 @@ STEPS: Final = {
     "TopicDrifted": Step("Run the command in the message, or copy the topic's settings to spec.topic.config."),
     "SettingsReverted": Step("Give the other program, usually Strimzi's KafkaTopic, all settings of the topic."),
     "PartitionsAdded": Step(
-        "Keep all producers off the new partitions. Keep this resource: no new one adopts the topic."
+        "Keep all producers off the new partitions. Keep this resource: a new store can't adopt this topic."
     ),
     "SpecInvalid": Step("Install the CustomResourceDefinition of the operator's version."),
     "SecretInvalid": Step("Create or correct the Secret in the message.", "{kubectl} get secrets"),
