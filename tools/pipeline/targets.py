@@ -27,6 +27,9 @@ WAITING_SYSTEM_TESTS: Final = tuple(
 )
 """The system tests that wait longest, for leases, silent watches and deadlines. They take half of the suite's time."""
 
+REPLICA_SYSTEM_TESTS: Final = ("tests/system/kafka", "tests/system/replica")
+"""The system tests without an operator. They fill the lane that would otherwise end first."""
+
 COMPILED_TESTS: Final = ("tests/unit/aio", "tests/unit/core", "tests/unit/http_api", "tests/unit/replication")
 """The quick tests of the modules that mypyc compiles. Only compiled code checks types at run time."""
 
@@ -154,17 +157,21 @@ def _test_rest(options: Options) -> Pipeline:
     waiting = options.pytest("system waiting", 1000, *WAITING_SYSTEM_TESTS, *not_exclusive)
 
     system_testbed = options.testbed("system")
-    not_waiting = (f"--ignore={path}" for path in WAITING_SYSTEM_TESTS)
-    system = system_testbed.inside(options.pytest("system", 1200, "tests/system", *not_waiting, *not_exclusive))
+    elsewhere = (f"--ignore={path}" for path in (*WAITING_SYSTEM_TESTS, *REPLICA_SYSTEM_TESTS))
+    system = system_testbed.inside(options.pytest("system", 1200, "tests/system", *elsewhere, *not_exclusive))
     system_exclusive = system_testbed.inside(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive"))
     demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
+    replica = options.testbed("replica").around(
+        options.pytest("system replica", 420, *REPLICA_SYSTEM_TESTS, *not_exclusive)
+    )
+    beside_system = [*replica, *_upgrade(options), *_getting_started(options), *demo]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
         SideBySide([[*e2e_testbed.start(), e2e], options.testbed("waiting").around(waiting)]),
         e2e_exclusive,
         *e2e_testbed.stop(),
-        SideBySide([[*system_testbed.start(), system], [*_upgrade(options), *_getting_started(options), *demo]]),
+        SideBySide([[*system_testbed.start(), system], beside_system]),
         system_exclusive,
         *system_testbed.stop(),
         *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
