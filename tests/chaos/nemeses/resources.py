@@ -7,7 +7,7 @@ import signal
 from contextlib import ExitStack
 from typing import Final
 
-from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
+from tests.chaos.http_client import HTTP_PORT
 from tests.chaos.replicas import Replica
 from tests.chaos.scene import Scene
 from tests.support.log.quotas import set_producer_quota
@@ -58,9 +58,7 @@ async def stall_watchers(scene: Scene) -> str:
         try:
             await asyncio.to_thread(replica.await_ready)
             if scene.has_leader:
-                await scene.until(
-                    lambda: _make_leader(scene, replica), f"{replica.name} as the leader", every_seconds=1
-                )
+                await _make_leader(scene, replica)
             ended = await _overload(scene, replica)
             await scene.until_steady()
         finally:
@@ -72,12 +70,14 @@ async def stall_watchers(scene: Scene) -> str:
     return f"{replica.name} ended {ended:.0f} slow clients, and was not killed"
 
 
-def _make_leader(scene: Scene, replica: Replica) -> bool:
-    """Ask the leader to hand over to `replica`, which it refuses at first. Return whether `replica` leads."""
+async def _make_leader(scene: Scene, replica: Replica) -> None:
+    """Stop the other replicas until `replica` leads."""
     for other in scene.others(replica):
-        with ReplicaClient(other.address, ADMIN_PORT) as client:
-            client.request("POST", f"/leader/transfer?to={replica.name}")
-    return replica.role == "leader"
+        await asyncio.to_thread(other.signal, signal.SIGTERM)
+    await scene.until(lambda: replica.role == "leader", f"{replica.name} as the leader")
+    for other in scene.others(replica):
+        other.start()
+    await scene.until_steady()
 
 
 async def _overload(scene: Scene, replica: Replica) -> float:
