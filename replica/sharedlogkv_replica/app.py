@@ -121,6 +121,7 @@ class App:
             self._reloader.watch("access", [config.access_file], self._load_access)
         budget = MemoryBudget(read_memory_limit_bytes(), max_transfer_bytes=default_transfer_bytes(config.max_bytes))
         self._memory_keeper = MemoryKeeper(budget, self.replica.store, self.replica.history, self.replica.window)
+        self.replica.watches.limit_index(budget.limit_bytes // 16)  # it can fill up between two measurements
         self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
         metrics = Metrics(
             self.replica,

@@ -36,6 +36,7 @@ _EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
 MAX_INDEX_ENTRIES: Final = 1_000_000
 """Limit of the size of the index. Only very many different ranges that overlap each other reach it."""
+INDEX_ENTRY_BYTES: Final = 64
 
 Ranges: TypeAlias = tuple[KeyRange, ...]
 
@@ -103,11 +104,14 @@ class Feeds:
 
     The bounds of all ranges divide the keys into segments. Segment `i` begins at `_bounds[i]`, and `_segments[i]` has
     the feeds that contain it. So one bisection finds all feeds of an event.
+
+    Attributes:
+        max_index_entries: limit of the size of the index.
     """
 
     def __init__(self, history: History, *, max_index_entries: int = MAX_INDEX_ENTRIES) -> None:
         self._history = history
-        self._max_index_entries = max_index_entries
+        self.max_index_entries = max_index_entries
         self._feeds: dict[Ranges, Feed] = {}
         self._bounds: list[bytes] = [b""]
         self._segments: list[set[Feed]] = [set()]
@@ -124,7 +128,7 @@ class Feeds:
         feed = self._feeds.get(ranges)
         if feed is not None:
             return feed
-        if self._index_entries > self._max_index_entries:
+        if self._index_entries > self.max_index_entries:
             raise Overloaded("too many overlapping ranges are watched at this replica; retry on another one")
         feed = self._feeds[ranges] = Feed(ranges, self._history.revision)
         for start, end in ranges:

@@ -112,7 +112,6 @@ class HttpConnection(asyncio.Protocol):
         self._is_ending = False  # no request may wait for long
 
         self._held_bytes = 0  # as counted in the budget, without the backlog of the output
-        self._is_holder = False
         self._reserved_bytes = 0  # for the only request in progress
         self._deferred_at: float | None = None  # when this request first got a deferred answer
         self._shed_at: float | None = None
@@ -200,13 +199,17 @@ class HttpConnection(asyncio.Protocol):
     def resume_writing(self) -> None:
         """Continue in a later turn of the loop, because the transport may call this from within a write."""
         self._output.set_paused(False)
-        self._transfers.cpu_queue.add(self._resume)
+        self._count_memory()
+        self._resume_later()
 
     # --- from the input to the handler ---
 
+    def _resume_later(self) -> None:
+        transfers = self._transfers
+        (transfers.backlog_queue if self._output.has_backlog else transfers.cpu_queue).add(self._resume)
+
     def _resume(self) -> None:
-        self._output.write_backlog()
-        self._parser.phase_began_at = self._clock.now
+        self._write_backlog()
         self._send_stream_part()
         self._respond_in_order()
         self._advance()
@@ -223,7 +226,7 @@ class HttpConnection(asyncio.Protocol):
             if not self._unparsed or output.is_blocked or (waiting and self._is_full()):
                 break
             if parsed_bytes >= CHUNK_BYTES and parser.phase != BODY:
-                self._transfers.cpu_queue.add(self._resume)
+                self._resume_later()
                 break
             data, self._unparsed = self._unparsed[:CHUNK_BYTES], self._unparsed[CHUNK_BYTES:]
             may_learn = data[:5] in (b"GET /", b"PUT /") and parser.phase == IDLE and not waiting
@@ -239,7 +242,7 @@ class HttpConnection(asyncio.Protocol):
             self._flush()
         if self._unparsed or self._read_paused:
             self._pause_or_resume_reading()
-        if self._is_holder or self._read_paused or waiting or parser.phase != IDLE:
+        if self._held_bytes or self._read_paused or waiting or parser.phase != IDLE:
             self._count_memory()
         if self._is_ending:
             self._end_long_waits()
@@ -313,7 +316,7 @@ class HttpConnection(asyncio.Protocol):
             answer = report_error(error)
         self._set_answer(request, answer)
         self._respond_in_order()
-        self._output.write_backlog()
+        self._write_backlog()
         self._advance()
 
     def _continue(self, _: FutureLike) -> None:
@@ -364,6 +367,7 @@ class HttpConnection(asyncio.Protocol):
                 output.add(answer.body)
             if answer.stream is not None:
                 self._stream = answer.stream
+                output.pause_early()
                 answer.stream.start(self._send_stream_part)
                 return
         self._complete(request)
@@ -381,10 +385,13 @@ class HttpConnection(asyncio.Protocol):
         output = self._output
         output.flush()
         self._parser.phase_began_at = self._clock.now
-        if output.has_backlog:
-            self._count_memory()
-            if not output.is_paused:
-                self._transfers.cpu_queue.add(self._resume)
+        if output.has_backlog and not output.is_paused:
+            self._resume_later()
+
+    def _write_backlog(self) -> None:
+        self._output.write_backlog()
+        self._parser.phase_began_at = self._clock.now
+        self._transfers.resume()  # a part that is sent leaves room
 
     # --- streams ---
 
@@ -436,15 +443,14 @@ class HttpConnection(asyncio.Protocol):
         output, transfers = self._output, self._transfers
         deferred = [request for request in self._in_progress.values() if isinstance(request.answer, Deferred)]
         held_bytes = len(self._unparsed) + self._parser.held_bytes + _size_bytes(self._waiting + deferred)
-        if output.is_paused:
-            held_bytes += self._transport.get_write_buffer_size()
-            held_bytes += 0 if self._stream is None else self._stream.held_bytes
+        held_bytes += output.buffered_bytes
+        if output.is_paused and self._stream is not None:
+            held_bytes += self._stream.held_bytes
         if held_bytes < _UNCOUNTED_BYTES or self._transport.is_closing():
             held_bytes = 0
         self._budget.transfer_bytes += held_bytes - self._held_bytes
         self._held_bytes = held_bytes
-        self._is_holder = held_bytes > 0 or output.has_backlog
-        if self._is_holder:
+        if held_bytes:
             transfers.add_holder(self, self._clock.now)
         else:
             transfers.remove_holder(self)

@@ -16,7 +16,9 @@ from sharedlogkv_replica.http_api.counters import HttpCounters
 LARGE_BYTES: Final = 32 * 1024
 """A part of this size or more is large. It is also the size of a piece."""
 
-_BUFFER_BYTES: Final = LARGE_BYTES // 2  # the transport asks for a pause above this size of its buffer
+_BUFFER_BYTES: Final = (
+    LARGE_BYTES // 2
+)  # the transport collects small writes up to this size, and then asks for a pause
 _PIECES_AT_ONCE: Final = 16  # encrypting and sending them takes less than a millisecond
 
 
@@ -38,7 +40,7 @@ class Output:
         self._collected: list[bytes] = []
         self._backlog: list[bytes] = []
         self._offset = 0  # the first part of the backlog is written up to here
-        self._written_bytes = 0
+        self._written_bytes = self._last_write_bytes = 0
         self._ends_after_backlog = self._closes_at_end = False
         self.collected_bytes = 0
         self.is_paused = self.is_blocked = False
@@ -53,6 +55,17 @@ class Output:
         """A number that changes when the client reads."""
         return self._written_bytes - self._transport.get_write_buffer_size()
 
+    @property
+    def buffered_bytes(self) -> int:
+        """Memory in the buffer of a paused transport. It keeps a whole write or piece until its last byte is sent."""
+        if not self.is_paused:
+            return 0
+        return max(self._transport.get_write_buffer_size(), LARGE_BYTES if self._backlog else self._last_write_bytes)
+
+    def pause_early(self) -> None:
+        """From now on, pause as soon as the socket does not take a write. Then `buffered_bytes` misses nothing."""
+        self._transport.set_write_buffer_limits(0)
+
     def set_paused(self, is_paused: bool) -> None:
         """Note that the transport's buffer is full, or has room again."""
         self.is_paused = is_paused
@@ -64,6 +77,7 @@ class Output:
             self._collected.append(part)
             self.collected_bytes += len(part)
         else:
+            self.pause_early()
             self.flush()
             self._add_to_backlog(part)
 
@@ -116,6 +130,7 @@ class Output:
         if not self._transport.is_closing():
             self._counters.sent_bytes += len(data)
             self._written_bytes += len(data)
+            self._last_write_bytes = len(data)
             self._transport.write(data)
 
     def _end_if_due(self) -> None:

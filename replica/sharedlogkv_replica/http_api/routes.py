@@ -169,7 +169,11 @@ class DataHandler:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a watch has no version")
         parameters = parse_query(query, watch_options.PARAMETERS)
         options = watch_options.parse_watch_options(request, parameters)
-        return self._admit_read(request, parameters, functools.partial(self._watch.respond, request, options))
+        respond = functools.partial(
+            self._render_deferred, request, functools.partial(self._watch.respond, request, options)
+        )
+        # Thousands of watches begin at the same moment when another replica stops.
+        return self._admit_read(request, parameters, functools.partial(Deferred, respond, needs_room=False))
 
     def _route_listing(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")

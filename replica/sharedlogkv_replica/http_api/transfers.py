@@ -6,8 +6,9 @@
 |---|---|
 | a `Deferred` answer, such as a page of a list | waits; 503 after `Limits.queue_timeout_seconds` |
 | the next events of a watch | wait, once they have used up some additional room |
+| the next piece of a large response | waits, once a little more room is used up |
 | a large request body | 503 |
-| a connection that has held memory for `Limits.hold_timeout_seconds` | is ended |
+| a client that has not read, or not completed its input, for `Limits.hold_timeout_seconds` | is ended |
 """
 
 from collections import OrderedDict
@@ -18,7 +19,7 @@ from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, MemoryBud
 
 
 class Holder(Protocol):
-    """A connection with a transfer."""
+    """A connection that holds input, or output that its client does not take."""
 
     def end_transfer(self) -> None:
         """Free the memory of the transfer, at the expense of the client."""
@@ -33,6 +34,7 @@ class Transfers:
         cpu_queue: jobs that only wait for their share of the event loop.
         memory_queue: jobs that also wait for room in the budget.
         stream_queue: jobs that also wait for `has_room_for_stream`.
+        backlog_queue: jobs that send the next pieces of a large response.
         reservation_queue: jobs that also wait until they may call `reserve`.
     """
 
@@ -41,24 +43,31 @@ class Transfers:
         self.cpu_queue = WorkQueue()
         self.memory_queue = WorkQueue(self.budget.has_room)
         self.stream_queue = WorkQueue(self.has_room_for_stream)
+        self.backlog_queue = WorkQueue(self._has_room_for_piece)
         self.reservation_queue = WorkQueue(self._may_reserve)
         self._holders: OrderedDict[Holder, float] = OrderedDict()  # with the start of their transfers, the oldest first
         self._reserved_bytes = 0
 
     def resume(self) -> None:
         """Continue the waiting jobs, because the budget may have room again."""
+        self.backlog_queue.resume()
         self.stream_queue.resume()
         self.memory_queue.resume()
         self.reservation_queue.resume()
 
     def discard(self, job: Job) -> None:
         """Remove `job` from all queues."""
-        for queue in (self.cpu_queue, self.memory_queue, self.stream_queue, self.reservation_queue):
+        for queue in (self.cpu_queue, self.memory_queue, self.stream_queue, self.backlog_queue, self.reservation_queue):
             queue.discard(job)
 
     def has_room_for_stream(self) -> bool:
         """Return whether a stream may send more. Streams have additional room, so that lists can't hold them back."""
         return self.budget.transfer_bytes < self.budget.transfer_limit_bytes + MIN_TRANSFER_BYTES
+
+    def _has_room_for_piece(self) -> bool:
+        """Return whether a backlog may go on. Without holders it may always, because only sending frees its memory."""
+        limit_bytes = self.budget.transfer_limit_bytes + MIN_TRANSFER_BYTES * 3 // 2
+        return self.budget.transfer_bytes < limit_bytes or not self._holders
 
     def reserve(self, size_bytes: int) -> None:
         """Reserve room for a result that will come from the leader. A negative size ends a reservation.

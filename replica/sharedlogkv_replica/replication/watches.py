@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
-from sharedlogkv_replica.core.feeds import Changes, Feed, Feeds, Ranges
+from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES, Changes, Feed, Feeds, Ranges
 from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Event
@@ -58,6 +58,10 @@ class Watches:
 
     def __len__(self) -> int:
         return sum(map(len, self._watches.values()))
+
+    def limit_index(self, size_bytes: int) -> None:
+        """Lower the memory that the index of the watched ranges may take."""
+        self._feeds.max_index_entries = min(self._feeds.max_index_entries, size_bytes // INDEX_ENTRY_BYTES)
 
     # --- for the owner of a watch ---
 

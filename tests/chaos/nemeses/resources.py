@@ -83,7 +83,7 @@ async def _make_leader(scene: Scene, replica: Replica) -> None:
 async def _overload(scene: Scene, replica: Replica) -> float:
     """Write large values until the replica ends stalled watchers. Return their number."""
     key, written = f"large{scene.recorder.mark}.value", 0
-    watches = [request("GET", f"/v1/watch?start={key}&end={key}{number}") for number in range(_WATCHERS)]
+    watches = [request("GET", f"/v1/watch?start={key}&end={key}{number % 100}") for number in range(_WATCHERS)]
 
     def write_and_count() -> float:
         nonlocal written

@@ -46,7 +46,7 @@ class RecordingTransport(asyncio.Transport):
         assert not self.ended
         assert data
         self.written.append(bytes(data))
-        if self.is_stalled:
+        if self.is_stalled and (self.buffered_bytes or len(data) > 1000):  # the kernel takes a small write
             self.buffered_bytes += len(data)
             if self.buffered_bytes - len(data) <= self._high_bytes < self.buffered_bytes:
                 self._protocol.pause_writing()

@@ -99,7 +99,7 @@ def test_the_start_fits(subject: Subject) -> None:
 
 def test_slow_watchers_of_large_transactions(subject: Subject) -> None:
     overloads, deliveries = subject.metric("http_overloads_total"), subject.metric("watch_deliveries_total")
-    watches = (request("GET", f"/v1/watch?start=big/&end=big0{number}&previous=true") for number in range(800))
+    watches = (request("GET", f"/v1/watch?start=big/&end=big0{number % 300}&previous=true") for number in range(800))
     with subject.stall(watches):
         wait_until(lambda: subject.metric("watches") > 200, what="open watches", timeout_seconds=60)
         for letter in "ab":

@@ -1,5 +1,6 @@
 """Connections share one memory budget. When it is used up, long requests wait, and slow clients are ended."""
 
+import collections
 import dataclasses
 
 import pytest
@@ -57,7 +58,8 @@ class Port:
     async def fill(self) -> list[Client]:
         """Use up the budget with two clients that do not read their pages."""
         stalled = [self.send(PAGE, is_stalled=True) for _ in range(2)]
-        await eventually(lambda: not self.budget.has_room())
+        await eventually(lambda: all(client.transport.buffered_bytes for client in stalled))
+        assert not self.budget.has_room()
         return stalled
 
     def end_slow_holders(self) -> None:
@@ -69,9 +71,9 @@ async def test_a_part_that_many_slow_clients_read_is_in_memory_once() -> None:
     clients = [port.send(STREAM, is_stalled=True) for _ in range(100)]
     for stream in port.handler.streams:
         stream.offer(event)
-    await eventually(lambda: all(client.transport.buffered_bytes > LARGE_BYTES for client in clients))
-    assert all(client.transport.buffered_bytes < 2 * LARGE_BYTES for client in clients)
-    assert MIB < port.budget.transfer_bytes < MIB + 100 * 2 * LARGE_BYTES
+    await eventually(lambda: all(client.transport.buffered_bytes for client in clients))
+    assert all(client.transport.buffered_bytes == LARGE_BYTES for client in clients)
+    assert MIB < port.budget.transfer_bytes < MIB + 101 * LARGE_BYTES
     for client in clients:
         client.transport.release()
     await eventually(lambda: port.budget.transfer_bytes == 0)
@@ -211,3 +213,28 @@ async def test_a_connection_that_is_shed_keeps_its_write_and_is_cut_only_after_s
     assert not writer.transport.closed
     port.server.follow_budget()
     assert writer.transport.closed
+
+
+async def test_a_stream_counts_the_whole_write_that_the_transport_keeps() -> None:
+    port = Port()
+    client = port.send(STREAM)
+    client.transport.is_stalled = True
+    port.handler.streams[0].offer(bytes(10_000))
+    client.transport.buffered_bytes = 1
+    client.connection.sweep()
+    assert port.budget.transfer_bytes > 10_000
+
+
+async def test_the_pieces_for_very_many_slow_clients_wait_for_room() -> None:
+    port, event = Port(), bytes(MIB)
+    clients = [port.send(STREAM, is_stalled=True) for _ in range(1000)]
+    for stream in port.handler.streams:
+        stream.offer(event)
+    await eventually(lambda: port.budget.transfer_bytes >= 8 * MIB)
+    await turn()
+    assert port.budget.transfer_bytes < 8 * MIB + 2 * LARGE_BYTES
+    for client in clients:
+        client.transport.written = collections.deque(maxlen=1)
+        client.transport.release()
+    await eventually(lambda: port.budget.transfer_bytes == 0, timeout_seconds=60)
+    assert not any(client.transport.closed for client in clients)

@@ -4,10 +4,13 @@ import asyncio
 
 import pytest
 
+from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES
+from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.records import Entry, Revision
 from sharedlogkv_replica.core.transactions import Put, Transaction
-from sharedlogkv_replica.errors import HistoryGone, NotReady
+from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.watches import Watches
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
@@ -92,3 +95,16 @@ def test_a_watch_ends_when_the_log_is_replaced() -> None:
                 await watcher.read_when_ready()
 
     virtual_time.run(main())
+
+
+def test_overlapping_ranges_are_refused_once_their_index_has_its_share_of_the_memory() -> None:
+    watches = Watches(History())
+    watches.limit_index(100 * INDEX_ENTRY_BYTES)
+
+    def open_nested(count: int) -> None:
+        for number in range(count):
+            watches.open(((b"a", b"b%02d" % number),), after=Revision(0), with_previous=False, on_ready=print)
+
+    open_nested(10)
+    with pytest.raises(Overloaded):
+        open_nested(20)
