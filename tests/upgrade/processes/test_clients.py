@@ -1,5 +1,7 @@
 """The clients of a release work against today's replica: the examples of its manual print what the manual shows."""
 
+import re
+
 import pytest
 
 from tests.support.replica import examples
@@ -7,6 +9,9 @@ from tests.support.replica.cli import build_environ
 from tests.support.replica.process import leading
 from tests.upgrade.releases import each_release_with_revisions
 from tools.commands import run
+
+CORRECTED_EXAMPLE = re.compile(r"^\$ curl .*/v1/kv/%00mine\n.*key-reserved.*\n", re.MULTILINE)
+"""a98a1b3 shows that it refuses a key that begins with a zero byte. Such keys are served now."""
 
 
 @pytest.fixture
@@ -41,4 +46,4 @@ def test_slkv_of_the_release_works(release, url):
 @pytest.mark.parametrize("page", examples.CURL_PAGES)
 @each_release_with_revisions
 def test_the_curl_commands_of_the_release_work(release, page, url):
-    examples.check_curl(read_page(release, page), url)
+    examples.check_curl(CORRECTED_EXAMPLE.sub("", read_page(release, page)), url)
