@@ -30,7 +30,7 @@ BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest
 # One process for each processor. Add `-n 0` to ARGS for a debugger.
 PARALLEL := -n auto --maxprocesses 4 --dist loadfile
-# Tests marked `slow` run in `make test-rest`, and when their own target is called.
+# Tests marked `slow` run in `make test-rest` or `make test-long`, and when their own target is called.
 check test coverage: export PYTEST_ADDOPTS = -m 'not slow'
 # These targets test the sources that `pip install` gives to users, even if build/compiled exists.
 check test coverage: export UNCOMPILED = 1

@@ -137,7 +137,7 @@ def _stages_without_cluster(options: Options) -> list[Stage]:
         _python("generate", 30, "tools.generate", "--fail-if-changed"),
         _make("workflows", 60),
         _compiled(options.pytest("compiled unit", 60, *COMPILED_TESTS, "-n", "2")),
-        _compiled(_with_broker(options.pytest("slow", 150, *_LOCAL_SUITES, "-m", "slow", "-n", "2"))),
+        _compiled(_with_broker(options.pytest("slow", 90, "tests/integration", "-m", "slow", "-n", "2"))),
         _compiled(_make("recipes", 120)),
     ]
 
