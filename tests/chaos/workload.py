@@ -129,7 +129,7 @@ class Client:
             level=planned.level,
             max_lag_ms=planned.max_lag_ms,
             token=tokens[planned.token],
-            request_id=f"request-{self._process}-{number}" if planned.idempotent else None,
+            request_id=f"{self._shared.prefix}-request-{self._process}-{number}" if planned.idempotent else None,
         )
 
     async def _read(self, invocation: Invocation, host: str) -> End:
