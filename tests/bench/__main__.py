@@ -149,8 +149,10 @@ def _baseline_program(checkout: Path) -> list[str]:
     Raises:
         BenchError: The checkout has no current build.
     """
+    is_current_layout = (checkout / "tools/replica_program.py").exists()
+    module = "tools.replica_program" if is_current_layout else "tests.support.replica_program"  # as in a98a1b3
     script = (
-        "import shlex; from tools.replica_program import replica_program, require_compiled; "
+        f"import shlex; from {module} import replica_program, require_compiled; "
         "require_compiled(); print(shlex.join(replica_program()))"
     )
     try:
