@@ -60,7 +60,10 @@ class Subject:
 
     def await_offenders(self, *, more_than: float) -> None:
         """Wait until the replica has refused or ended clients."""
-        wait_until(lambda: self.metric("http_overloads_total") > more_than, what="an overload", timeout_seconds=60)
+        wait_until(lambda: self.count_offenders() > more_than, what="an offender", timeout_seconds=60)
+
+    def count_offenders(self) -> float:
+        return self.metric("http_overloads_total") + self.metric("http_slow_client_aborts_total")
 
     def await_recovery(self) -> None:
         """Wait until the memory of clients that have left is free."""
@@ -98,14 +101,14 @@ def test_the_start_fits(subject: Subject) -> None:
 
 
 def test_slow_watchers_of_large_transactions(subject: Subject) -> None:
-    overloads, deliveries = subject.metric("http_overloads_total"), subject.metric("watch_deliveries_total")
+    offenders, deliveries = subject.count_offenders(), subject.metric("watch_deliveries_total")
     watches = (request("GET", f"/v1/watch?start=big/&end=big0{number % 300}&previous=true") for number in range(800))
     with subject.stall(watches):
         wait_until(lambda: subject.metric("watches") > 200, what="open watches", timeout_seconds=60)
         for letter in "ab":
             subject.transact([{"put": "big/value", "value": letter * 900_000}])
             subject.transact([{"put": f"big/{number}", "value": letter * 7000} for number in range(128)])
-        subject.await_offenders(more_than=overloads)
+        subject.await_offenders(more_than=offenders)
     assert subject.metric("watch_deliveries_total") > deliveries
     subject.await_recovery()
 
@@ -121,9 +124,9 @@ def test_slow_watchers_of_large_transactions(subject: Subject) -> None:
     ids=["lists", "reading transactions", "incomplete bodies", "pipelined lists"],
 )
 def test_clients_that_stall(subject: Subject, offence: bytes) -> None:
-    overloads = subject.metric("http_overloads_total")
+    offenders = subject.count_offenders()
     with subject.stall([offence] * 250):
-        subject.await_offenders(more_than=overloads)
+        subject.await_offenders(more_than=offenders)
         assert subject.ask("GET", "/v1/kv/old/01/1") == b"v" * 4000
     subject.await_recovery()
 
