@@ -595,7 +595,7 @@ class HttpConnection(asyncio.Protocol):
         if self._deferred_at is not None and now - self._deferred_at > limits.queue_timeout_seconds:
             self._refuse_deferred()
         if self._stream is not None and self._output.is_paused:
-            self._count_memory()  # `Stream.held_bytes` changes by itself
+            self._count_memory()  # the history may have dropped events that the stream still holds
         unread_bytes, taken_bytes = self._transport.get_write_buffer_size(), self._output.taken_bytes
         if unread_bytes == 0 or taken_bytes != self._taken_bytes:
             self._taken_bytes, self._unread_since = taken_bytes, now

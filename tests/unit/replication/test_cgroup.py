@@ -105,7 +105,7 @@ def test_this_machine_has_limits() -> None:
 
 def test_the_used_memory_grows_with_what_the_process_holds():
     before = read_used_memory_bytes()
-    with mmap.mmap(-1, 64 << 20, flags=mmap.MAP_PRIVATE) as held:  # new pages, unlike those of the heap
+    with mmap.mmap(-1, 64 << 20, flags=mmap.MAP_PRIVATE) as held:  # the heap could reuse resident pages
         for at in range(0, len(held), mmap.PAGESIZE):
             held[at] = 1
         assert read_used_memory_bytes() - before > len(held) // 2

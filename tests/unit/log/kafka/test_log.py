@@ -1,4 +1,4 @@
-"""What a Kafka topic's id and configuration mean for its readers."""
+"""A Kafka topic's id and settings become the description of the log."""
 
 from collections.abc import AsyncIterator, Mapping
 from types import SimpleNamespace
