@@ -5,7 +5,7 @@ import itertools
 import random
 import time
 import uuid
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -94,10 +94,11 @@ class Site:
         self._topics.append(topic)
         return topic
 
-    def create_filled_topic(self, *, keys: int, copies: int) -> str:
-        """Create a topic with distinct keys of 20 bytes and values of 100 bytes, and return its name."""
+    def create_filled_topic(self, *, keys: int, copies: int, further: Iterable[tuple[bytes, bytes | None]] = ()) -> str:
+        """Create a topic with distinct keys of 20 bytes, values of 100 bytes and `further` records. Return its name."""
         topic = self.create_topic(copies=copies)
-        self._fill(topic, ((key_name(number), b"x" * VALUE_BYTES, False) for number in _shuffled(keys)))
+        small = ((key_name(number), b"x" * VALUE_BYTES) for number in _shuffled(keys))
+        self._fill(topic, ((key, value, False) for key, value in itertools.chain(small, further)))
         return topic
 
     def warm_up(self) -> None:
