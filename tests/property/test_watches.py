@@ -17,13 +17,12 @@ from hypothesis import strategies as st
 
 from sharedlogkv_replica.core import feeds, history_index, past_view
 from sharedlogkv_replica.core.completeness import Moment
-from sharedlogkv_replica.core.feeds import Changes, Ranges
+from sharedlogkv_replica.core.feeds import Changes, Ranges, Watch
 from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.records import START, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.errors import HistoryGone, NotReady
 from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.watches import Watch
 from tests.property.store_model import KEYS
 from tests.property.written_log import WrittenLog
 from tests.support import virtual_time

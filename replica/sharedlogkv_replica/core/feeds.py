@@ -9,11 +9,12 @@ A watch has no queue. It stores only the last revision that it has read, like a 
 | lower than both | nothing: it gets `HistoryGone` |
 
 So a slow watch costs no memory. A watch of a quiet range survives any number of other writes, because its feed loses no
-event when the history drops some.
+event when the history drops some. If the feed overflows, each watch notes where its unread events begin
+(`Watch.quiet_through`), and needs the history only from there on.
 """
 
 from bisect import bisect_right
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple, TypeAlias, final
 
 from sharedlogkv_replica.core.authorization import KeyRange
@@ -56,39 +57,72 @@ class Changes(NamedTuple):
 
 
 @final
+class Watch:
+    """A cursor into the events of some ranges.
+
+    Attributes:
+        feed: the latest events of its ranges.
+        revision: the watch has read all events up to this revision.
+        quiet_through: the ranges have no unread event up to this revision. It is not a part of `revision`, because a
+            restart of the history makes it void.
+        with_previous: True if it needs the previous values of the events.
+        on_ready: called in a round (`replication/watches.py`) when a read may return something new. It must not raise.
+        has_lost_map: True if the map was dropped while the watch was open.
+    """
+
+    __slots__ = ("feed", "has_lost_map", "on_ready", "quiet_through", "revision", "with_previous")
+
+    def __init__(self, feed: "Feed", revision: Revision, with_previous: bool, on_ready: Callable[[], None]) -> None:
+        self.feed = feed
+        self.revision = revision
+        self.quiet_through = Revision(0)
+        self.with_previous = with_previous
+        self.on_ready = on_ready
+        self.has_lost_map = False
+
+
+@final
 class Feed:
     """The latest events in some ranges.
 
     Attributes:
         ranges: the ranges; they ascend, and do not overlap.
         events: all events in the ranges after `oldest_revision`.
-        quiet: the ranges have no event after the first of these revisions, up to the second. It is noted when the feed
-            overflows, so that a watch can continue in the history although it has not read for a long time.
+        watches: the open watches, in the order of their start.
     """
 
     def __init__(self, ranges: Ranges, revision: Revision) -> None:
         self.ranges: Final = ranges
         self.events: Final[list[Event]] = []
+        self.watches: Final[dict[Watch, None]] = {}
         self.oldest_revision = revision
-        self.quiet = (revision, revision)
 
     def add(self, events: list[Event], groups: list[list[int]]) -> None:
         """Append the events with the indexes in `groups`. If they are too many, they are only in the history."""
         count = 0
         for group in groups:
             count += len(group)
-        if len(self.events) + count > 2 * FEED_EVENTS:
-            last_known = revision_of_event(self.events[-1]) if self.events else self.oldest_revision
-            self.quiet = (last_known, Revision(revision_of_event(events[0]) - 1))
         if count > 2 * FEED_EVENTS:
-            self.events.clear()
-            last = events[max([group[-1] for group in groups])]
-            self.oldest_revision = max(self.oldest_revision, revision_of_event(last))
+            self.events.append(events[min([group[0] for group in groups])])
+            self._overflow(revision_of_event(events[-1]))
             return
         for at in groups[0] if len(groups) == 1 else sorted([at for group in groups for at in group]):
             self.events.append(events[at])
         if len(self.events) > 2 * FEED_EVENTS:
-            self.forget_through(revision_of_event(self.events[-FEED_EVENTS]))
+            self._overflow(revision_of_event(self.events[-FEED_EVENTS]))
+
+    def _overflow(self, revision: Revision) -> None:
+        """Leave the events up to and including `revision` to the history. Tell the watches where to find them."""
+        quiet_through: dict[Revision, Revision] = {}  # by the revision of a watch; many watches have the same
+        end = min(revision, revision_of_event(self.events[-1]))
+        for watch in self.watches:
+            if self.oldest_revision <= watch.revision < end:
+                if watch.revision not in quiet_through:
+                    first_unread = self.events[index_after(self.events, watch.revision)]
+                    quiet_through[watch.revision] = Revision(revision_of_event(first_unread) - 1)
+                watch.quiet_through = quiet_through[watch.revision]
+        self.forget_through(revision)
+        self.oldest_revision = max(self.oldest_revision, revision)
 
     def forget_through(self, revision: Revision) -> None:
         """Drop the events up to and including `revision`."""
@@ -199,24 +233,24 @@ class Feeds:
         for feed in self._feeds.values():
             feed.events.clear()
             feed.oldest_revision = self._history.revision
-            feed.quiet = (feed.oldest_revision, feed.oldest_revision)
+            for watch in feed.watches:
+                watch.quiet_through = Revision(0)
 
-    def read(self, feed: Feed, after: Revision, *, with_previous: bool) -> tuple[list[Changes], Revision]:
-        """Return the next changes after the revision `after`, and the revision up to which they are complete.
+    def read(self, watch: Watch) -> tuple[list[Changes], Revision]:
+        """Return the next changes of a watch, and the revision up to which they are complete.
 
         Watches that read the same changes one after the other get the same list, so the caller must not change it.
 
         Raises:
-            HistoryGone: some events after this revision are no longer known.
+            HistoryGone: some events after the revision of the watch are no longer known.
         """
-        history = self._history
-        if feed.quiet[0] <= after < min(feed.oldest_revision, history.oldest_revision):
-            after = max(after, feed.quiet[1])
+        history, feed, with_previous = self._history, watch.feed, watch.with_previous
+        after = max(watch.revision, watch.quiet_through)
         is_in_feed = after >= feed.oldest_revision
-        if not is_in_feed:
-            history.require_events(after, with_previous=with_previous)
-        elif with_previous:
-            history.require_previous(after)
+        if not is_in_feed and after < history.oldest_revision:
+            history.require_events(watch.revision, with_previous=with_previous)
+        if with_previous:
+            history.require_previous(watch.revision)
         arguments = (feed, after, with_previous, history.revision)
         if self._last_read is not None and self._last_read[0] == arguments:
             return self._last_read[1], self._last_read[2]

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
-from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES, Changes, Feed, Feeds, Ranges
+from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES, Changes, Feed, Feeds, Ranges, Watch
 from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.store import Event
@@ -21,34 +21,13 @@ MIN_PAUSE_SECONDS: Final = 0.001
 """A shorter round is not followed by a pause."""
 
 
-class Watch:
-    """A cursor into the events of some ranges.
-
-    Attributes:
-        feed: the latest events of its ranges.
-        revision: the watch has read all events up to this revision.
-        with_previous: True if it needs the previous values of the events.
-        on_ready: called in a round when `Watches.read` may return something new. It must not raise.
-        has_lost_map: True if the map was dropped while the watch was open.
-    """
-
-    __slots__ = ("feed", "has_lost_map", "on_ready", "revision", "with_previous")
-
-    def __init__(self, feed: Feed, revision: Revision, with_previous: bool, on_ready: Callable[[], None]) -> None:
-        self.feed = feed
-        self.revision = revision
-        self.with_previous = with_previous
-        self.on_ready = on_ready
-        self.has_lost_map = False
-
-
 class Watches:
     """The open watches on one history; for use on one event loop."""
 
     def __init__(self, history: History) -> None:
         self._history = history
         self._feeds = Feeds(history)
-        self._watches: dict[Feed, dict[Watch, None]] = {}  # in the order of their start
+        self._watches: set[Watch] = set()
         self._changed_feeds: set[Feed] = set()
         self._woken: dict[Watch, None] = {}
         self._round: list[Watch] = []  # the watches that the current round has not called yet, the next one last
@@ -57,7 +36,7 @@ class Watches:
         self._is_scheduled = False  # a round is scheduled, runs, or pauses
 
     def __len__(self) -> int:
-        return sum(map(len, self._watches.values()))
+        return len(self._watches)
 
     def limit_index(self, size_bytes: int) -> None:
         """Lower the memory that the index of the watched ranges may take."""
@@ -74,16 +53,17 @@ class Watches:
         """
         self._history.require_events(after, with_previous=with_previous)
         watch = Watch(self._feeds.open(ranges), after, with_previous, on_ready)
-        self._watches.setdefault(watch.feed, {})[watch] = None
+        self._watches.add(watch)
+        watch.feed.watches[watch] = None
         return watch
 
     def close(self, watch: Watch) -> None:
         """Close a watch. Idempotent."""
-        if not self._is_open(watch):
+        if watch not in self._watches:
             return
-        del self._watches[watch.feed][watch]
-        if not self._watches[watch.feed]:
-            del self._watches[watch.feed]
+        self._watches.remove(watch)
+        del watch.feed.watches[watch]
+        if not watch.feed.watches:
             self._feeds.close(watch.feed)
 
     def read(self, watch: Watch) -> list[Changes]:
@@ -95,7 +75,7 @@ class Watches:
         """
         if watch.has_lost_map:
             raise NotReady("the replica reads the log again; continue the watch at another replica")
-        changes, watch.revision = self._feeds.read(watch.feed, watch.revision, with_previous=watch.with_previous)
+        changes, watch.revision = self._feeds.read(watch)
         if not self.is_current(watch):
             self.wake(watch)
         return changes
@@ -112,7 +92,7 @@ class Watches:
     def wake_all(self) -> None:
         """Call `on_ready` of every watch in the next round."""
         if self._watches:
-            self._changed_feeds.update(self._watches)
+            self._changed_feeds.update([watch.feed for watch in self._watches])
             self._schedule()
 
     # --- for the follower ---
@@ -134,15 +114,11 @@ class Watches:
 
     def map_lost(self) -> None:
         """End all watches, because the map was dropped."""
-        for watches in self._watches.values():
-            for watch in watches:
-                watch.has_lost_map = True
+        for watch in self._watches:
+            watch.has_lost_map = True
         self.history_restarted()
 
     # --- rounds ---
-
-    def _is_open(self, watch: Watch) -> bool:
-        return watch in self._watches.get(watch.feed, ())
 
     def _schedule(self) -> None:
         if not self._is_scheduled:
@@ -151,7 +127,7 @@ class Watches:
 
     def _begin_round(self) -> None:
         for feed in self._changed_feeds:
-            self._woken.update(self._watches.get(feed, ()))
+            self._woken.update(feed.watches)
         self._changed_feeds.clear()
         self._round, self._woken, self._round_seconds = [*reversed(self._woken)], {}, 0.0
         self._is_scheduled = bool(self._round)
@@ -162,7 +138,7 @@ class Watches:
         began = time.perf_counter()
         while self._round and time.perf_counter() - began < SLICE_SECONDS:
             watch = self._round.pop()
-            if self._is_open(watch):
+            if watch in self._watches:
                 watch.on_ready()
         self._round_seconds += time.perf_counter() - began
         if self._round:

@@ -4,7 +4,16 @@ import itertools
 
 import pytest
 
-from sharedlogkv_replica.core.feeds import FEED_EVENTS, READ_BYTES, SEARCH_NEW_BLOCKS, Changes, Feed, Feeds, Ranges
+from sharedlogkv_replica.core.feeds import (
+    FEED_EVENTS,
+    READ_BYTES,
+    SEARCH_NEW_BLOCKS,
+    Changes,
+    Feed,
+    Feeds,
+    Ranges,
+    Watch,
+)
 from sharedlogkv_replica.core.history import History, MergedRevisions
 from sharedlogkv_replica.core.history_index import BLOCK_EVENTS
 from sharedlogkv_replica.core.records import Revision
@@ -16,7 +25,7 @@ A_KEYS: Ranges = ((b"a", b"b"),)
 
 def read(made: RecordedStore, feed: Feed, after: int) -> tuple[dict[int, list[bytes]], int]:
     """Return the changed keys by revision, and the revision that one read reaches."""
-    found, reached = made.feeds.read(feed, Revision(after), with_previous=False)
+    found, reached = made.feeds.read(Watch(feed, Revision(after), False, print))
     return {changes.revision: [event[0] for event in changes.events] for changes in found}, reached
 
 
@@ -92,7 +101,7 @@ def test_a_step_is_one_change_with_the_last_value_and_the_first_previous_entry_o
         made.commit({b"a": value})
     made.history.add_merged(MergedRevisions(Revision(1), Revision(3), may_lack_records=True))
     merged = Changes(Revision(2), Revision(3), [(b"a", b"3 1 3", b"3", (b"1", b"1"))])
-    assert made.feeds.read(made.feeds.open(A_KEYS), Revision(1), with_previous=True) == ([merged], 3)
+    assert made.feeds.read(Watch(made.feeds.open(A_KEYS), Revision(1), True, print)) == ([merged], 3)
 
 
 def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_closed() -> None:
@@ -151,16 +160,5 @@ def test_a_large_transaction_is_not_copied_for_each_feed_or_watch() -> None:
     made.commit(changes)
     assert feed.events == []
     assert read(made, feed, 0) == ({1: list(changes)}, 1)
-    first, second = (made.feeds.read(feed, Revision(0), with_previous=False)[0] for _ in range(2))
+    first, second = (made.feeds.read(Watch(feed, Revision(0), False, print))[0] for _ in range(2))
     assert first is second
-
-
-def test_a_quiet_watch_behind_the_history_gets_a_transaction_that_overflows_its_feed() -> None:
-    made = RecordedStore(limit_bytes=200_000)
-    feed = made.feeds.open(A_KEYS)
-    for _ in range(1000):
-        made.commit({b"b": b""})
-    changes = {b"a%d" % number: b"" for number in range(2 * FEED_EVENTS + 1)}
-    made.commit(changes)
-    assert made.history.oldest_revision > 0
-    assert read(made, feed, 0) == ({1001: list(changes)}, 1001)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from sharedlogkv_replica.core.feeds import Watch
 from sharedlogkv_replica.core.history import EVENT_OVERHEAD_BYTES, MergedRevisions, revision_of_event
 from sharedlogkv_replica.core.past_view import MAX_VIEWS, STEP_EVENTS, PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
@@ -131,7 +132,7 @@ def test_watches_skip_a_foreign_record_also_as_the_previous_value_of_its_rewrite
     write_foreign(made, b"a", b"foreign")
     rewrite = (b"a", b"2", b"foreign", made.store.get(b"a"))
     made.history.add(made.history.convert_foreign([rewrite], [False]), Revision(2))
-    found, _ = made.feeds.read(made.feeds.open(((b"", None),)), Revision(0), with_previous=True)
+    found, _ = made.feeds.read(Watch(made.feeds.open(((b"", None),)), Revision(0), True, print))
     assert [changes.events for changes in found] == [
         [(b"a", b"1", b"1", None)],
         [(b"a", b"2", b"foreign", (b"1", b"1"))],

@@ -4,9 +4,10 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES
+from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES, Watch
 from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.records import Entry, Revision
+from sharedlogkv_replica.core.store import Event
 from sharedlogkv_replica.core.transactions import Put, Transaction
 from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
 from sharedlogkv_replica.replication.replica import Replica
@@ -108,3 +109,60 @@ def test_overlapping_ranges_are_refused_once_their_index_has_its_share_of_the_me
     open_nested(10)
     with pytest.raises(Overloaded):
         open_nested(20)
+
+
+def commit(history: History, watches: Watches, *transactions: list[bytes]) -> None:
+    """Record one batch of transactions that create these keys."""
+    numbered = enumerate(transactions, history.revision + 1)
+    events: list[Event] = [(key, b"%d" % revision, b"", None) for revision, keys in numbered for key in keys]
+    history.add(events, Revision(history.revision + len(transactions)))
+    watches.add(events)
+
+
+def read_all(watches: Watches, watch: Watch) -> list[tuple[int, int]]:
+    """Return the revision and the number of events of each unread transaction."""
+    found = []
+    while not watches.is_current(watch):
+        found += [(changes.revision, len(changes.events)) for changes in watches.read(watch)]
+    return found
+
+
+@pytest.mark.parametrize("sizes", [(513,), (1, 513), (300, 300), (513, 513), (1,) * 1100])
+@pytest.mark.parametrize("is_one_batch", [False, True])
+def test_a_quiet_watch_is_gone_only_if_the_history_drops_an_unread_event(
+    sizes: tuple[int, ...], is_one_batch: bool
+) -> None:
+    async def main() -> None:
+        history = History()
+        watches = Watches(history)
+        early, late, slow = (
+            watches.open(((b"a", b"b"),), after=Revision(0), with_previous=True, on_ready=list) for _ in range(3)
+        )
+        commit(history, watches, [b"a"])
+        assert read_all(watches, early) == read_all(watches, late) == [(1, 1)]
+        commit(history, watches, [b"b"])
+        assert read_all(watches, late) == []
+        transactions = [[b"b"], *([b"a%d" % number for number in range(size)] for size in sizes)]
+        for batch in [transactions] if is_one_batch else [[each] for each in transactions]:
+            commit(history, watches, *batch)
+        history.forget_through(Revision(3))
+        watches.history_trimmed()
+        assert read_all(watches, early) == read_all(watches, late) == list(enumerate(sizes, 4))
+        with pytest.raises(HistoryGone):
+            watches.read(slow)
+
+    virtual_time.run(main())
+
+
+def test_a_quiet_watch_does_not_skip_a_restart_of_the_history_before_its_first_unread_event() -> None:
+    async def main() -> None:
+        history = History()
+        watches = Watches(history)
+        watch = watches.open(((b"a", b"b"),), after=Revision(0), with_previous=False, on_ready=list)
+        commit(history, watches, [b"b"], [b"a%d" % number for number in range(513)])
+        history.forget_through(Revision(1))
+        watches.history_restarted()
+        with pytest.raises(HistoryGone):
+            watches.read(watch)
+
+    virtual_time.run(main())
