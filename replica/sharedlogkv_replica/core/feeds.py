@@ -13,8 +13,9 @@ event when the history drops some. If the feed overflows, each watch notes where
 (`Watch.quiet_through`), and needs the history only from there on.
 """
 
-from bisect import bisect_right
+from bisect import bisect_left
 from collections.abc import Callable, Iterable
+from random import random
 from typing import Final, NamedTuple, TypeAlias, final
 
 from sharedlogkv_replica.core.authorization import KeyRange
@@ -35,11 +36,12 @@ SEARCH_NEW_BLOCKS: Final = 4  # blocks that one read may sort
 
 _EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
-MAX_INDEX_ENTRIES: Final = 1_000_000
-"""Limit of the size of the index. Only very many different ranges that overlap each other reach it."""
-INDEX_ENTRY_BYTES: Final = 64
+MAX_INDEX_ENTRIES: Final = 50_000
+"""Limit of the ranges in the index. A feed of one range may exceed it, because the connections limit such feeds."""
+INDEX_ENTRY_BYTES: Final = 320
 
 Ranges: TypeAlias = tuple[KeyRange, ...]
+_Run: TypeAlias = tuple[int, int]  # a slice of `_SortedBatch.keys`
 
 
 class Changes(NamedTuple):
@@ -97,17 +99,16 @@ class Feed:
         self.watches: Final[dict[Watch, None]] = {}
         self.oldest_revision = revision
 
-    def add(self, events: list[Event], groups: list[list[int]]) -> None:
-        """Append the events with the indexes in `groups`. If they are too many, they are only in the history."""
+    def add(self, batch: "_SortedBatch", runs: list[_Run]) -> None:
+        """Append the events in `runs`. If they are too many, they are only in the history."""
         count = 0
-        for group in groups:
-            count += len(group)
+        for first, end in runs:
+            count += end - first
         if count > 2 * FEED_EVENTS:
-            self.events.append(events[min([group[0] for group in groups])])
-            self._overflow(revision_of_event(events[-1]))
+            self.events.append(batch.select(runs)[0])
+            self._overflow(batch.last_revision)
             return
-        for at in groups[0] if len(groups) == 1 else sorted([at for group in groups for at in group]):
-            self.events.append(events[at])
+        self.events.extend(batch.select(runs))
         if len(self.events) > 2 * FEED_EVENTS:
             self._overflow(revision_of_event(self.events[-FEED_EVENTS]))
 
@@ -133,11 +134,107 @@ class Feed:
 
 
 @final
-class Feeds:
-    """The feeds of one history, and an index that finds the feeds of a key.
+class _SortedBatch:
+    """New events, sorted by key. So the events of a range are a *run*, which two bisections find.
 
-    The bounds of all ranges divide the keys into segments. Segment `i` begins at `_bounds[i]`, and `_segments[i]` has
-    the feeds that contain it. So one bisection finds all feeds of an event.
+    Attributes:
+        keys: the keys in byte order, without those of undo-only events.
+        last_revision: revision of the last event.
+    """
+
+    def __init__(self, events: list[Event]) -> None:
+        keys = [event[0] for event in events]
+        self._events = events
+        self._places = sorted([at for at, event in enumerate(events) if not is_undo_only(event)], key=keys.__getitem__)
+        self.keys: Final = [keys[at] for at in self._places]
+        self.last_revision: Final = revision_of_event(events[-1])
+
+    def select(self, runs: list[_Run]) -> list[Event]:
+        """Return the events of these runs, in log order."""
+        places: list[int] = []
+        for first, end in runs:
+            places.extend(self._places[first:end])
+        places.sort()
+        return [self._events[at] for at in places]
+
+
+@final
+class _Node:
+    """One range of a feed in an interval tree (Cormen et al., Introduction to Algorithms, "Interval trees").
+
+    The tree is a treap: a search tree by `order`, and a heap by a random `priority`, which keeps it balanced.
+
+    Attributes:
+        max_end: the highest end of a range in this subtree; None if a range has no end.
+    """
+
+    def __init__(self, start: bytes, end: bytes | None, feed: Feed) -> None:
+        self.start: Final = start
+        self.end: Final = end
+        self.feed: Final = feed
+        self.order: Final = (start, id(feed))
+        self.priority: Final = random()
+        self.left: _Node | None = None
+        self.right: _Node | None = None
+        self.max_end: bytes | None = end
+
+    def link(self, left: "_Node | None", right: "_Node | None") -> "_Node":
+        """Set the children, and return this node."""
+        self.left, self.right, self.max_end = left, right, self.end
+        for child in (left, right):
+            if child is not None and self.max_end is not None:
+                self.max_end = None if child.max_end is None else max(self.max_end, child.max_end)
+        return self
+
+
+def _insert(tree: _Node | None, node: _Node) -> _Node:
+    """Return the tree with a new node."""
+    if tree is None:
+        return node
+    if node.order < tree.order:
+        child = _insert(tree.left, node)
+        if child.priority > tree.priority:
+            return child.link(child.left, tree.link(child.right, tree.right))
+        return tree.link(child, tree.right)
+    child = _insert(tree.right, node)
+    if child.priority > tree.priority:
+        return child.link(tree.link(tree.left, child.left), child.right)
+    return tree.link(tree.left, child)
+
+
+def _remove(tree: _Node | None, order: tuple[bytes, int]) -> _Node | None:
+    """Return the tree without the node that has this order."""
+    assert tree is not None
+    if order == tree.order:
+        return _join(tree.left, tree.right)
+    if order < tree.order:
+        return tree.link(_remove(tree.left, order), tree.right)
+    return tree.link(tree.left, _remove(tree.right, order))
+
+
+def _join(left: _Node | None, right: _Node | None) -> _Node | None:
+    """Return one tree with the nodes of both. All nodes of `left` come before those of `right`."""
+    if left is None or right is None:
+        return right if left is None else left
+    if left.priority > right.priority:
+        return left.link(left.left, _join(left.right, right))
+    return right.link(_join(left, right.left), right.right)
+
+
+def _find_runs(node: _Node | None, keys: list[bytes], first: int, found: dict[Feed, list[_Run]]) -> None:
+    """Add to `found` the run of each range that has any of `keys`. The keys before `first` are below all ranges."""
+    while node is not None and first < len(keys) and (node.max_end is None or keys[first] < node.max_end):
+        _find_runs(node.left, keys, first, found)
+        first = bisect_left(keys, node.start, first)
+        end = len(keys) if node.end is None else bisect_left(keys, node.end, first)
+        if first < end:
+            found.setdefault(node.feed, []).append((first, end))
+        node = node.right
+
+
+@final
+class Feeds:
+    """The feeds of one history, and an index that finds the feeds of a key. It has one entry for each range.
 
     Attributes:
         max_index_entries: limit of the size of the index.
@@ -147,8 +244,7 @@ class Feeds:
         self._history = history
         self.max_index_entries = max_index_entries
         self._feeds: dict[Ranges, Feed] = {}
-        self._bounds: list[bytes] = [b""]
-        self._segments: list[set[Feed]] = [set()]
+        self._index: _Node | None = None
         self._index_entries = 0
         self._history_index = HistoryIndex(history)
         self._last_read: tuple[tuple[object, ...], list[Changes], Revision] | None = None  # arguments and result
@@ -157,20 +253,17 @@ class Feeds:
         """Return the feed of these ranges. Create it if there is none.
 
         Raises:
-            Overloaded: the index has no room for another feed.
+            Overloaded: there are several ranges, and the index has no room for them.
         """
         feed = self._feeds.get(ranges)
         if feed is not None:
             return feed
-        if self._index_entries > self.max_index_entries:
-            raise Overloaded("too many overlapping ranges are watched at this replica; retry on another one")
+        if len(ranges) > 1 and self._index_entries + len(ranges) > self.max_index_entries:
+            raise Overloaded("too many ranges are watched at this replica; retry on another one")
         feed = self._feeds[ranges] = Feed(ranges, self._history.revision)
         for start, end in ranges:
-            first = self._split_at(start)
-            last = len(self._bounds) if end is None else self._split_at(end)
-            for segment in self._segments[first:last]:
-                segment.add(feed)
-            self._index_entries += last - first
+            self._index = _insert(self._index, _Node(start, end, feed))
+        self._index_entries += len(ranges)
         return feed
 
     def close(self, feed: Feed) -> None:
@@ -178,46 +271,21 @@ class Feeds:
         del self._feeds[feed.ranges]
         self._last_read = None
         feed.events.clear()  # a cache of encoded lines may still refer to the feed
-        for start, end in feed.ranges:
-            first = bisect_right(self._bounds, start) - 1
-            last = len(self._bounds) if end is None else bisect_right(self._bounds, end) - 1
-            for segment in self._segments[first:last]:
-                segment.remove(feed)
-            self._index_entries -= last - first
-            self._join_at(last)
-            self._join_at(first)
-
-    def _split_at(self, key: bytes) -> int:
-        """Return the index of the segment that begins at `key`. Split a segment if there is none."""
-        at = bisect_right(self._bounds, key) - 1
-        if self._bounds[at] == key:
-            return at
-        self._bounds.insert(at + 1, key)
-        self._segments.insert(at + 1, set(self._segments[at]))
-        self._index_entries += len(self._segments[at])
-        return at + 1
-
-    def _join_at(self, at: int) -> None:
-        """Join a segment with the one before it if both have the same feeds."""
-        if 0 < at < len(self._segments) and self._segments[at] == self._segments[at - 1]:
-            self._index_entries -= len(self._segments[at])
-            del self._bounds[at], self._segments[at]
+        for start, _ in feed.ranges:
+            self._index = _remove(self._index, (start, id(feed)))
+        self._index_entries -= len(feed.ranges)
 
     def add(self, events: list[Event]) -> set[Feed]:
         """Add new events of the history to their feeds. Return the feeds that got any."""
         self._last_read = None
-        by_segment: dict[int, list[int]] = {}  # indexes of `events`
-        for at, event in enumerate(events):
-            segment = bisect_right(self._bounds, event[0]) - 1
-            if self._segments[segment] and not is_undo_only(event):
-                by_segment.setdefault(segment, []).append(at)
-        by_feed: dict[Feed, list[list[int]]] = {}
-        for segment, indexes in by_segment.items():
-            for feed in self._segments[segment]:
-                by_feed.setdefault(feed, []).append(indexes)
-        for feed, groups in by_feed.items():
-            feed.add(events, groups)
-        return set(by_feed)
+        if not events:
+            return set()
+        batch = _SortedBatch(events)
+        found: dict[Feed, list[_Run]] = {}
+        _find_runs(self._index, batch.keys, 0, found)
+        for feed, runs in found.items():
+            feed.add(batch, runs)
+        return set(found)
 
     def trim(self) -> None:
         """Drop the events that the history has dropped for lack of room, so that their values are freed."""

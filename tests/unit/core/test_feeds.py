@@ -1,6 +1,7 @@
 """A watch reads whole transactions from its feed or from the history, or learns that they are gone."""
 
 import itertools
+from random import Random
 
 import pytest
 
@@ -17,7 +18,7 @@ from sharedlogkv_replica.core.feeds import (
 from sharedlogkv_replica.core.history import History, MergedRevisions
 from sharedlogkv_replica.core.history_index import BLOCK_EVENTS
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.errors import HistoryGone, Overloaded
+from sharedlogkv_replica.errors import HistoryGone
 from tests.unit.core.recorded_store import RecordedStore
 
 A_KEYS: Ranges = ((b"a", b"b"),)
@@ -121,14 +122,25 @@ def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_c
             for key in (b"0", b"a", b"b", b"c", b"d", b"e"):
                 expected = {feed for feed in opened.values() if contains(feed.ranges, key)}
                 assert index.add([(key, b"1", b"", None)]) == expected
-        assert (index._bounds, index._index_entries) == ([b""], 0)
+        assert (index._index, index._index_entries) == (None, 0)
 
 
-def test_a_full_index_refuses_only_new_ranges() -> None:
-    index = Feeds(History(), max_index_entries=0)
-    assert index.open(A_KEYS) is index.open(A_KEYS)
-    with pytest.raises(Overloaded):
-        index.open(((b"b", None),))
+def test_each_of_many_random_feeds_gets_exactly_its_events_in_order() -> None:
+    random, made = Random(0), RecordedStore()
+    keys, opened = [b"%03d" % number for number in range(300)], dict[Ranges, Feed]()
+    for _ in range(30):
+        for _ in range(20):
+            bounds = sorted(random.sample(keys, random.randint(1, 4)))
+            ranges = tuple(itertools.zip_longest(bounds[::2], bounds[1::2]))
+            opened[ranges] = made.feeds.open(ranges)
+        for ranges in random.sample(list(opened), 10):
+            made.feeds.close(opened.pop(ranges))
+        changed = random.sample(keys, random.choice((1, 5, 300)))
+        made.commit(dict.fromkeys(changed, b""))
+        revision = made.history.revision
+        for ranges, feed in opened.items():
+            expected = [key for key in changed if contains(ranges, key)]
+            assert read(made, feed, revision - 1) == ({revision: expected} if expected else {}, revision)
 
 
 def test_a_closed_feed_keeps_no_values_in_memory() -> None:

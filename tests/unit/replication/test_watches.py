@@ -4,6 +4,7 @@ import asyncio
 
 import pytest
 
+from sharedlogkv_replica.core.authorization import KeyRange
 from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES, Watch
 from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.records import Entry, Revision
@@ -98,17 +99,30 @@ def test_a_watch_ends_when_the_log_is_replaced() -> None:
     virtual_time.run(main())
 
 
-def test_overlapping_ranges_are_refused_once_their_index_has_its_share_of_the_memory() -> None:
+def open_ranges(watches: Watches, *ranges: KeyRange) -> Watch:
+    return watches.open(ranges, after=Revision(0), with_previous=False, on_ready=list)
+
+
+def test_overlapping_ranges_leave_room_for_other_watches() -> None:
     watches = Watches(History())
-    watches.limit_index(100 * INDEX_ENTRY_BYTES)
+    watches.limit_index(16 << 20)
+    for number in range(2000):
+        open_ranges(watches, (b"a", b"b%04d" % number))
+    open_ranges(watches, (b"x", b"y"), (b"z", None))
+    assert len(watches) == 2001
 
-    def open_nested(count: int) -> None:
-        for number in range(count):
-            watches.open(((b"a", b"b%02d" % number),), after=Revision(0), with_previous=False, on_ready=print)
 
-    open_nested(10)
+def test_a_full_index_refuses_only_a_new_watch_of_several_ranges() -> None:
+    watches, several = Watches(History()), ((b"a", b"b"), (b"c", b"d"))
+    watches.limit_index(3 * INDEX_ENTRY_BYTES)
+    first = open_ranges(watches, *several)
     with pytest.raises(Overloaded):
-        open_nested(20)
+        open_ranges(watches, (b"e", b"f"), (b"g", b"h"))
+    watches.close(first)
+    open_ranges(watches, (b"e", b"f"), (b"g", b"h"))
+    for number in range(10):
+        open_ranges(watches, (b"%d" % number, None))
+    open_ranges(watches, (b"e", b"f"), (b"g", b"h"))
 
 
 def commit(history: History, watches: Watches, *transactions: list[bytes]) -> None:
