@@ -352,7 +352,12 @@ async def run(random: Random, scenario: Scenario) -> None:
 
 def check(random: Random, scenario: Scenario) -> None:
     """Run a scenario. With small limits, even a short run fills the feeds, and a watch needs several reads."""
-    limits = {"FEED_EVENTS": (2, 256), "READ_BYTES": (1, 200, 65_536), "SEARCH_BLOCKS": (1, 2, 256)}
+    limits = {
+        "FEED_EVENTS": (2, 256),
+        "READ_BYTES": (1, 200, 65_536),
+        "SEARCH_BLOCKS": (1, 2, 256),
+        "COPIED_EVENTS": (0, 4, 10_000),
+    }
     with (
         patch.multiple(feeds, **{name: random.choice(values) for name, values in limits.items()}),
         patch.object(history_index, "BLOCK_EVENTS", random.choice((1, 3, 1024))),

@@ -28,12 +28,16 @@ from sharedlogkv_replica.errors import Overloaded
 FEED_EVENTS: Final = 256
 """A feed keeps up to twice this number of events. Then it drops the older ones, and keeps about this number."""
 
+COPIED_EVENTS: Final = 10_000
+"""The feeds copy at most this many events of one batch, in equal shares. A feed with more events overflows."""
+
 READ_BYTES: Final = 64 << 10
 """A read stops at the first end of a transaction after this many bytes."""
 
 SEARCH_BLOCKS: Final = 256  # blocks of the history that one read may search
 SEARCH_NEW_BLOCKS: Final = 4  # blocks that one read may sort
 
+_GROUP_KEYS: Final = 32  # see `_SortedBatch.find_earliest`
 _EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
 MAX_INDEX_ENTRIES: Final = 50_000
@@ -99,31 +103,35 @@ class Feed:
         self.watches: Final[dict[Watch, None]] = {}
         self.oldest_revision = revision
 
-    def add(self, batch: "_SortedBatch", runs: list[_Run]) -> None:
-        """Append the events in `runs`. If they are too many, they are only in the history."""
+    def add(self, batch: "_SortedBatch", runs: list[_Run], max_events: int) -> None:
+        """Append the events in `runs`. If they exceed `max_events`, they are only in the history."""
         count = 0
         for first, end in runs:
             count += end - first
-        if count > 2 * FEED_EVENTS:
-            self.events.append(batch.select(runs)[0])
-            self._overflow(batch.last_revision)
+        if count > max_events:
+            self._note_quiet(batch, runs)
+            self.events.clear()
+            self.oldest_revision = max(self.oldest_revision, batch.last_revision)
             return
+        is_full = len(self.events) + count > 2 * FEED_EVENTS
+        if is_full:
+            self._note_quiet(batch, runs)
         self.events.extend(batch.select(runs))
-        if len(self.events) > 2 * FEED_EVENTS:
-            self._overflow(revision_of_event(self.events[-FEED_EVENTS]))
+        if is_full:
+            self.forget_through(revision_of_event(self.events[-FEED_EVENTS]))
 
-    def _overflow(self, revision: Revision) -> None:
-        """Leave the events up to and including `revision` to the history. Tell the watches where to find them."""
+    def _note_quiet(self, batch: "_SortedBatch", runs: list[_Run]) -> None:
+        """Tell each watch that reads the feed where its unread events begin: in the feed, or else in the new runs."""
+        events = self.events
         quiet_through: dict[Revision, Revision] = {}  # by the revision of a watch; many watches have the same
-        end = min(revision, revision_of_event(self.events[-1]))
         for watch in self.watches:
-            if self.oldest_revision <= watch.revision < end:
-                if watch.revision not in quiet_through:
-                    first_unread = self.events[index_after(self.events, watch.revision)]
-                    quiet_through[watch.revision] = Revision(revision_of_event(first_unread) - 1)
-                watch.quiet_through = quiet_through[watch.revision]
-        self.forget_through(revision)
-        self.oldest_revision = max(self.oldest_revision, revision)
+            if watch.revision < self.oldest_revision:
+                continue
+            if watch.revision not in quiet_through:
+                at = index_after(events, watch.revision) if events else 0
+                first_unread = events[at] if at < len(events) else batch.find_earliest(runs)
+                quiet_through[watch.revision] = Revision(revision_of_event(first_unread) - 1)
+            watch.quiet_through = quiet_through[watch.revision]
 
     def forget_through(self, revision: Revision) -> None:
         """Drop the events up to and including `revision`."""
@@ -148,6 +156,23 @@ class _SortedBatch:
         self._places = sorted([at for at, event in enumerate(events) if not is_undo_only(event)], key=keys.__getitem__)
         self.keys: Final = [keys[at] for at in self._places]
         self.last_revision: Final = revision_of_event(events[-1])
+        self._group_minimums: list[int] = []
+
+    def find_earliest(self, runs: list[_Run]) -> Event:
+        """Return the first event of these runs in log order. A long run is searched in groups of keys."""
+        places, size = self._places, _GROUP_KEYS
+        if not self._group_minimums:
+            self._group_minimums = [min(places[at : at + size]) for at in range(0, len(places), size)]
+        earliest = len(self._events)
+        for first, end in runs:
+            low, high = first // size + 1, end // size  # the groups within the run
+            if low < high:
+                candidates = places[first : low * size] + self._group_minimums[low:high] + places[high * size : end]
+            else:
+                candidates = places[first:end]
+            candidates.append(earliest)
+            earliest = min(candidates)
+        return self._events[earliest]
 
     def select(self, runs: list[_Run]) -> list[Event]:
         """Return the events of these runs, in log order."""
@@ -284,7 +309,7 @@ class Feeds:
         found: dict[Feed, list[_Run]] = {}
         _find_runs(self._index, batch.keys, 0, found)
         for feed, runs in found.items():
-            feed.add(batch, runs)
+            feed.add(batch, runs, min(2 * FEED_EVENTS, COPIED_EVENTS // len(found)))
         return set(found)
 
     def trim(self) -> None:

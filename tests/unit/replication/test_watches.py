@@ -180,3 +180,24 @@ def test_a_quiet_watch_does_not_skip_a_restart_of_the_history_before_its_first_u
             watches.read(watch)
 
     virtual_time.run(main())
+
+
+def test_a_batch_is_not_copied_to_each_of_many_overlapping_feeds() -> None:
+    async def main() -> None:
+        history = History()
+        watches = Watches(history)
+        opened = [open_ranges(watches, (b"%03d" % number, None)) for number in range(500)]
+        numbers = [number * 7 % 500 for number in range(500)]
+        commit(history, watches, *([b"%03d" % number] for number in numbers))
+        assert sum(len(watch.feed.events) for watch in opened) <= 20_000
+        history.forget_through(Revision(20))
+        watches.history_trimmed()
+        for start, watch in enumerate(opened):
+            expected = [(revision, 1) for revision, number in enumerate(numbers, 1) if number >= start]
+            if expected[0][0] > history.oldest_revision:
+                assert read_all(watches, watch) == expected
+            else:
+                with pytest.raises(HistoryGone):
+                    watches.read(watch)
+
+    virtual_time.run(main())
