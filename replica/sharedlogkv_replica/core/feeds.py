@@ -430,6 +430,7 @@ def _merge_events(changes: Changes) -> Changes:
     A key that was created and deleted keeps its deletion. Another replica may have shown the key to the client.
     """
     merged: dict[bytes, Event] = {}
-    for key, rev, value, previous in changes.events:
-        merged[key] = (key, rev, value, merged[key][3] if key in merged else previous)
+    for event in changes.events:
+        key, rev, value, _ = event
+        merged[key] = (key, rev, value, merged[key][3]) if key in merged else event
     return Changes(changes.first_revision, changes.revision, list(merged.values()))

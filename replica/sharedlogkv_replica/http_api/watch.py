@@ -38,6 +38,7 @@ from sharedlogkv_replica.replication.replica import Replica
 PATH: Final = "/v1/watch"
 
 _SAMPLE_EVENTS: Final = 32
+_LIST_ITEM_BYTES: Final = 9  # a pointer, and the spare room of a list
 
 _NO_BUFFERING: Final = NO_STORE + b"X-Accel-Buffering: no\r\n"  # nginx would hold the lines back
 _JSON_LINES_TYPE: Final = b"Content-Type: application/x-ndjson\r\n"
@@ -52,6 +53,7 @@ class WatchEndpoint:
         handler: checks the permission of an open watch again.
         counters: counters for the metrics.
         pieces: the encoded events that the watches share.
+        senders: the number of watches that are sending a list of changes, by the `id` of the list.
     """
 
     def __init__(self, replica: Replica, handler: Handler, counters: HttpCounters) -> None:
@@ -59,6 +61,7 @@ class WatchEndpoint:
         self.handler = handler
         self.counters = counters
         self.pieces = PieceCache(replica.history)
+        self.senders: dict[int, int] = {}
 
     def respond(self, request: Request, options: WatchOptions) -> Response:
         """Return the response whose body is the watch.
@@ -115,12 +118,18 @@ class WatchStream:
 
     @property
     def held_bytes(self) -> int:
-        """See `Stream`. Unsent events count once the history has dropped them. A sample gives their size."""
-        if not self._unsent or self._unsent[-1].first_revision > self._endpoint.replica.history.oldest_revision:
+        """See `Stream`. The list of the unsent events counts in equal parts for the watches that share it.
+
+        The events themselves count once the history has dropped them. A sample gives their size.
+        """
+        if not self._unsent:
             return 0
         events = self._unsent[-1].events  # the earlier changes are small together
+        list_bytes = _LIST_ITEM_BYTES * len(events) // self._endpoint.senders[id(self._unsent)]
+        if self._unsent[-1].first_revision > self._endpoint.replica.history.oldest_revision:
+            return list_bytes
         step = 1 + len(events) // _SAMPLE_EVENTS
-        return step * sum([sent_bytes(event, with_previous=True) for event in events[::step]])
+        return list_bytes + step * sum([sent_bytes(event, with_previous=True) for event in events[::step]])
 
     def start(self, on_ready: Callable[[], None]) -> None:
         """See `Stream`."""
@@ -136,7 +145,7 @@ class WatchStream:
             if not (self._next_event or self._guard.is_still_admitted(self._request)):
                 self._check_access()
             if not self._unsent:
-                self._unsent = self._watches.read(watch)
+                self._set_unsent(self._watches.read(watch))
                 endpoint.counters.watch_deliveries += bool(self._unsent)
         except ReplicaError as error:
             self.is_ended = True
@@ -171,9 +180,17 @@ class WatchStream:
                 continue
             self._next_changes, self._next_event = self._next_changes + 1, 0
             if self._next_changes == len(self._unsent):
-                self._unsent, self._next_changes = [], 0
+                self._set_unsent([])
             if was_inside_line:
                 return
+
+    def _set_unsent(self, changes: list[Changes]) -> None:
+        senders = self._endpoint.senders
+        if self._unsent and (others := senders.pop(id(self._unsent)) - 1):
+            senders[id(self._unsent)] = others
+        if changes:
+            senders[id(changes)] = senders.get(id(changes), 0) + 1
+        self._unsent, self._next_changes = changes, 0
 
     def _use(self, piece: Piece | None) -> None:
         if self._last_piece is not None:
@@ -190,7 +207,7 @@ class WatchStream:
     def close(self) -> None:
         """See `Stream`."""
         self._use(None)
-        self._unsent = []
+        self._set_unsent([])
         self._watches.close(self._watch)
         if self._timer is not None:
             self._timer.cancel()

@@ -9,7 +9,9 @@ import pytest
 from sharedlogkv_replica.core.feeds import SEARCH_NEW_BLOCKS
 from sharedlogkv_replica.core.history_index import BLOCK_EVENTS
 from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.core.transactions import Put, Transaction
 from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.http_api import watch as watch_module
 from sharedlogkv_replica.http_api.limits import Limits
 from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
 from tests.support.eventually import eventually
@@ -352,3 +354,27 @@ async def test_watches_of_different_ranges_share_a_large_event_and_complete_its_
             assert ([change[1:] for change in changes_of(lines)], error) == ([("a", value), ("b", "")], None)
             await watch.client.close()
         await stop
+
+
+@pytest.mark.parametrize("is_shared", [False, True])
+async def test_the_list_of_unsent_events_counts_as_memory_of_its_watches(
+    is_shared: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    async with serving(write_mode=WriteMode.LEADER) as service:
+        streams, keys = list[watch_module.WatchStream](), 10_000
+        monkeypatch.setattr(watch_module.WatchStream, "start", lambda stream, _: streams.append(stream))  # no reads
+        for number in range(4):
+            client = await service.connect()
+            await client.send(request("GET", f"/v1/watch?end=z{0 if is_shared else number}", body=None))
+        await eventually(lambda: len(streams) == 4)
+        await service.replica.write(Transaction(tuple(Put(b"%d" % number, b"") for number in range(keys))))
+        for stream in streams:
+            stream.read()
+        lists = 1 if is_shared else len(streams)
+        assert 8 * keys * lists <= sum(stream.held_bytes for stream in streams) <= 10 * keys * lists
+        for stream in streams[1:]:
+            stream.close()
+        assert streams[0].held_bytes >= 8 * keys
+        while streams[0].read():
+            pass
+        assert streams[0].held_bytes == 0
