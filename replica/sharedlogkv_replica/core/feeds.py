@@ -249,7 +249,8 @@ def _join(left: _Node | None, right: _Node | None) -> _Node | None:
 def _find_runs(node: _Node | None, keys: list[bytes], first: int, found: dict[Feed, list[_Run]]) -> None:
     """Add to `found` the run of each range that has any of `keys`. The keys before `first` are below all ranges."""
     while node is not None and first < len(keys) and (node.max_end is None or keys[first] < node.max_end):
-        _find_runs(node.left, keys, first, found)
+        if node.left is not None:
+            _find_runs(node.left, keys, first, found)
         first = bisect_left(keys, node.start, first)
         end = len(keys) if node.end is None else bisect_left(keys, node.end, first)
         if first < end:
@@ -303,13 +304,14 @@ class Feeds:
     def add(self, events: list[Event]) -> set[Feed]:
         """Add new events of the history to their feeds. Return the feeds that got any."""
         self._last_read = None
-        if not events:
+        if self._index is None or not events:
             return set()
         batch = _SortedBatch(events)
         found: dict[Feed, list[_Run]] = {}
         _find_runs(self._index, batch.keys, 0, found)
+        max_events = min(2 * FEED_EVENTS, COPIED_EVENTS // max(len(found), 1))
         for feed, runs in found.items():
-            feed.add(batch, runs, min(2 * FEED_EVENTS, COPIED_EVENTS // len(found)))
+            feed.add(batch, runs, max_events)
         return set(found)
 
     def trim(self) -> None:
