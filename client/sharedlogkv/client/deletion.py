@@ -9,7 +9,7 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol
 
-from sharedlogkv.client.errors import Forbidden, OutcomeUnknown, Refused, ResultsLost, Unavailable
+from sharedlogkv.client.errors import Forbidden, NotDone, OutcomeUnknown, Refused, ResultsLost
 from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import PAGE_ITEMS, parse_key, to_bytes
 from sharedlogkv.client.transactions import Delete, Operation, TransactionResult
@@ -49,10 +49,12 @@ class PrefixDeletion:
         """Delete the keys. With `on_progress`, count them first."""
         try:
             return await self._run(on_progress)
-        except Unavailable as error:  # It would say that nothing was written.
+        except NotDone as error:  # It would say that nothing was written.
             if not self._may_have_deleted:
                 raise
-            raise OutcomeUnknown(f"only some keys were deleted; repeat the deletion: {error}") from error
+            unknown = OutcomeUnknown(f"only some keys were deleted; repeat the deletion: {error}", error.problem)
+            unknown.retry_after_seconds = error.retry_after_seconds
+            raise unknown from error
 
     async def _run(self, on_progress: Callable[[int, int], None] | None) -> Deleted:
         total = count = 0
@@ -102,7 +104,8 @@ class PrefixDeletion:
             if error.code not in ("transaction-too-large", "value-too-large") or len(keys) == 1:
                 raise
             return await self._delete(keys[: len(keys) // 2]) + await self._delete(keys[len(keys) // 2 :])
-        self._revision, self._may_have_deleted = max(self._revision, result.revision), True
+        self._may_have_deleted = True
+        self._revision = max(self._revision, result.revision)
         try:
             return sum(each.deleted or 0 for each in result.results)
         except ResultsLost:

@@ -62,3 +62,19 @@ async def test_an_outage_after_some_parts_is_not_reported_as_if_nothing_was_writ
         await store.delete_in_parts("half/")
     with pytest.raises(Unavailable):
         await store.delete_in_parts("half/")
+
+
+async def test_a_refusal_after_some_parts_is_not_reported_as_if_nothing_was_written(store: Store, monkeypatch) -> None:
+    await asyncio.gather(*(store.put(f"revoked/{number:03}", "") for number in range(129)))
+    transaction, refusal = store.transaction, Forbidden("no write", {"type": "errors/forbidden"})
+    refusal.retry_after_seconds = 3
+
+    async def refuse_last_part(*, then):
+        if len(then) == 1:
+            raise refusal
+        return await transaction(then=then)
+
+    monkeypatch.setattr(store, "transaction", refuse_last_part)
+    with pytest.raises(OutcomeUnknown, match="only some keys") as raised:
+        await store.delete_in_parts("revoked/")
+    assert (raised.value.code, raised.value.retry_after_seconds) == ("forbidden", 3)
