@@ -29,7 +29,7 @@ MERGED_STREAMS: Final = 8
 """A merge leaves this many streams with `previous`, and as many without, if the access rules allow it."""
 
 STREAM_LIMIT: Final = 256
-"""Limit of the streams that the access rules keep apart."""
+"""No watch starts while the access rules keep this many streams apart."""
 
 
 class Multiplexer:
@@ -59,23 +59,23 @@ class Multiplexer:
             TooManyWatches: the access rules keep too many streams apart.
             StoreError: the store has refused the watch, or has not answered in time.
         """
-        await self._wait_for_room()
-        if self._unmergeable >= STREAM_LIMIT:
-            raise TooManyWatches(
-                f"the watches need more than {STREAM_LIMIT} connections, because keys that you may not read lie "
-                "between their ranges; watch a common prefix, or use several Store objects"
-            )
+        await self._wait_for_room(STREAM_LIMIT)
         connection = await self._open(inbox, start)
         inbox.received = inbox.delivered = connection.first_line["revision"]
         self._add_stream(inbox.selection, connection).add(inbox)
         return connection
 
     async def resume(self, inbox: Inbox, *, log_id: str, access_filter: str | None) -> None:
-        """Give a stream to an inbox that has left its stream. This never gives up while the store is unavailable."""
+        """Give a stream to an inbox that has left its stream. This never gives up while the store is unavailable.
+
+        Raises:
+            TooManyWatches: the access rules have changed, and now keep too many streams apart.
+        """
         pauses, connection = backoff_seconds(), None
         while connection is None:
             try:
-                await self._wait_for_room()
+                # Watches that start together may exceed the limit by this much, and each must be able to resume.
+                await self._wait_for_room(STREAM_LIMIT + UNSHARED_STREAMS)
                 connection = await self._open(inbox, {"from": f"{log_id}:{inbox.received}"})
             except Unavailable as error:
                 logger.warning("resuming a watch: %s", error)
@@ -102,7 +102,7 @@ class Multiplexer:
             self._opening -= 1
             self._changed.set()
 
-    async def _wait_for_room(self) -> None:
+    async def _wait_for_room(self, unmergeable_limit: int) -> None:
         """Wait in line for room. A long line is no failure, as long as it moves."""
         began_at = asyncio.get_running_loop().time()
         async with self._turn:
@@ -113,6 +113,11 @@ class Multiplexer:
                         await self._changed.wait()
                 except TimeoutError:
                     raise Unavailable("the watch was not started: the other watches still wait for the store") from None
+        if self._unmergeable >= unmergeable_limit:
+            raise TooManyWatches(
+                f"the watches need more than {STREAM_LIMIT} connections, because keys that you may not read lie "
+                "between their ranges; watch a common prefix, or use several Store objects"
+            )
 
     def _add_stream(self, selection: Selection, connection: WatchConnection) -> Stream:
         stream = Stream(self._transport, selection, connection, self.budget, self._handle_change)

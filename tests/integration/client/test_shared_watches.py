@@ -140,3 +140,29 @@ async def test_a_change_of_the_rules_ends_only_the_watches_that_it_concerns(tmp_
             with pytest.raises(TooManyWatches, match="may not read"):  # noqa: PT012 -- any of them may be the first
                 for prefix in others:
                     await stack.enter_async_context(reader.watch(prefix))
+
+
+@pytest.mark.usefixtures("few_streams")
+async def test_connections_stay_bounded_when_the_keys_between_watches_become_unreadable(tmp_path, monkeypatch) -> None:
+    def mount(*prefixes: str) -> str:
+        rules = [{"prefix": prefix, "actions": ["read"]} for prefix in prefixes]
+        return mount_access_file(tmp_path, build_user("writer", "write"), build_user("reader") | {"rules": rules})
+
+    monkeypatch.setattr(multiplexer, "STREAM_LIMIT", 5)
+    keys = [f"a/{number:02}/" for number in range(30)]
+    with running("--access-file", mount("a/")) as replica:
+        async with (
+            Store(url_of(replica), bearer_token=token_of("writer")) as writer,
+            Store(url_of(replica), bearer_token=token_of("reader")) as reader,
+            contextlib.AsyncExitStack() as stack,
+        ):
+            streams = reader._multiplexer._streams
+            watches = [await stack.enter_async_context(reader.watch(key)) for key in keys]
+            await eventually(lambda: len(streams) <= 2)
+            mount(*keys)
+            await eventually(lambda: all(len(stream.inboxes) == 1 for stream in streams))
+            await asyncio.gather(*(writer.put(key, "") for key in keys))
+            outcomes = await asyncio.gather(*map(next_change, watches), return_exceptions=True)
+            assert 5 <= len(streams) <= 5 + 2 * multiplexer.UNSHARED_STREAMS
+            errors = [type(outcome) for outcome in outcomes if isinstance(outcome, Exception)]
+            assert errors == [TooManyWatches] * (len(keys) - len(streams))
