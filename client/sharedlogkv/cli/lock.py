@@ -14,11 +14,20 @@ from sharedlogkv.client import HeldLock, Store
 from sharedlogkv.client.keepalives import TRUSTED_FRACTION
 from sharedlogkv.client.model import build_member
 
-ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
+STOP_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT)
+"""These signals ask a command to end."""
+
+ENDING_SIGNALS: Final = (*STOP_SIGNALS, signal.SIGUSR1, signal.SIGUSR2)
 """A running command gets these signals. Without one, they release the lock and end `slkv`."""
 
 GRACE_FRACTION: Final = (1 - TRUSTED_FRACTION) / 2
 """Fraction of the TTL between SIGTERM and SIGKILL. It is half of the time until the lease can expire."""
+
+STOP_SECONDS: Final = 5.0
+"""The children of a stopped command get SIGTERM after this time, and SIGKILL after twice this time.
+
+The first wait is for children that have got the command's signal. A second signal could interrupt their clean-up.
+"""
 
 
 async def run_with_lock(store: Store, arguments: Namespace) -> None:
@@ -43,11 +52,11 @@ class _Holder:
         self._task = asyncio.current_task()
         self._command: ProcessGroup | None = None
         self._signal: int | None = None  # that has cancelled the task
-        self._has_forwarded = False
+        self._is_stopping = False
 
     def handle_signal(self, number: int) -> None:
         if self._command is not None:
-            self._has_forwarded = True
+            self._is_stopping |= number in STOP_SIGNALS
             self._command.send_signal(number)
         elif self._task is not None:
             self._signal = number
@@ -86,11 +95,12 @@ class _Holder:
             self._command = command
             try:
                 status = await command.wait()
+                if self._is_stopping:  # A shell ends at once, and its children would outlast the lock.
+                    await command.wait_for_all(STOP_SECONDS)
+                    await command.end(STOP_SECONDS)
             except asyncio.CancelledError:  # The lock is lost.
                 await command.end(lock.lease.ttl_seconds * GRACE_FRACTION)
                 raise
             finally:
                 self._command = None
-            if self._has_forwarded:  # A shell ends at once, and its children would outlast the lock.
-                command.send_signal(signal.SIGKILL)
             return status

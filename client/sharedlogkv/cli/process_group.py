@@ -12,8 +12,10 @@ from typing import Final, Self
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 
-_WATCHDOG: Final = "import os; os.read(0, 1); os.killpg(0, 9)"
-"""Kills its process group when its input ends. So the command does not outlive a `slkv` that is killed."""
+_WATCHDOG: Final = "import os, sys; os.read(0, 1); os.killpg(int(sys.argv[1]), 9)"
+"""Kills a process group when its input ends. So the command does not outlive a `slkv` that is killed."""
+
+_POLL_SECONDS: Final = 0.02
 
 
 @contextlib.contextmanager
@@ -40,6 +42,21 @@ def _block_signals(numbers: Iterable[int]) -> Iterator[None]:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
+@contextlib.contextmanager
+def _run_watchdog(*, group: int) -> Iterator["subprocess.Popen[bytes]"]:
+    """Run a watchdog for `group` in a new process group. With 0, it watches this new group."""
+    with _block_signals(signal.valid_signals()):  # The watchdog inherits this, and survives forwarded signals.
+        words = [sys.executable, "-IS", "-c", _WATCHDOG, str(group)]
+        watchdog = subprocess.Popen(
+            words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, process_group=0
+        )
+    with watchdog:
+        try:
+            yield watchdog
+        finally:
+            watchdog.kill()
+
+
 class ProcessGroup:
     """A command with its children. `with` starts it, and kills it at the end unless it has ended.
 
@@ -51,6 +68,7 @@ class ProcessGroup:
 
     _id: int
     _process: "subprocess.Popen[bytes]"
+    _watchdog: "subprocess.Popen[bytes]"
     _cleanup: contextlib.ExitStack
 
     def __init__(self, words: Sequence[str], variables: Mapping[str, str]) -> None:
@@ -61,12 +79,8 @@ class ProcessGroup:
     def __enter__(self) -> Self:
         with contextlib.ExitStack() as stack:
             signal.signal(signal.SIGCHLD, signal.SIG_DFL)  # If it is ignored, the exit status is lost.
-            with _block_signals(signal.valid_signals()):  # The watchdog inherits this, and survives forwarded signals.
-                words = [sys.executable, "-IS", "-c", _WATCHDOG]
-                watchdog = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, process_group=0)
-            stack.enter_context(watchdog)
-            stack.callback(watchdog.kill)
-            self._id = watchdog.pid
+            self._watchdog = stack.enter_context(_run_watchdog(group=0))
+            self._id = self._watchdog.pid
             stack.enter_context(handle_signals([signal.SIGCHLD], lambda _: self._check()))
             stack.enter_context(handle_signals([signal.SIGCONT], self.send_signal))
             stack.callback(_move_terminal, self._id, os.getpgrp())
@@ -91,12 +105,26 @@ class ProcessGroup:
         status: int = self._process.returncode
         return status if status >= 0 else 128 - status
 
+    async def wait_for_all(self, timeout_seconds: float) -> None:
+        """Return when the command and its children have ended, or the time has passed."""
+        if self._watchdog.pid == self._id:  # The group is never empty while the first watchdog is in it.
+            first, self._watchdog = self._watchdog, self._cleanup.enter_context(_run_watchdog(group=self._id))
+            first.kill()
+            first.wait()
+        with contextlib.suppress(TimeoutError, ProcessLookupError, PermissionError):
+            async with asyncio.timeout(timeout_seconds):
+                await self._ended.wait()
+                while True:  # Only a parent is told of the end of a process.
+                    with contextlib.suppress(ChildProcessError):  # As a container's process 1, we inherit orphans.
+                        os.waitpid(-self._id, os.WNOHANG)
+                    os.killpg(self._id, 0)
+                    await asyncio.sleep(_POLL_SECONDS)
+
     async def end(self, grace_seconds: float) -> None:
-        """Send SIGTERM. Send SIGKILL when the command has ended or the time has passed, also for its children."""
+        """Send SIGTERM to the group, and SIGKILL to the processes that remain after the time."""
         self.send_signal(signal.SIGTERM)
         try:
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._ended.wait(), grace_seconds)
+            await self.wait_for_all(grace_seconds)
         finally:
             self.send_signal(signal.SIGKILL)
 

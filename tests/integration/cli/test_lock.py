@@ -7,6 +7,7 @@ import pty
 import signal
 import subprocess
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -93,3 +94,39 @@ def test_the_command_can_read_the_terminal_and_the_shell_gets_it_back(settings) 
         keys.write(b"first\nsecond\n")
         command = ["setsid", "--ctty", "--wait", "sh", "-c", script]
         subprocess.run(command, env=build_environ(**settings), stdin=stdin, timeout=60, check=True)
+
+
+WORKER = """trap 'sleep 0.3; curl -so /dev/null -w "%{http_code}" $SLKV_URL/v1/kv/$SLKV_LOCK_KEY; exit' TERM INT
+    echo $SLKV_LOCK_KEY; while :; do sleep 0.05; done"""
+"""Takes a while to end, and then prints 200 if the lock is still held."""
+
+
+@pytest.mark.parametrize(("cause", "output"), [("stopped", "200"), ("lost", "404")])
+def test_a_child_may_finish_its_work_after_its_shell_has_ended(settings, cause: str, output: str) -> None:
+    with locking(settings, cause, "--", "sh", "-c", 'sh -c "$0"; :', WORKER) as holder:
+        key = holder.stdout.readline().strip()
+        if cause == "lost":
+            assert run(["del", key], settings) is ExitStatus.OK
+        else:
+            holder.terminate()
+        assert holder.communicate(timeout=30)[0] == output
+
+
+def test_children_end_with_a_slkv_that_is_killed_while_it_waits_for_them(settings) -> None:
+    script = "(trap '' TERM; echo $$; exec sleep 100) & wait"
+    with locking(settings, "impatient", "--", "sh", "-c", script) as holder:
+        shell = Path("/proc", holder.stdout.readline().strip())
+        holder.terminate()
+        wait_until(lambda: not shell.exists(), what="the shell's end", timeout_seconds=30)
+        holder.kill()
+        holder.communicate(timeout=30)  # `sleep` would keep the pipes open
+
+
+def test_a_user_signal_does_not_end_the_children_of_a_command_that_ends_normally(settings) -> None:
+    script = "trap 'exit 0' USR1; (trap '' USR1; exec sh -c 'echo $$; exec sleep 100') & wait"
+    with locking(settings, "user", "--", "sh", "-c", script) as holder:
+        child = int(holder.stdout.readline())
+        holder.send_signal(signal.SIGUSR1)
+        holder.wait(timeout=30)
+        assert "zombie" not in Path(f"/proc/{child}/status").read_text()
+        os.kill(child, signal.SIGKILL)
