@@ -95,7 +95,8 @@ class _Holder:
             self._command = command
             try:
                 status = await command.wait()
-                if self._is_stopping:  # A shell ends at once, and its children would outlast the lock.
+                # A shell ends at once, and its children would outlast the lock. A terminal's signals bypass `slkv`.
+                if self._is_stopping or status - 128 in signal.valid_signals():
                     await command.wait_for_all(STOP_SECONDS)
                     await command.end(STOP_SECONDS)
             except asyncio.CancelledError:  # The lock is lost.

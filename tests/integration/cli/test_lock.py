@@ -130,3 +130,16 @@ def test_a_user_signal_does_not_end_the_children_of_a_command_that_ends_normally
         holder.wait(timeout=30)
         assert "zombie" not in Path(f"/proc/{child}/status").read_text()
         os.kill(child, signal.SIGKILL)
+
+
+def test_children_end_under_the_lock_if_a_signal_reaches_the_group_directly(settings) -> None:
+    """A terminal sends Ctrl-C in this way. The shell starts a background job with SIGINT ignored."""
+    with locking(settings, "direct", "--", "sh", "-c", 'echo $$; sh -c "$0" & wait', WORKER) as holder:
+        group = os.getpgid(int(holder.stdout.readline()))
+        holder.stdout.readline()
+        os.killpg(group, signal.SIGINT)
+        try:
+            assert (holder.communicate(timeout=30)[0], holder.returncode) == ("200", 130)
+        except subprocess.TimeoutExpired:
+            os.killpg(group, signal.SIGKILL)
+            raise
