@@ -40,6 +40,7 @@ def is_upgrade(resource: Resource, wanted: Manifest, live: JsonObject) -> bool:
     """Return True if the pod template changes only because the operator or its default image is new."""
     return (
         has_current_generation(resource, live)
+        and constants.PAUSE_LABEL not in get_object(live, "metadata", "labels")  # the rollout of an accepted loss
         and has_other_template(wanted, live)
         and 0 < count_replicas(resource.spec, live) == read_replicas(live)
         and _read_urgent_settings(wanted) == _read_urgent_settings(live)

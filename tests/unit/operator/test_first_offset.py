@@ -227,3 +227,15 @@ async def test_a_recorded_first_offset_rolls_out_as_an_upgrade_in_its_turn():
 async def test_no_upgrade_starts_before_the_first_offset_is_known():
     world = await upgrade_without_first_offset(None)
     assert world.deployment["spec"]["template"]["spec"]["containers"][0]["image"] != "image:2"
+
+
+async def test_an_accepted_loss_is_no_upgrade_and_waits_for_no_other_store():
+    world = await lose_beginning(**MAY_LOSE)
+    await world.reconcile()
+    world.create(metadata={"name": "other", "uid": "other"})
+    await world.reconciler.reconcile("demo", "other")
+    world.restart_operator(replica_image="image:2")
+    await world.reconciler.reconcile("demo", "other")
+    world.annotate({ACCEPT: "id-1@40"})
+    await world.reconcile()
+    assert (read_variable(world), world.deployment["spec"].get("paused")) == ("40", None)
