@@ -9,7 +9,6 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
-from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
@@ -25,6 +24,8 @@ from sharedlogkv_operator.core.errors import (
 )
 from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
+from sharedlogkv_operator.core.manifests import build_log_url, parse_bootstrap_servers
+from sharedlogkv_operator.core.pods import read_template_variables
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Identity, Resource, TopicBinding
 from sharedlogkv_operator.core.topic_conflicts import find_sharer, parse_valid_resources
@@ -35,8 +36,6 @@ from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS, Result
 
 DELETION_DEADLINE: Final = timedelta(seconds=120)
 """After failing for this long, the operator keeps the topic. A finalizer must not block a namespace for ever."""
-
-_ABSENT: Final = "it does not exist"
 
 
 class Deletion:
@@ -52,7 +51,7 @@ class Deletion:
         prefixes: TopicPrefixes,
         now: Callable[[], datetime],
     ) -> None:
-        """Create the step. It remembers only when each deletion first failed; a restart extends the deadline."""
+        """Create the step. It remembers the progress of each deletion in memory, so a restart extends the deadline."""
         self._kube = kube
         self._kafka = kafka
         self._observer = observer
@@ -60,6 +59,7 @@ class Deletion:
         self._prefixes = prefixes
         self._now = now
         self._first_failures: dict[str, datetime] = {}  # by uid
+        self._deleting_brokers: dict[str, str] = {}  # by uid: the brokers that were asked to delete the topic
 
     async def update_finalizer(self, resource: Resource) -> Resource:
         """Set the finalizer if deleting the resource must delete the topic. Otherwise remove it.
@@ -98,23 +98,28 @@ class Deletion:
     async def _delete_topic(self, resource: Resource, binding: TopicBinding) -> Event:
         """Delete the topic if it belongs to this resource alone. Return the event that reports the result."""
         if not self._prefixes.allows_store(resource):
-            return Event(
-                True, EventReason.TOPIC_KEPT.value, f"topic {binding.name} stays: this namespace may not use it"
-            )
+            return _build_kept_event(binding, "this namespace may not use it")
+        brokers = resource.spec.kafka.bootstrap_servers
         async with self._kafka.borrow(resource) as admin:
-            reason = await self._check_binding(admin, resource, binding) or await self._check_owner(resource, binding)
-            if reason == _ABSENT:  # perhaps an earlier pass has deleted it
-                return Event(False, EventReason.TOPIC_DELETED.value, f"topic {binding.name} is already gone")
-            if reason is not None:
-                return Event(True, EventReason.TOPIC_KEPT.value, f"topic {binding.name} stays: {reason}")
+            if (reason := await self._check_other_users(resource, binding)) is not None:
+                return _build_kept_event(binding, reason)
+            observed = await admin.describe_topic(binding.name)
+            if observed is None:
+                return await self._report_absence(resource, binding)
+            if observed.id != binding.id:
+                reason = f"its id at {brokers} is {observed.id}, not {binding.id}, so it is another topic"
+                return _build_kept_event(binding, reason)
+            if (reason := await self._check_owner(resource, binding)) is not None:
+                return _build_kept_event(binding, reason)
+            self._deleting_brokers[resource.identity.uid] = brokers  # first, because the response may get lost
             await admin.delete_topic(binding.name)
         await self._delete_deployment(resource.identity)
         return Event(False, EventReason.TOPIC_DELETED.value, f"deleted topic {binding.name}, id {binding.id}")
 
     async def _delete_deployment(self, identity: Identity) -> None:
-        """Delete the Deployment before the garbage collector does.
+        """Delete the Deployment of a deleted topic.
 
-        Otherwise the next store of this name could adopt it, and would be bound to the deleted topic.
+        If it lost its owner reference, the next store of this name would adopt it, and be bound to this topic.
         """
         with suppress(KubeUnavailable, KubeRefused):
             deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
@@ -122,19 +127,26 @@ class Deletion:
                 uid = str(get_object(deployment, "metadata")["uid"])
                 await self._kube.delete_child("Deployment", identity.namespace, identity.name, uid=uid)
 
-    async def _check_binding(self, admin: KafkaAdmin, resource: Resource, binding: TopicBinding) -> str | None:
-        """Return a reason to keep the topic if it is shared, adopted, missing or replaced; otherwise None."""
+    async def _check_other_users(self, resource: Resource, binding: TopicBinding) -> str | None:
+        """Return a reason to keep the topic if it is shared or adopted; otherwise None."""
         others = parse_valid_resources(await self._kube.list_resources(require_all=True, fresh=True))
         if (sharer := find_sharer(resource, others)) is not None:
             return f"{constants.KIND} {sharer.identity.key} uses it too"
-        if not binding.is_created:
-            return "it was adopted, so other programs may use it"
-        observed = await admin.describe_topic(binding.name)
-        if observed is None:
-            return _ABSENT
-        if observed.id != binding.id:
-            return f"its id is {observed.id}, not {binding.id}, so it is another topic"
-        return None
+        return None if binding.is_created else "it was adopted, so other programs may use it"
+
+    async def _report_absence(self, resource: Resource, binding: TopicBinding) -> Event:
+        """Return the event for a topic that the spec's brokers lack. It is gone only if these brokers once had it."""
+        identity, brokers = resource.identity, resource.spec.kafka.bootstrap_servers
+        # A Deployment gets new brokers only after they have shown the topic.
+        deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name) or {}
+        is_applied = read_template_variables(deployment).get(constants.ENV_LOG) == build_log_url(brokers, binding.name)
+        if self._deleting_brokers.get(identity.uid) == brokers or (is_applied and is_owned(deployment, identity)):
+            return Event(False, EventReason.TOPIC_DELETED.value, f"topic {binding.name} is already gone")
+        text = (
+            f"topic {binding.name}, id {binding.id}, was not found at {brokers}. It stays if it is in another Kafka, "
+            f"such as {parse_bootstrap_servers(deployment) or 'an earlier value of kafka.bootstrapServers'}"
+        )
+        return Event(True, EventReason.TOPIC_KEPT.value, text)
 
     async def _check_owner(self, resource: Resource, binding: TopicBinding) -> str | None:
         """Return a reason to keep the topic; None if the log names this resource as its owner.
@@ -159,6 +171,7 @@ class Deletion:
             await self._reporter.post_for_operator(identity, event)
         await self._write_finalizer(identity, present=False)
         self._first_failures.pop(identity.uid, None)
+        self._deleting_brokers.pop(identity.uid, None)
         return Result(None, has_kept_topic=bool(kept))
 
     async def _write_finalizer(self, identity: Identity, *, present: bool) -> JsonObject | None:
@@ -168,3 +181,7 @@ class Deletion:
             return await self._kube.write_finalizers(identity, finalizers)
         except KubeRefused as error:
             raise FinalizerRefused(f"the finalizer {constants.TOPIC_FINALIZER} can't be changed: {error}") from error
+
+
+def _build_kept_event(binding: TopicBinding, reason: str) -> Event:
+    return Event(True, EventReason.TOPIC_KEPT.value, f"topic {binding.name} stays: {reason}")

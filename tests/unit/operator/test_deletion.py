@@ -99,6 +99,33 @@ async def test_deletion_of_a_resource_whose_topic_is_gone_already_just_ends() ->
     world.kube.delete("demo", "store")
     await world.reconcile()
     assert world.is_gone()
+    assert world.last_event["reason"] == "TopicDeleted"
+
+
+@pytest.mark.parametrize("has_deployment", [True, False])
+async def test_a_topic_that_other_brokers_lack_is_reported_as_kept(has_deployment: bool) -> None:
+    world = await settled(spec=DELETE)
+    world.kube.change_spec("demo", "store", kafka={"bootstrapServers": "wrong:9092"})
+    world.kafka.shows_topics = False
+    await world.reconcile()
+    if not has_deployment:
+        del world.kube.children["Deployment", "demo", "store"]
+    world.kube.delete("demo", "store")
+    assert (await world.reconcile()).has_kept_topic
+    assert "wrong:9092" in world.last_event["message"]
+
+
+async def test_a_topic_that_an_earlier_pass_has_deleted_is_not_reported_as_kept() -> None:
+    world = await settled(spec=DELETE)
+    world.report_owner()
+    world.kube.delete("demo", "store")
+    set_interference(world, failing("write_finalizers", KubeRefused("denied by the policy")))
+    await world.reconcile()
+    assert (world.kafka.topics, world.deployment) == ({}, None)
+    set_interference(world, lambda _: None)
+    await world.reconcile()
+    assert world.is_gone()
+    assert "TopicKept" not in world.event_reasons
 
 
 async def test_deletion_of_a_resource_that_never_had_a_topic_asks_no_kafka() -> None:
