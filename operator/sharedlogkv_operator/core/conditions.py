@@ -135,7 +135,7 @@ class Outcome:
         replicas: None if the replicas were not observed. Then `topic`, `problem` or `pause` has the cause.
         wants_leader: True if the spec has the write mode Leader.
         access: set if credentials or certificates of the spec are unusable.
-        pending_upgrade: set while the store waits for its turn in an operator upgrade.
+        pending_upgrade: set while the store waits for its turn in an operator upgrade, or a rollout waits for Kafka.
         pause: the cause of a dry run; None in a normal pass.
         plan: the pending changes; None unless a user has asked for them.
         events: events about the actions of the pass.

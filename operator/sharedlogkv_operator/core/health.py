@@ -28,6 +28,7 @@ from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS
 from sharedlogkv_operator.core.resource import AccessMode, PartialResource, Resource, WriteMode
 from sharedlogkv_operator.core.rollout import describe_troubles, find_rollout, has_old_pods
+from sharedlogkv_operator.core.topic_check import ROLLOUT_HELD
 
 TRUE: Final = ConditionStatus.TRUE
 FALSE: Final = ConditionStatus.FALSE
@@ -145,6 +146,13 @@ def _is_brief_api_failure(outcome: Outcome, ready: Condition, previous: _Previou
 
 
 def _ready(outcome: Outcome, topic: Finding, previous: _Previous) -> Condition:
+    ready = _judge_readiness(outcome, topic, previous)
+    if outcome.pending_upgrade is ROLLOUT_HELD and ready.reason != ROLLOUT_HELD.reason.value:
+        return replace(ready, message=f"{ready.message}. Also: {ROLLOUT_HELD.message}")
+    return ready
+
+
+def _judge_readiness(outcome: Outcome, topic: Finding, previous: _Previous) -> Condition:
     replicas = outcome.replicas
     if topic.reason is Reason.BEGINNING_LOST:
         problems = [finding.message for finding in (outcome.problem, outcome.access) if finding is not None]

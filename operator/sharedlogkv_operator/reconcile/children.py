@@ -1,7 +1,6 @@
 """The step of a pass that applies a store's children, except for its Secrets."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from contextlib import nullcontext
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
@@ -13,7 +12,7 @@ from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import build_adoption_patch, may_adopt
-from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Finding, Outcome
+from sharedlogkv_operator.core.conditions import Finding, Outcome
 from sharedlogkv_operator.core.diff import (
     AlteredWrites,
     Change,
@@ -38,17 +37,18 @@ from sharedlogkv_operator.core.manifests import (
     build_service,
     parse_bootstrap_servers,
 )
-from sharedlogkv_operator.core.pods import view_deployment
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Identity, Resource, Spec, WriteMode
 from sharedlogkv_operator.core.scaling import add_initial_replicas, autoscaler_owns_replicas, count_replicas
-from sharedlogkv_operator.core.upgrade import add_upgrade_labels, has_current_generation, has_other_template, is_upgrade
+from sharedlogkv_operator.core.topic_check import ROLLOUT_HELD, TopicCheck, judge_topic, must_hold_rollout
+from sharedlogkv_operator.core.upgrade import add_upgrade_labels, has_current_generation, is_upgrade
 from sharedlogkv_operator.core.write_mode import Workload, choose_write_mode, parse_template_mode
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.rollout_pause import RolloutPause
+from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
-UPGRADE_PENDING: Final = Finding(
+WAITING_FOR_TURN: Final = Finding(
     Reason.UPGRADE_PENDING, "the replicas serve, and wait for their turn in the operator's upgrade"
 )
 KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget")
@@ -95,11 +95,12 @@ class Children:
             not_banned = await _catch_failure(self._apply_alone(resource, build_eviction_ban(resource)))
             finding = outcome.problem or finding or not_paused or not_banned
         else:
-            is_topic_seen = outcome.topic is not None and outcome.topic.reason in TOPIC_USABLE
-            is_topic_seen = is_topic_seen and outcome.binding.first_offset is not None  # it may have lost records
-            apply = partial(self._apply, resource, topic_id=outcome.binding.id, keeps_brokers=not is_topic_seen)
+            check = judge_topic(outcome.topic, outcome.first_offset)
+            apply = partial(self._apply, resource, topic_id=outcome.binding.id, check=check)
             finding = outcome.problem or finding or await _catch_failure(apply())
-            if finding is None or finding is UPGRADE_PENDING:
+            if finding is ROLLOUT_HELD:  # No watch event announces that Kafka answers again.
+                return replace(outcome, pending_upgrade=finding, requeue_seconds=SOON_SECONDS)
+            if finding is None or finding is WAITING_FOR_TURN:
                 not_resumed = await _catch_failure(self._pause.resume(resource))
                 return replace(outcome, pending_upgrade=finding, problem=not_resumed)
         not_updated = await _catch_failure(self._update_network_policy(resource))
@@ -151,26 +152,26 @@ class Children:
 
         return await self._write_outdated(resource, await read(fresh=False), read, partial(is_outdated, identity))
 
-    async def _apply(self, resource: Resource, *, topic_id: str, keeps_brokers: bool) -> Finding | None:
-        """Write the outdated children. Return None, or the reason why some were left: a conflict or `UPGRADE_PENDING`.
-
-        With `keeps_brokers`, an existing Deployment keeps its brokers and its login. Callers set it if the brokers of
-        the spec did not show the topic, because a mistyped address or user must not roll out.
+    async def _apply(self, resource: Resource, *, topic_id: str, check: TopicCheck) -> Finding | None:
+        """Write the outdated children. Return None, or a conflict, `ROLLOUT_HELD` or `WAITING_FOR_TURN`.
 
         Raises:
             KubeUnavailable, KubeRefused: a request failed. Some children may have been written.
         """
-        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=keeps_brokers)
+        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=check is TopicCheck.TOPIC_UNSEEN)
         cached = await read(fresh=False)
-        (deployment,) = (child for child in cached if child.kind == "Deployment")
-        needs_turn = deployment.wanted and deployment.live and is_upgrade(resource, deployment.wanted, deployment.live)
-        # Without the topic, new replicas could not start.
-        must_wait = keeps_brokers and (needs_turn or _would_stop_replicas(resource, deployment))
-        asks = needs_turn and not must_wait
-        async with self._upgrades.request_turn(resource.identity) if asks else nullcontext(not must_wait) as may_roll:
+
+        async def write(*, may_roll: bool) -> Finding | None:
             needs_write = partial(_needs_write, resource, may_roll=may_roll)
-            conflict = await self._write_outdated(resource, cached, read, needs_write)
-        return conflict or (None if may_roll else UPGRADE_PENDING)
+            return await self._write_outdated(resource, cached, read, needs_write)
+
+        deployment = _find_deployment(cached)
+        if must_hold_rollout(resource, deployment, check):
+            return await write(may_roll=False) or ROLLOUT_HELD
+        if deployment.wanted and deployment.live and is_upgrade(resource, deployment.wanted, deployment.live):
+            async with self._upgrades.request_turn(resource.identity) as has_turn:
+                return await write(may_roll=has_turn) or (None if has_turn else WAITING_FOR_TURN)
+        return await write(may_roll=True)
 
     async def _write_outdated(
         self, resource: Resource, cached: Sequence[Child], read: ReadChildren, needs_write: Callable[[Child], bool]
@@ -194,7 +195,10 @@ class Children:
         return None
 
     async def _choose_spec(self, resource: Resource, deployment: JsonObject | None, *, keeps_brokers: bool) -> Spec:
-        """Return the spec with the write mode, replica count and brokers that the Deployment should have now."""
+        """Return the spec with the write mode, replica count and brokers that the Deployment should have now.
+
+        With `keeps_brokers`, an existing Deployment keeps its brokers and its login.
+        """
         write_mode = await self._choose_write_mode(resource, deployment)
         spec = structs.replace(resource.spec, write_mode=write_mode, replicas=count_replicas(resource.spec, deployment))
         if keeps_brokers and deployment is not None and (brokers := parse_bootstrap_servers(deployment)):
@@ -290,13 +294,8 @@ async def name_owner(kube: KubeClient, identity: Identity) -> str:
     return constants.name_owner(await kube.get_cluster_name(), identity.namespace, identity.name)
 
 
-def _would_stop_replicas(resource: Resource, deployment: Child) -> bool:
-    """Return True if the Deployment's manifest lets a rollout stop ready replicas before their successors are ready."""
-    wanted, live = deployment.wanted, deployment.live
-    if wanted is None or live is None or not resource.spec.rollout.stops_replicas_first or resource.spec.suspend:
-        return False
-    progress = view_deployment(live)
-    return progress.ready > 0 and (has_other_template(wanted, live) or progress.updated < progress.replicas)
+def _find_deployment(children: Sequence[Child]) -> Child:
+    return next(child for child in children if child.kind == "Deployment")
 
 
 def _needs_write(resource: Resource, child: Child, *, may_roll: bool) -> bool:

@@ -33,6 +33,7 @@ from sharedlogkv_operator.core.pods import view_deployment
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Consistency, Identity, Resource, ScalingMode
 from sharedlogkv_operator.core.scaling import read_replicas
+from sharedlogkv_operator.core.topic_check import ROLLOUT_HELD
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_failure
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS
@@ -140,6 +141,8 @@ class Migration:
                     return resource, outcome  # `prepare` has failed, so the spec lacks the old behaviour
                 if outcome.topic is None or outcome.topic.reason not in TOPIC_USABLE:
                     return resource, replace(outcome, problem=outcome.topic)  # new replicas could not start
+                if outcome.first_offset is None:  # the old replicas may have the only copy of some keys
+                    return resource, replace(outcome, problem=Finding(Reason.KAFKA_UNAVAILABLE, ROLLOUT_HELD.message))
                 await self._add_owner(identity, await self._list_old_replica_sets(identity))
                 await self._delete(identity, "Deployment", deployment, orphan=True)
                 waiting = Finding(Reason.ROLLING_OUT, "the Deployment of the release b693092 is being replaced")

@@ -239,3 +239,49 @@ async def test_an_accepted_loss_is_no_upgrade_and_waits_for_no_other_store():
     world.annotate({ACCEPT: "id-1@40"})
     await world.reconcile()
     assert (read_variable(world), world.deployment["spec"].get("paused")) == ("40", None)
+
+
+async def upgrade_with_unreadable_first_offset(*, is_recorded):
+    """Return a store under a new operator, before its first pass."""
+    world = await settled()
+    if not is_recorded:
+        del world.status["topic"]["firstOffset"]
+    world.kafka.first_offsets["id-1"] = None
+    world.restart_operator(replica_image="image:2")
+    return world
+
+
+@pytest.mark.parametrize("is_recorded", [False, True])
+@pytest.mark.parametrize("change", [{}, {"replicas": 5}, {"kafka": {"bootstrapServers": "new:9092"}}])
+async def test_no_rollout_replaces_ready_replicas_while_the_first_offset_is_unreadable(is_recorded, change):
+    world = await upgrade_with_unreadable_first_offset(is_recorded=is_recorded)
+    if change:
+        world.kube.change_spec("demo", "store", **change)
+    assert (await world.reconcile()).after_seconds
+    assert "image:2" not in str(world.deployment)
+    assert "until Kafka" in world.condition("Ready").message
+    world.kafka.first_offsets["id-1"] = 0
+    await world.reconcile()
+    assert "image:2" in str(world.deployment)
+
+
+async def test_a_store_without_a_first_offset_waits_for_kafka_and_is_mended_by_its_spec():
+    world = await upgrade_with_unreadable_first_offset(is_recorded=False)
+    world.kafka.first_offsets["id-1"] = 0
+    world.kube.change_spec("demo", "store", replicas=5)
+    set_interference(world, failing("borrow", KafkaUnavailable("down")))
+    await world.reconcile()
+    assert "image:2" not in str(world.deployment)
+    assert "until Kafka" in world.condition("Ready").message
+    set_interference(world, lambda _: None)
+    world.kube.change_spec("demo", "store", kafka={"bootstrapServers": "right:9092"})
+    await world.reconcile()
+    assert "right:9092" in str(world.deployment)
+
+
+async def test_a_store_without_ready_replicas_follows_its_spec_although_the_first_offset_is_unreadable():
+    world = await upgrade_with_unreadable_first_offset(is_recorded=False)
+    world.deployment["status"]["readyReplicas"] = 0
+    world.kube.change_spec("demo", "store", kafka={"bootstrapServers": "right:9092"})
+    await world.reconcile()
+    assert "right:9092" in str(world.deployment)

@@ -203,6 +203,14 @@ async def test_the_old_deployment_stays_while_kafka_is_unavailable():
     assert world.condition("Ready").reason == "KafkaUnavailable"
 
 
+async def test_the_old_deployment_stays_while_the_first_offset_is_unreadable():
+    world = await running_old_store()
+    world.kafka.first_offsets["id-1"] = None
+    await world.reconcile()
+    assert world.deployment["spec"]["selector"]["matchLabels"] == OLD_LABELS
+    assert "until Kafka" in world.condition("Ready").message
+
+
 def drop_annotations(world):
     world.body["metadata"]["annotations"].clear()
 
