@@ -106,19 +106,27 @@ class Children:
         not_updated = await _catch_failure(self._update_network_policy(resource))
         return replace(outcome, problem=finding or not_updated)
 
-    async def plan(self, resource: Resource, *, topic_id: str, keeps_brokers: bool) -> list[str]:
+    async def plan(self, resource: Resource, *, topic_id: str, check: TopicCheck) -> list[str]:
         """Return a line for each pending change, or for the conflict that forbids all changes. See `_apply`."""
         if orphans := await self._find_orphans(resource, fresh=False):
             return [f"adopt {kind} {resource.identity.name}" for kind in orphans]
-        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=keeps_brokers)
+        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=check is TopicCheck.TOPIC_UNSEEN)
+        cached, kinds, lines = await read(fresh=False), {*KINDS, "PodMonitor"}, []
+        if resource.binding and resource.binding.beginning_lost and await self._pause.has_replicas(resource):
+            kinds, lines = {"NetworkPolicy"}, ["hold back rollouts: the topic has lost its oldest records"]
+        elif must_hold_rollout(resource, _find_deployment(cached), check):
+            kinds, lines = kinds - {"Deployment"}, [ROLLOUT_HELD.message]
 
         def needs_write(child: Child) -> bool:
-            return is_outdated(resource.identity, child) and not self._altered.is_current(resource.identity, child)
+            is_due = child.kind in kinds and is_outdated(resource.identity, child)
+            return is_due and not self._altered.is_current(resource.identity, child)
 
-        if not any(map(needs_write, await read(fresh=False))):
-            return []
+        if not any(map(needs_write, cached)):
+            return lines
         changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
-        return [changes.message] if isinstance(changes, Finding) else [change.description for change in changes]
+        if isinstance(changes, Finding):
+            return [changes.message]
+        return lines + [change.description for change in changes]
 
     async def _adopt(self, resource: Resource) -> None:
         """Make the store the owner of its restored children. This changes no pod."""

@@ -3,12 +3,15 @@
 With the annotation `sharedlog.dev/plan`, the status also lists the pending changes.
 """
 
+from dataclasses import replace
+
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Finding, Outcome, Replicas
+from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Finding, Outcome
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Resource, WriteMode
 from sharedlogkv_operator.core.topic import CreateTopic, RefuseTopic, TopicDecision, UseTopic
+from sharedlogkv_operator.core.topic_check import TopicCheck, judge_topic
 from sharedlogkv_operator.reconcile.access import AccessStep
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
@@ -45,16 +48,20 @@ class DryRun:
             KafkaBusy: too many passes are using this Kafka cluster.
         """
         plan = list(_plan_finalizer(resource))
-        finding, topic_id, topic_plan = _plan_topic(resource, await self._topic.plan(resource))
+        decision, binding, first_offset = await self._topic.plan(resource)
+        finding, topic_id, topic_plan = _plan_topic(resource, decision)
         plan += topic_plan
         replicas, problem, access = None, None, None
         try:
             secrets_plan, access = await self._access.plan(resource)
             plan += secrets_plan
             if topic_id is not None:
-                keeps_brokers = finding.reason not in TOPIC_USABLE
-                replicas, children_plan = await self._plan_children(resource, topic_id, keeps_brokers=keeps_brokers)
-                plan += children_plan
+                if binding is not None and binding.id == topic_id:
+                    check = judge_topic(finding, first_offset)
+                else:  # The pass would bind another topic.
+                    binding, check = None, TopicCheck.PASSED
+                plan += await self._plan_children(replace(resource, binding=binding), topic_id, check)
+                replicas = await self._observer.observe(resource)
         except (KubeUnavailable, KubeRefused) as error:
             problem = Finding(Reason.KUBE_UNAVAILABLE, str(error))
         if plan and problem is None and finding.reason in TOPIC_USABLE:
@@ -71,14 +78,11 @@ class DryRun:
             plan=tuple(plan) if pause.reason is Reason.PLANNING else None,
         )
 
-    async def _plan_children(
-        self, resource: Resource, topic_id: str, *, keeps_brokers: bool
-    ) -> tuple[Replicas | None, list[str]]:
+    async def _plan_children(self, resource: Resource, topic_id: str, check: TopicCheck) -> list[str]:
         try:
-            lines = await self._children.plan(resource, topic_id=topic_id, keeps_brokers=keeps_brokers)
+            return await self._children.plan(resource, topic_id=topic_id, check=check)
         except KubeRefused as error:
-            lines = [str(error)]
-        return await self._observer.observe(resource), lines
+            return [str(error)]
 
 
 def _plan_finalizer(resource: Resource) -> tuple[str, ...]:

@@ -114,14 +114,22 @@ class TopicStep:
             events=(*events, *outcome.events),
         )
 
-    async def plan(self, resource: Resource) -> TopicDecision:
-        """Return the decision that `reconcile` would carry out, and change nothing."""
+    async def plan(self, resource: Resource) -> tuple[TopicDecision, TopicBinding | None, int | None]:
+        """Return the decision that `reconcile` would carry out, the checked binding, and the topic's first offset."""
+        first_offset = None
         try:
             resource = await self._recover_binding(resource)
             async with self._kafka.borrow(resource) as admin:
-                return await self._decide(admin, resource, await admin.describe_topic(resource.spec.topic.name))
+                observed = await admin.describe_topic(resource.spec.topic.name)
+                first_offset = await _read_first_offset(admin, resource, observed)
+                if resource.binding is not None and first_offset is not None:
+                    resource = replace(
+                        resource, binding=check_first_offset(resource, resource.binding, first_offset)[0]
+                    )
+                decision = await self._decide(admin, resource, observed)
         except _FAILURES as error:
-            return RefuseTopic(_name_failure(error), str(error))
+            decision = RefuseTopic(_name_failure(error), str(error))
+        return decision, resource.binding, first_offset
 
     async def _recover_binding(self, resource: Resource) -> Resource:
         """Return the resource with the binding of its Deployment, if the status has none."""

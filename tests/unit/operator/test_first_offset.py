@@ -285,3 +285,16 @@ async def test_a_store_without_ready_replicas_follows_its_spec_although_the_firs
     world.kube.change_spec("demo", "store", kafka={"bootstrapServers": "right:9092"})
     await world.reconcile()
     assert "right:9092" in str(world.deployment)
+
+
+@pytest.mark.parametrize("is_recorded", [False, True])
+@pytest.mark.parametrize("first_offset", [None, 0, 40])
+async def test_the_plan_lists_a_rollout_only_if_the_pass_starts_it(is_recorded, first_offset):
+    world = await upgrade_with_unreadable_first_offset(is_recorded=is_recorded)
+    world.kafka.first_offsets["id-1"] = first_offset
+    world.annotate({"sharedlog.dev/plan": "true"})
+    await world.reconcile()
+    (line,) = world.status["plan"]
+    world.annotate({"sharedlog.dev/plan": "false"})
+    await world.reconcile()
+    assert ("image:2" in line) == ("image:2" in str(world.deployment)) == (first_offset == 0)
