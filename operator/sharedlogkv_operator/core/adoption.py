@@ -34,15 +34,21 @@ def names_store(owner: JsonObject, identity: Identity) -> bool:
     return (owner.get("kind"), owner.get("name")) == (constants.KIND, identity.name)
 
 
+def is_leftover(live: JsonObject, identity: Identity) -> bool:
+    """Return True if a former store of this name owns the object, so that the garbage collector will delete it."""
+    owners = get_objects(live, "metadata", "ownerReferences")
+    return not is_owned(live, identity) and any(names_store(owner, identity) for owner in owners)
+
+
 def is_orphan(live: JsonObject, identity: Identity) -> bool:
     """Return True if the object was a child of a former store of this name, and nothing else controls or deletes it."""
     metadata = get_object(live, "metadata")
     owners = get_objects(metadata, "ownerReferences")
     managers = [entry.get("manager") for entry in get_objects(metadata, "managedFields")]
-    is_leftover = constants.FIELD_MANAGER in managers and any(names_store(owner, identity) for owner in owners)
+    is_restored = constants.FIELD_MANAGER not in managers
     return (
         not is_owned(live, identity)
-        and not is_leftover
+        and (is_restored or not is_leftover(live, identity))
         and build_labels(identity).items() <= get_object(metadata, "labels").items()
         and "deletionTimestamp" not in metadata
         and all(names_store(owner, identity) for owner in owners if owner.get("controller"))

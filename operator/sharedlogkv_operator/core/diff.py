@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.adoption import is_owned, names_store
+from sharedlogkv_operator.core.adoption import is_leftover, is_owned
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.manifests import Manifest, add_metadata, compute_digest
 from sharedlogkv_operator.core.resource import Identity
@@ -109,8 +109,8 @@ def find_foreign_child(identity: Identity, children: Sequence[Child]) -> Foreign
         if child.wanted is None or child.live is None or is_owned(child.live, identity):
             continue
         metadata = get_object(child.live, "metadata")
-        is_leftover = any(names_store(owner, identity) for owner in get_objects(metadata, "ownerReferences"))
-        return ForeignChild(child.kind, str(metadata["name"]), _describe_owner(metadata), is_leftover)
+        owner = _describe_owner(metadata)
+        return ForeignChild(child.kind, str(metadata["name"]), owner, is_leftover(child.live, identity))
     return None
 
 

@@ -151,10 +151,10 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     and is never deleted.
     """
     name, topic_id = resource.spec.topic.name, read_template_variables(deployment).get(constants.ENV_TOPIC_ID)
-    is_ownerless = not get_objects(deployment, "metadata", "ownerReferences")
     if topic_id is None or not names_topic(deployment, name):
         return None
-    if not is_ownerless and not is_owned_or_adoptable(deployment, resource):
+    has_owner = bool(get_objects(deployment, "metadata", "ownerReferences"))
+    if has_owner and not is_owned_or_adoptable(deployment, resource):
         return None
     first_offset = read_first_offset(get_object(deployment, "spec", "template"))
     is_paused = constants.PAUSE_LABEL in get_object(deployment, "metadata", "labels")
