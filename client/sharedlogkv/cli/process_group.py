@@ -111,13 +111,10 @@ class ProcessGroup:
             first, self._watchdog = self._watchdog, self._cleanup.enter_context(_run_watchdog(group=self._id))
             first.kill()
             first.wait()
-        with contextlib.suppress(TimeoutError, ProcessLookupError, PermissionError):
+        with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_seconds):
                 await self._ended.wait()
-                while True:  # Only a parent is told of the end of a process.
-                    with contextlib.suppress(ChildProcessError):  # As a container's process 1, we inherit orphans.
-                        os.waitpid(-self._id, os.WNOHANG)
-                    os.killpg(self._id, 0)
+                while self._has_processes():  # noqa: ASYNC110 -- only a parent is told of the end of a process
                     await asyncio.sleep(_POLL_SECONDS)
 
     async def end(self, grace_seconds: float) -> None:
@@ -127,6 +124,15 @@ class ProcessGroup:
             await self.wait_for_all(grace_seconds)
         finally:
             self.send_signal(signal.SIGKILL)
+
+    def _has_processes(self) -> bool:
+        with contextlib.suppress(ChildProcessError):  # As a container's process 1, `slkv` inherits the orphans.
+            os.waitpid(-self._id, os.WNOHANG)
+        try:
+            os.killpg(self._id, 0)
+        except (ProcessLookupError, PermissionError):
+            return False
+        return True
 
     def _start(self) -> "subprocess.Popen[bytes]":
         try:

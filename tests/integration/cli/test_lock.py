@@ -87,8 +87,10 @@ def test_the_command_and_its_children_end_with_the_lock(settings, cause: str) ->
     assert holder.returncode == {"key deleted": ExitStatus.LOCK_LOST, "slkv killed": -9, "slkv stopped": 143}[cause]
 
 
-def test_the_command_can_read_the_terminal_and_the_shell_gets_it_back(settings) -> None:
-    script = "slkv lock terminal --ttl 60 -- sh -c 'read a; test $a = first' && read b && test $b = second"
+@pytest.mark.parametrize(("ending", "status"), [("true", 0), ("kill $$", 143)])
+def test_the_command_can_read_the_terminal_and_the_shell_gets_it_back(settings, ending: str, status: int) -> None:
+    script = f"""slkv lock terminal --ttl 60 -- sh -c 'read a; test $a = first && {ending}'
+        test $? = {status} && read b && test $b = second"""
     keyboard, terminal = pty.openpty()
     with os.fdopen(keyboard, "wb", buffering=0) as keys, os.fdopen(terminal) as stdin:
         keys.write(b"first\nsecond\n")
