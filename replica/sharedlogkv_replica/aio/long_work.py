@@ -1,7 +1,7 @@
 """Long work shares the event loop with short work, and short work goes first.
 
 Short work is a commit, a heartbeat, or the read of one key. It runs at once. Long work is a page of a list, a large
-value, or a delivery to many watches. It waits in a `WorkQueue`:
+value, a delivery to many watches, or a TLS handshake. It waits in a `WorkQueue`:
 
     a slice of one queue -> some turns of the loop without long work -> a slice of the next queue -> ...
 

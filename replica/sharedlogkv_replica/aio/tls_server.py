@@ -21,11 +21,16 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from sharedlogkv.inputs.files import Content, load_key_pair
 from sharedlogkv.inputs.saved import parse_certificates
 from sharedlogkv_replica.aio.file_reloader import FileReloader
+from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.aio.tls_transport import TlsTransport, create_context
 
 logger = logging.getLogger(__name__)
 
 _LOG_INTERVAL_SECONDS: Final = 10.0
+_STEPS_PER_HANDSHAKE: Final = 2
+_BUSY_STEPS: Final = 128
+"""While this many steps of handshakes wait, each new connection first carries out the oldest ones. The event loop
+accepts one connection in each turn. So a crowd waits in the kernel's backlog, and does not exceed `max_handshakes`."""
 
 _CaKeys: TypeAlias = frozenset[bytes]
 """Public keys of CAs. A CA that is renewed with the same key stays the same CA."""
@@ -79,6 +84,7 @@ class TlsServer:
         self._next_log_at = dict.fromkeys(HandshakeFailure, 0.0)
         self._handshake_seconds, self._max_handshakes = handshake_seconds, max_handshakes
         self._handshakes: dict[TlsTransport, asyncio.TimerHandle] = {}  # oldest first
+        self._steps = WorkQueue()
         self._certified: dict[TlsTransport, _CaKeys] = {}  # connections with a client certificate, and its issuers
         files = [certificate_file, key_file, *([client_ca_file] if client_ca_file else [])]
         reloader.watch(f"{port_name}-tls", files, self._load)
@@ -109,10 +115,15 @@ class TlsServer:
 
     def wrap(self, protocol: asyncio.Protocol) -> asyncio.Protocol:
         """Return the protocol for a new TCP connection. `protocol` is connected after the handshake."""
+        if len(self._steps) >= _BUSY_STEPS:
+            for _ in range(_STEPS_PER_HANDSHAKE):
+                self._steps.run_until(deadline=0.0)
         if len(self._handshakes) >= self._max_handshakes:
             self._give_up(next(iter(self._handshakes)), HandshakeFailure.TOO_MANY_HANDSHAKES)
         admit = functools.partial(self._admit, issuers_by_fingerprint=self._issuers_by_fingerprint)
-        transport = TlsTransport(protocol, self._context, server_name=None, on_handshake=admit, on_lost=self._forget)
+        transport = TlsTransport(
+            protocol, self._context, server_name=None, on_handshake=admit, on_lost=self._forget, steps=self._steps
+        )
         self._handshakes[transport] = asyncio.get_running_loop().call_later(
             self._handshake_seconds, self._give_up, transport, HandshakeFailure.TIMEOUT
         )

@@ -16,6 +16,8 @@ import ssl
 from collections.abc import Callable, Iterable
 from typing import Any, Final, cast
 
+from sharedlogkv_replica.aio.long_work import WorkQueue
+
 _RECORD_BYTES: Final = 16 * 1024
 """Most plain text in one record (RFC 8446 section 5.1). OpenSSL gets all data in pieces of this size, because a
 `MemoryBIO` keeps its largest allocation until the connection ends."""
@@ -49,6 +51,7 @@ class TlsTransport(asyncio.Protocol):
         server_name: the name that a client verifies; None for a server.
         on_handshake: called after a successful handshake, before `protocol`. It may refuse with an `SSLError`.
         on_lost: called when the TCP connection has ended.
+        steps: the input of the handshake waits here, because its cryptography is long work. None means no wait.
 
     Attributes:
         error: the TLS error that ended the connection, if any.
@@ -65,10 +68,13 @@ class TlsTransport(asyncio.Protocol):
         server_name: str | None,
         on_handshake: Callable[["TlsTransport"], None],
         on_lost: Callable[["TlsTransport"], None],
+        steps: WorkQueue | None = None,
     ) -> None:
         self._protocol = protocol
         self._on_handshake = on_handshake
         self._on_lost = on_lost
+        self._steps = steps
+        self._step_input = b""
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._ssl = context.wrap_bio(self._incoming, self._outgoing, server_name is None, server_name)
         self._tcp: asyncio.Transport
@@ -93,6 +99,24 @@ class TlsTransport(asyncio.Protocol):
             self._flush()
 
     def data_received(self, data: bytes) -> None:
+        """Process the input, or keep it for a later step of the handshake.
+
+        More than a record is never kept, so that clients without credentials can't hold much memory.
+        """
+        if self._is_established or self._steps is None or self._input_ended or len(data) > _RECORD_BYTES:
+            self._receive(data)
+        else:
+            self._step_input = data
+            self._tcp.pause_reading()
+            self._steps.add(self._take_step)
+
+    def _take_step(self) -> None:
+        data, self._step_input = self._step_input, b""
+        if not self._is_closing:
+            self._tcp.resume_reading()
+            self._receive(data)
+
+    def _receive(self, data: bytes) -> None:
         """Continue the handshake, and pass all complete records to the protocol in one call."""
         was_established = self._is_established
         try:
@@ -120,6 +144,8 @@ class TlsTransport(asyncio.Protocol):
         self._is_closing = self._output_ended = True
         # This object and its protocol form a cycle. OpenSSL's memory must not wait for the garbage collector.
         del self._ssl, self._incoming, self._outgoing, self._info["ssl_object"]
+        if self._steps is not None:
+            self._steps.discard(self._take_step)
         self._on_lost(self)
         if self._is_established:
             self._protocol.connection_lost(self.error or exc)

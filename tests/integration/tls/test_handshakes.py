@@ -1,9 +1,13 @@
 """Handshakes, their limits, and the effect of new files. Most clients here are Python's blocking sockets."""
 
 import asyncio
+import functools
+import itertools
 import os
+import select
 import socket
 import ssl
+import time
 import weakref
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, suppress
@@ -149,6 +153,32 @@ async def test_silent_clients_make_room_for_others_and_end_with_the_listener(tmp
         assert await read_all(oldest) == b""
         await await_failures(port, {"too-many-handshakes": 1})
     assert await read_all(newer) == b""
+
+
+def create_hello(port: TlsPort) -> bytes:
+    outgoing = ssl.MemoryBIO()
+    with suppress(ssl.SSLWantReadError):
+        client_context(port.ca).wrap_bio(ssl.MemoryBIO(), outgoing, server_hostname="localhost").do_handshake()
+    return outgoing.read()
+
+
+def is_answered(client: socket.socket) -> bool:
+    return bool(select.select([client], [], [], 0)[0])
+
+
+async def test_handshakes_that_begin_together_are_spread_over_turns_of_the_loop(
+    port: TlsPort, clients: Clients, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    crowd, hello = [clients.open_tcp(port) for _ in range(20)], create_hello(port)
+    await clients.connect(port)  # so the crowd was accepted too
+    monkeypatch.setattr(time, "perf_counter", functools.partial(next, itertools.count(0.0)))  # each step fills a slice
+    for client in crowd:
+        client.sendall(hello)
+    answered = [0]
+    while answered[-1] < len(crowd):
+        await asyncio.sleep(0)
+        answered.append(sum(map(is_answered, crowd)))
+    assert max(later - earlier for earlier, later in itertools.pairwise(answered)) == 1
 
 
 @VERSIONS
