@@ -48,6 +48,10 @@ MIN_CONNECTIONS: Final = 256
 """Number of connections that a server keeps and accepts in any shortage of memory."""
 _UNCOUNTED_BYTES: Final = 4096
 """A connection that holds less has no transfer. Most requests arrive and leave without touching the budget."""
+_REQUEST_BYTES: Final = 300
+"""Approximate memory of a parsed request, beside its header and its body."""
+_PARTS_AT_ONCE: Final = 1000
+"""Number of chunks after which the rest of the input is long work."""
 _MAX_REFUSED: Final = 1000
 """Number of refused connections that get a response at the same time. Further ones are closed without a response."""
 _MAX_PIPELINED_PUTS: Final = 64
@@ -79,7 +83,15 @@ def may_begin(request: Request, in_progress: Mapping[bytes, Request]) -> bool:
 
 
 def _size_bytes(requests: Iterable[Request]) -> int:
-    return sum(request.head_bytes + len(request.body) for request in requests)
+    return sum(_REQUEST_BYTES + request.head_bytes + len(request.body) for request in requests)
+
+
+def _is_unanswered_write(request: Request) -> bool:
+    """Return whether `request` may have had an effect, and its response is not made yet."""
+    answer = request.answer
+    if isinstance(answer, Deferred):
+        return not answer.may_refuse
+    return isinstance(answer, PendingResponse) and not answer.abandonable
 
 
 class HttpConnection(asyncio.Protocol):
@@ -217,7 +229,8 @@ class HttpConnection(asyncio.Protocol):
     def _advance(self) -> None:
         """Parse input and begin requests, as far as possible now, and send the responses."""
         waiting, parser, output = self._waiting, self._parser, self._output
-        parsed_bytes = 0  # without bodies, which are quick to parse
+        parsed_bytes = 0  # without bodies, whose cost depends on the number of their parts
+        parsed_parts = 0
         while True:
             if waiting:
                 self._begin_requests()
@@ -225,12 +238,13 @@ class HttpConnection(asyncio.Protocol):
                 self._unparsed = b""
             if not self._unparsed or output.is_blocked or (waiting and self._is_full()):
                 break
-            if parsed_bytes >= CHUNK_BYTES and parser.phase != BODY:
+            if (parsed_bytes >= CHUNK_BYTES and parser.phase != BODY) or parsed_parts >= _PARTS_AT_ONCE:
                 self._resume_later()
                 break
             data, self._unparsed = self._unparsed[:CHUNK_BYTES], self._unparsed[CHUNK_BYTES:]
             may_learn = data[:5] in (b"GET /", b"PUT /") and parser.phase == IDLE and not waiting
             parser.feed(data)
+            parsed_parts += parser.fed_parts
             if may_learn and len(waiting) == 1:
                 self._header_cache.learn(data, waiting[0])
             if waiting:
@@ -580,10 +594,10 @@ class HttpConnection(asyncio.Protocol):
             self._shed_at = self._clock.now
             self._counters.overloads += 1
             self.finish()
-        elif self._clock.now - self._shed_at > self._server.limits.hold_timeout_seconds:
-            awaits_write = any(isinstance(request.answer, PendingResponse) for request in self._in_progress.values())
-            if not awaits_write:
-                self._cut()
+            return
+        is_slow = self._clock.now - self._shed_at > self._server.limits.hold_timeout_seconds
+        if is_slow and not any(_is_unanswered_write(request) for request in self._in_progress.values()):
+            self._cut()
 
     def sweep(self) -> None:
         """End the connection if its client exceeded a timeout; called every `Limits.sweep_seconds`."""

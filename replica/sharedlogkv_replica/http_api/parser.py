@@ -28,6 +28,8 @@ from sharedlogkv_replica.http_api.session import Session
 CHUNK_BYTES: Final = 16 * 1024
 """Limit of the bytes in one call of `feed`. The parser cannot stop within a call, so this bounds how many requests it
 reads ahead."""
+_SMALL_PART_BYTES: Final = 1024
+"""Smaller parts of a body are joined at once. An object for each tiny chunk would take many times the body's size."""
 
 _HOST: Final = re.compile(
     rb"""(?: \[ [0-9A-Fa-f]* : [0-9A-Fa-f:.]+ \]                            # IPv6 address
@@ -60,6 +62,7 @@ class RequestParser:
     Attributes:
         session: the session of all requests; None until the connection is made.
         body_bytes: size of the incomplete body.
+        fed_parts: number of parts of bodies in the last call of `feed`. Each chunk is a part.
         phase: `IDLE`, `HEAD`, `BODY` or `CLOSED`.
         phase_began_at: time when the phase began, by the coarse clock. The connection moves it after it has paused
             reading or sent a response.
@@ -82,7 +85,7 @@ class RequestParser:
         self._buffered_bytes = 0  # see `_limit_buffered`
         self._valid_host = b""  # the latest valid value, which most clients repeat
         self._body: list[bytes] = []
-        self.body_bytes = 0
+        self.body_bytes = self.fed_parts = 0
         self._body_limit_bytes = 0
         self._upgrade_with_body = False
 
@@ -93,6 +96,7 @@ class RequestParser:
 
     def feed(self, data: bytes) -> None:
         """Parse at most `CHUNK_BYTES` bytes, and pass on every request that is complete."""
+        self.fed_parts = 0
         upgrade_end = -1
         try:
             self._parser.feed_data(data)
@@ -212,7 +216,11 @@ class RequestParser:
     def on_body(self, data: bytes) -> None:
         """Append a part of the body."""
         self._buffered_bytes = -CHUNK_BYTES  # the current call of `feed` does not count
-        self._body.append(data)
+        self.fed_parts += 1
+        if self._body and len(self._body[-1]) < _SMALL_PART_BYTES:
+            self._body[-1] += data
+        else:
+            self._body.append(data)
         self.body_bytes += len(data)
         self._server.counters.held_body_bytes += len(data)
         if self.body_bytes > self._body_limit_bytes:

@@ -2,6 +2,7 @@
 
 import collections
 import dataclasses
+import tracemalloc
 
 import pytest
 
@@ -158,6 +159,30 @@ async def test_input_that_does_not_wait_for_room_is_bounded_too() -> None:
     clients = [port.send(LATER + NOW * 6000) for _ in range(200)]
     assert port.budget.transfer_bytes < 11 * MIB
     assert (clients[0].transport.closed, clients[-1].transport.closed) == (True, False)
+
+
+TINY_CHUNKS = b"PUT /now HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n" + b"2\r\nab\r\n" * 30_000
+
+
+@pytest.mark.parametrize("data", [TINY_CHUNKS, LATER + NOW * 400], ids=["tiny chunks", "tiny requests"])
+async def test_input_in_tiny_parts_is_counted_with_the_memory_that_it_takes(data: bytes) -> None:
+    port = Port()
+    client = port.send(b"")
+    tracemalloc.start()
+    try:
+        client.connection.data_received(data)
+        await eventually(lambda: not port.transfers.cpu_queue)
+        allocated_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert allocated_bytes < 2 * port.budget.transfer_bytes
+
+
+async def test_a_body_of_tiny_chunks_is_parsed_over_several_turns() -> None:
+    port = Port()
+    client = port.send(TINY_CHUNKS + b"0\r\n\r\n")
+    assert 0 < port.server.state.counters.held_body_bytes < 10_000
+    await eventually(lambda: client.status == b"200")
 
 
 async def test_results_of_the_leader_are_reserved_but_do_not_hold_back_pages() -> None:
