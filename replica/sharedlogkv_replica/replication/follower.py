@@ -33,7 +33,7 @@ import contextlib
 import logging
 import math
 import time
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Sequence
 from typing import Final, Literal
 
 from sharedlogkv_replica.core.checkpoint_epoch import CheckpointEpoch
@@ -131,7 +131,7 @@ class Follower:
         ownership: OwnershipTracker | None = None,
         is_read_only: bool = False,
         on_open: Callable[[LogDescription], None] = lambda _: None,
-        is_only_copy: Callable[[], bool] = lambda: False,
+        is_only_copy: Callable[[], Awaitable[bool]] | None = None,
         memory: MemoryGuard | None = None,
         now: Callable[[], Moment] = lambda: Moment(time.monotonic(), time.time_ns() // 1_000_000),
     ) -> None:
@@ -145,7 +145,7 @@ class Follower:
             ownership: keeps track of the log's owner. By default, this replica belongs to a store without a name.
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
-            is_only_copy: returns True if the log has lost records that the map has.
+            is_only_copy: asks whether the log has lost records that the map has.
             memory: watches the memory. By default, it uses the limit of this process.
             now: returns the time.
         """
@@ -156,6 +156,7 @@ class Follower:
         self._deleted_at_start = 0  # the same for offsets that were deleted before they were read
         self._has_had_map = False  # in the current run; unlike `has_map`, it stays True in `_catch_up`
         self._is_only_copy = is_only_copy
+        self._keeps_only_copy = False  # in the current run, even if it lacks deletions
         self._now = now
         self._memory = memory or MemoryGuard()
         self._on_open = on_open
@@ -333,7 +334,7 @@ class Follower:
         readiness = Readiness(False, reason, str(error))
         if readiness != self.readiness:  # otherwise another attempt has failed in the same way
             logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
-        self.has_map = self._has_had_map = False
+        self.has_map = self._has_had_map = self._keeps_only_copy = False
         self.readiness = readiness
         self.store.clear()
         self.recorder.map_lost()
@@ -397,6 +398,8 @@ class Follower:
                         if self._outages:
                             self._end_outage("read")
                         self._hold(batch)
+                        if self._may_need_replay:
+                            await self._replay_unless_only_copy()
                         self._show_held()
                         self._memory.check_growth(self.store.size_bytes)
                         if self._held.is_full(self._memory.limit_bytes):
@@ -467,6 +470,8 @@ class Follower:
                 if self._memory.live is not None:
                     batch = self._memory.live.compact(batch)
                 self._note_read(batch)
+                if self._may_need_replay:
+                    await self._replay_unless_only_copy()
                 self._apply_in_replay(batch, replay)
                 now = time.monotonic()
                 if now - logged_at >= PROGRESS_SECONDS:
@@ -498,24 +503,31 @@ class Follower:
             self._memory.check_replay()
 
     def _note_read(self, batch: Batch) -> None:
-        """Process a batch that the reader has delivered, before it is applied or held back.
-
-        Raises:
-            LogTruncated: the map may lack deletions.
-        """
+        """Process a batch that the reader has delivered, before it is applied or held back."""
         now = self._now()
         self.completeness.add(batch, now, is_damaged=self.has_skipped_records)
         if batch.records:
             self._record_read_at = now.monotonic
-        # If the log has lost its beginning, the map is the only copy. Then a missed deletion is the smaller harm.
+
+    @property
+    def _may_need_replay(self) -> bool:
+        """True if the map may have missed a deletion. No held record becomes visible until this is decided."""
+        return self.completeness.may_lack_deletions and not self._keeps_only_copy
+
+    async def _replay_unless_only_copy(self) -> None:
+        """Keep the map if the log has lost its beginning. Then a missed deletion is the smaller harm.
+
+        Raises:
+            LogTruncated: the log has its beginning, so it is read again.
+            LogRefused, LogUnavailable: the log did not answer. The map is kept until it does.
+        """
         has_passed_beginning = self._log.counters.deleted_unread_offsets > self._deleted_at_start
-        if self.completeness.may_lack_deletions and not (has_passed_beginning or self._is_only_copy()):
-            # The held records may end inside a transaction, and `ask_end` would show them while the reader closes.
-            self._held.clear()
+        if not (has_passed_beginning or (self._is_only_copy is not None and await self._is_only_copy())):
             raise LogTruncated(
                 "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
                 "missed a deletion; the replica reads the log again"
             )
+        self._keeps_only_copy = True
 
     def _check_owner(self) -> None:
         """Become Ready, unless the log has another owner. A replica that is Ready already stays Ready."""
@@ -547,7 +559,7 @@ class Follower:
         return True
 
     def _hold(self, batch: Batch) -> None:
-        """Hold back a batch from the reader until `_show_held`. Raises the errors of `_note_read`."""
+        """Hold back a batch from the reader until `_show_held`."""
         self._note_read(batch)
         if self.completeness.needs_end:
             self._end_wanted.set()
@@ -555,7 +567,7 @@ class Follower:
 
     def _show_held(self) -> None:
         """Apply all records that were held back, in one step, if they may become visible."""
-        if self._held and self.completeness.is_visible:
+        if self._held and self.completeness.is_visible and not self._may_need_replay:
             self._apply_new_records(self._held.take_all())
 
     def _drop_held(self) -> None:

@@ -39,7 +39,7 @@ class LogMonitor:
         self._on_settings = on_settings
         self.beginning = first_offset
         self._replay_beginning: Position | None = None  # the first offset that the current map could read
-        self._skipped_at_replay = 0  # the log's count of deleted offsets when the replay began
+        self._deleted_at_replay = 0  # the log's count of deleted offsets when the replay began
         self._other_partitions = 0  # that have records
         self._refusal = ""
         self._opened = asyncio.Event()
@@ -47,11 +47,12 @@ class LogMonitor:
     def log_opened(self) -> None:
         """Note that a replay begins, and examine the log at once."""
         self._replay_beginning = None
-        self._skipped_at_replay = self._log.counters.deleted_unread_offsets
+        self._deleted_at_replay = self._log.counters.deleted_unread_offsets
         self._opened.set()
 
-    def has_lost_read_records(self) -> bool:
-        """Return whether the log has lost records that the current map could read."""
+    async def has_lost_read_records(self) -> bool:
+        """Ask whether the log has lost records that the current map could read. Raises the errors of the log."""
+        await self._check_beginning()
         return self._replay_beginning is not None and self.beginning > self._replay_beginning
 
     def warnings(self) -> dict[str, str]:
@@ -76,7 +77,7 @@ class LogMonitor:
                 f"{loss}, and this replica lacks their keys; do not restart older replicas, export the store from "
                 "one of them, and keep the topic's cleanup.policy at compact"
             )
-        unread = self._log.counters.deleted_unread_offsets - self._skipped_at_replay
+        unread = self._log.counters.deleted_unread_offsets - self._deleted_at_replay
         exception = f", except for {unread} records that it had not read yet" if unread else ""
         return (
             f"{loss}; this replica still has their keys{exception}, but a new one will not; do not restart it, export "

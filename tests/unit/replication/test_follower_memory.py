@@ -28,11 +28,9 @@ class Pod:
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.limit_bytes, self.other_bytes, self.peak_bytes = 256 * MIB, 50 * MIB, 0
-        self.is_only_copy = False
         loop, memory = asyncio.get_running_loop(), MemoryGuard(lambda: self.limit_bytes, self._read_used_bytes)
         self.follower = Follower(
             FaultyLog(broker),
-            is_only_copy=lambda: self.is_only_copy,
             memory=memory,
             now=lambda: Moment(loop.time(), time.time_ns() // 1_000_000),
         )
@@ -133,24 +131,6 @@ def test_too_many_held_records_are_applied_to_the_same_map_while_it_is_not_serve
             await eventually(lambda: follower.readiness.ready and len(follower.store) == count)
             assert seen == {False}
             assert follower.recorder.history.oldest_revision == follower.revisions.revision
-
-    virtual_time.run(main())
-
-
-@pytest.mark.parametrize(("is_only_copy", "keys"), [(True, 11), (False, 2)])
-def test_the_only_copy_is_kept_after_an_outage_in_which_deletions_may_have_expired(is_only_copy, keys) -> None:
-    async def main() -> None:
-        broker = write(MemoryBroker(tombstone_seconds=60), 10, b"x")
-        async with running(broker) as pod:
-            await pod.reach(Reason.SERVING)
-            broker.delete_before(Position(9))
-            pod.is_only_copy, broker.fault = is_only_copy, Fault.UNREACHABLE
-            await asyncio.sleep(100)
-            broker.skip(1)
-            broker.append([Entry(b"new", b"1")])
-            broker.fault = None
-            await eventually(lambda: pod.follower.store.get(b"new") is not None, every_seconds=0.1)
-            assert len(pod.follower.store) == keys
 
     virtual_time.run(main())
 

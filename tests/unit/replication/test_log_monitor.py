@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.core.write_mode import WriteMode
 from sharedlogkv_replica.replication.log_monitor import CHECK_SECONDS, LogMonitor
 from tests.support.background import in_background
 from tests.support.eventually import eventually
-from tests.support.log.memory import FaultyLog, MemoryBroker
+from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 from tests.support.log.site import numbered
 from tests.support.replica.owned_store import new_store, owned_replica
 from tests.support.replica.transactions import put
@@ -36,6 +36,25 @@ async def test_a_running_replica_keeps_the_keys_of_a_lost_beginning_and_a_new_on
         assert "this replica lacks their keys" in message
         assert new.status()["warnings"] == [{"reason": "BeginningLost", "message": message}]
         assert new.readiness.ready
+
+
+@pytest.mark.parametrize("outage_seconds", [100, 101, 102])
+@pytest.mark.parametrize(("beginning", "starts"), [(9, 1), (0, 2)], ids=["only copy", "whole log"])
+async def test_after_an_outage_in_which_deletions_may_have_expired_only_the_only_copy_is_kept(
+    beginning: int, starts: int, outage_seconds: int
+) -> None:
+    broker = MemoryBroker(tombstone_seconds=60)
+    broker.append(numbered(10))
+    async with owned_replica(broker, "prod", write_mode=WriteMode.READ_ONLY) as replica:
+        await asyncio.sleep(1)
+        broker.fault = Fault.UNREACHABLE
+        await asyncio.sleep(outage_seconds)
+        broker.delete_before(Position(beginning))
+        broker.skip(1)
+        broker.append([Entry(b"new", b"1")])
+        broker.fault = None
+        await eventually(lambda: replica.store.get(b"new") is not None, every_seconds=0.1)
+        assert (len(replica.store), replica.follower.starts) == (11, starts)
 
 
 async def test_only_a_beginning_above_the_known_first_offset_is_a_loss() -> None:
