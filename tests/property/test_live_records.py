@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
 from sharedlogkv_replica.core.lease_records import Lease, encode_lease
-from sharedlogkv_replica.core.live_records import SURVEY_KEY_BYTES, LiveRecordScan
+from sharedlogkv_replica.core.live_records import SCAN_KEY_BYTES, LiveRecordScan
 from sharedlogkv_replica.core.records import Batch, Entry, LeaseId, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.store import Store
 
@@ -23,7 +23,7 @@ def batch_of(entries: list[Entry]) -> Batch:
 
 
 def scan_of(batch: Batch, end: Position, *, room_keys: int) -> LiveRecordScan:
-    scan = LiveRecordScan(end, room_bytes=room_keys * (SURVEY_KEY_BYTES + 20))
+    scan = LiveRecordScan(end, room_bytes=room_keys * (SCAN_KEY_BYTES + 20))
     while not scan.is_complete:
         scan.add(batch)
         list(scan.end_pass())

@@ -19,7 +19,7 @@ from sharedlogkv_replica.core.revisions import is_rev
 from sharedlogkv_replica.core.sharded_dict import SHARDS, shard_of
 from sharedlogkv_replica.core.store import LEASE_OVERHEAD_BYTES, entry_size
 
-SURVEY_KEY_BYTES: Final = 250
+SCAN_KEY_BYTES: Final = 250
 """Approximate memory that a scan takes for each key, beside the key."""
 
 _BLOCK_OFFSETS: Final = 1 << 16
@@ -75,7 +75,7 @@ class LiveRecordScan:
     """Call `add` with all batches up to `end`, and then run `end_pass`. Repeat both until `is_complete`.
 
     Args:
-        end: position up to which the log is scaned.
+        end: position up to which the log is scanned.
         room_bytes: memory for the keys of one pass.
 
     Attributes:
@@ -111,7 +111,7 @@ class LiveRecordScan:
             if not 0 <= at < len(shards):
                 continue
             previous = shards[at].pop(key, None)
-            shard_bytes[at] += (SURVEY_KEY_BYTES + len(key)) * ((value is not None) - (previous is not None))
+            shard_bytes[at] += (SCAN_KEY_BYTES + len(key)) * ((value is not None) - (previous is not None))
             if value is None:
                 continue
             if not is_user_key(key):

@@ -36,7 +36,6 @@ LogRecord: TypeAlias = tuple[Offset, bytes | None, bytes | None, bytes | None]
 millions of them."""
 
 START: Final = Position(0)
-"""The first byte of all reserved keys. Keys of users may begin with it too: see `core/keys.py`."""
 BARRIER_KEY: Final = b"\x00B"
 KEY_LIMIT_BYTES: Final = 4096
 NO_LEASE: Final = LeaseId("")
