@@ -49,10 +49,10 @@ from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, own_address
 from sharedlogkv_replica.peers.endpoint import PeerEndpoint
 from sharedlogkv_replica.peers.server import PeerServer
-from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.memory_keeper import MemoryKeeper
+from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.write_queue import QueueLimits
@@ -89,6 +89,8 @@ class App:
             client_id=config.kafka_client_id,
         )
         self._peer_endpoint = self._build_peer_endpoint(config)
+        meter = MemoryMeter(max_transfer_bytes=default_transfer_bytes(config.max_bytes))
+        budget = meter.budget
         self.replica = Replica(
             self._log,
             name=config.name,
@@ -102,7 +104,8 @@ class App:
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             max_bytes=config.max_bytes,
             history_bytes=config.history_bytes,
-            queue_limits=QueueLimits(size_bytes=waiting_write_bytes(read_memory_limit_bytes())),
+            queue_limits=QueueLimits(size_bytes=waiting_write_bytes(budget.limit_bytes)),
+            memory=meter,
         )
         self.peers = self._build_peer_server(config)
         internal_files = config.internal_tls_certificate_file, config.internal_tls_key_file
@@ -119,8 +122,7 @@ class App:
         self._admin_guard = Guard(OPEN_POLICY, clock=CoarseClock(), audit=audit)
         if config.access_file is not None:
             self._reloader.watch("access", [config.access_file], self._load_access)
-        budget = MemoryBudget(read_memory_limit_bytes(), max_transfer_bytes=default_transfer_bytes(config.max_bytes))
-        self._memory_keeper = MemoryKeeper(budget, self.replica.store, self.replica.history, self.replica.window)
+        self._memory_keeper = MemoryKeeper(meter, self.replica.store, self.replica.history, self.replica.window)
         self.replica.watches.limit_index(budget.limit_bytes // 16)  # it can fill up between two measurements
         self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
         metrics = Metrics(

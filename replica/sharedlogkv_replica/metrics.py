@@ -139,7 +139,7 @@ gauge http_held_body_bytes: Size of the request bodies in memory.
 counter http_overloads: Requests refused and connections ended for lack of memory, or after a long wait in a queue.
 gauge memory_used_bytes: Memory of the replica as its budget measures it.
 gauge memory_limit_bytes: Memory that the replica may use.
-gauge memory_shortage: How short of memory the replica is: 0 (not), 1 (mild), 2 (severe) or 3 (critical).
+gauge memory_shortage: How short of memory the replica is: 0 (not), 1 (mild), 2 (severe), 3 (critical) or 4 (exhausted).
 gauge memory_transfer_bytes: Memory of incomplete requests and unread responses.
 gauge memory_transfer_limit_bytes: Size of the transfers from which new ones wait or are refused.
 histogram event_loop_lag_seconds: Time by which the event loop was late for a timer, measured 20 times a second.

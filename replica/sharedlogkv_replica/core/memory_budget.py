@@ -8,7 +8,8 @@ is the last eighth of the limit. The less of it is free, the more has to give wa
 | `NONE` | all | transfers may use the memory outside of the reserve |
 | `MILD` | 3/4 or more | transfers get `MIN_TRANSFER_BYTES`; new connections are refused |
 | `SEVERE` | 1/2 or more | connections are closed; the history shrinks |
-| `CRITICAL` | less | the store and the idempotency keys stop growing |
+| `CRITICAL` | 1/4 or more | the store and the idempotency keys stop growing; a replay gives up |
+| `EXHAUSTED` | less | a large map that still grows is dropped |
 
 A *transfer* is input or output of a connection that stays in memory, such as an incomplete body or an unread response.
 Transfers can fill the reserve between two measurements. So they are also counted, byte by byte.
@@ -19,6 +20,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.store import NO_LIMIT
 
+MIN_RESERVE_BYTES: Final = 24 << 20
 MAX_RESERVE_BYTES: Final = 256 << 20
 MAX_TRANSFER_BYTES: Final = 256 << 20
 MIN_TRANSFER_BYTES: Final = 4 << 20
@@ -32,6 +34,7 @@ class Shortage(enum.IntEnum):
     MILD = 1
     SEVERE = 2
     CRITICAL = 3
+    EXHAUSTED = 4
 
 
 def default_transfer_bytes(max_bytes: int) -> int:
@@ -44,10 +47,11 @@ class MemoryBudget:
     """The memory of one replica.
 
     Args:
-        limit_bytes: memory that the process may use.
+        limit_bytes: the first value of the attribute.
         max_transfer_bytes: limit of `transfer_bytes`, however much memory is free.
 
     Attributes:
+        limit_bytes: memory that the process may use. A change applies from the next `update` on.
         used_bytes: memory of the process at the last measurement.
         shortage: the shortage at the last measurement.
         transfer_bytes: memory of the transfers. Connections add and subtract their own bytes.
@@ -55,13 +59,16 @@ class MemoryBudget:
     """
 
     def __init__(self, limit_bytes: int = NO_LIMIT, *, max_transfer_bytes: int = MAX_TRANSFER_BYTES) -> None:
-        self.limit_bytes: Final = limit_bytes
+        self.limit_bytes = limit_bytes
         self.used_bytes = self.transfer_bytes = 0
         self.shortage = Shortage.NONE
         self.transfer_limit_bytes = max_transfer_bytes
         self._max_transfer_bytes = max_transfer_bytes
-        self._reserve_bytes = min(limit_bytes // 8, MAX_RESERVE_BYTES)
         self._users: dict[int, int] = {}  # number of connections that hold a shared part, by its `id`
+
+    @property
+    def _reserve_bytes(self) -> int:
+        return max(MIN_RESERVE_BYTES, min(self.limit_bytes // 8, MAX_RESERVE_BYTES))
 
     @property
     def spare_bytes(self) -> int:
@@ -73,7 +80,7 @@ class MemoryBudget:
         self.used_bytes = used_bytes
         spare_bytes = self.spare_bytes
         used_quarters = -(4 * spare_bytes // self._reserve_bytes)  # of the reserve, rounded up
-        self.shortage = Shortage(max(0, min(used_quarters, Shortage.CRITICAL.value)))
+        self.shortage = Shortage(max(0, min(used_quarters, Shortage.EXHAUSTED.value)))
         affordable_bytes = max(MIN_TRANSFER_BYTES, self.transfer_bytes + spare_bytes)
         self.transfer_limit_bytes = min(self._max_transfer_bytes, affordable_bytes)
 

@@ -61,6 +61,7 @@ from sharedlogkv_replica.replication.held_batches import HeldBatches
 from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.load import LoadMeter
 from sharedlogkv_replica.replication.memory_guard import RELEASE_SECONDS, MapNearLimit, MemoryGuard, MemoryTooLow
+from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 from sharedlogkv_replica.replication.open_transaction import OpenTransaction
 from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, no_garbage_collection, release_map
 from sharedlogkv_replica.replication.waiters import Waiters
@@ -132,7 +133,7 @@ class Follower:
         is_read_only: bool = False,
         on_open: Callable[[LogDescription], None] = lambda _: None,
         is_only_copy: Callable[[], Awaitable[bool]] | None = None,
-        memory: MemoryGuard | None = None,
+        memory: MemoryMeter | None = None,
         now: Callable[[], Moment] = lambda: Moment(time.monotonic(), time.time_ns() // 1_000_000),
     ) -> None:
         """Create a follower of `log`.
@@ -146,7 +147,7 @@ class Follower:
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
             is_only_copy: asks whether the log has lost records that the map has.
-            memory: watches the memory. By default, it uses the limit of this process.
+            memory: measures the memory. By default, the follower has a meter of its own.
             now: returns the time.
         """
         self._log = log
@@ -158,7 +159,7 @@ class Follower:
         self._is_only_copy = is_only_copy
         self._keeps_only_copy = False  # in the current run, even if it lacks deletions
         self._now = now
-        self._memory = memory or MemoryGuard()
+        self._memory = MemoryGuard(memory or MemoryMeter())
         self._on_open = on_open
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None

@@ -13,9 +13,10 @@ from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
 from sharedlogkv_replica.core.live_records import LiveRecords, LiveRecordScan
+from sharedlogkv_replica.core.memory_budget import Shortage
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogUnavailable, NotReady
-from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes, read_used_memory_bytes
+from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 
 logger = logging.getLogger(__name__)
 
@@ -38,44 +39,29 @@ class MemoryTooLow(NotReady):
 
 
 class MemoryGuard:
-    """Watches the memory for one follower.
+    """Checks the map of one follower against the memory budget (`core/memory_budget.py`).
 
-    Args:
-        read_limit_bytes: returns the memory limit of the process, which may change while it runs.
-        read_used_bytes: returns the memory that the process uses.
+    A batch can take much of the reserve, so the guard does not wait for the next regular measurement.
 
     Attributes:
-        limit_bytes: the memory limit, as it was read last.
         live: the live records for the current replay; None if it keeps all records.
     """
 
-    def __init__(
-        self,
-        read_limit_bytes: Callable[[], int] = read_memory_limit_bytes,
-        read_used_bytes: Callable[[], int] = read_used_memory_bytes,
-    ) -> None:
-        self._read_limit_bytes = read_limit_bytes
-        self._read_used_bytes = read_used_bytes
-        self.limit_bytes = read_limit_bytes()
+    def __init__(self, meter: MemoryMeter) -> None:
+        self._meter = meter
         self.live: LiveRecords | None = None
         self._needs_scan = False
         self._size_bytes = 0  # of the map at the last `check_growth`
         self._retry_seconds = FIRST_RETRY_SECONDS
 
     @property
-    def _reserve_bytes(self) -> int:
-        """Memory that a replay leaves free, for the next batch and for the kernel."""
-        return min(max(self.limit_bytes // 16, 12 * _MIB), 128 * _MIB)
-
-    def _has_less_than(self, free_bytes: int) -> bool:
-        used_bytes = self._read_used_bytes()
-        if used_bytes + free_bytes > self.limit_bytes:
-            self.limit_bytes = self._read_limit_bytes()
-        return used_bytes + free_bytes > self.limit_bytes
+    def limit_bytes(self) -> int:
+        """The memory limit, as it was read last."""
+        return self._meter.budget.limit_bytes
 
     def check_replay(self) -> None:
         """Check the memory after a batch of a replay. Raises `MapNearLimit` or `MemoryTooLow`."""
-        if self._has_less_than(self._reserve_bytes):
+        if self._meter.measure() >= Shortage.CRITICAL:
             raise self._report_shortage() if self.live is None else self._report_too_low(self.live.size_bytes)
 
     def end_replay(self) -> None:
@@ -90,7 +76,7 @@ class MemoryGuard:
         """
         has_grown, self._size_bytes = size_bytes > self._size_bytes, size_bytes
         is_large = size_bytes > min(self.limit_bytes * 11 // 20, self.limit_bytes - _PROGRAM_BYTES)
-        if has_grown and is_large and self._has_less_than(self._reserve_bytes // 2):
+        if has_grown and is_large and self._meter.measure() is Shortage.EXHAUSTED:
             raise self._report_shortage()
 
     def has_room_for_history(self, history_bytes: int) -> bool:
@@ -125,7 +111,7 @@ class MemoryGuard:
         for _ in range(round(self._retry_seconds / RELEASE_SECONDS)):
             on_alive()
             await asyncio.sleep(RELEASE_SECONDS)
-            self.limit_bytes = self._read_limit_bytes()
+            self._meter.refresh_limit()
             if self.limit_bytes > limit_bytes:
                 return
         self._retry_seconds = min(2 * self._retry_seconds, LAST_RETRY_SECONDS)

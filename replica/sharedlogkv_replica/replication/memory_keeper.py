@@ -1,7 +1,8 @@
-"""Measures the memory of the replica for its budget, and limits what the map keeps. See `core/memory_budget.py`."""
+"""Follows the memory budget: gives freed memory back, and limits what the map keeps. See `core/memory_budget.py`."""
 
 import asyncio
 import ctypes
+import itertools
 import logging
 import time
 from collections.abc import Callable
@@ -9,13 +10,14 @@ from typing import Final
 
 from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.core.memory_budget import MemoryBudget, Shortage
+from sharedlogkv_replica.core.memory_budget import Shortage
 from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.replication.cgroup import SocketMemory, read_used_memory_bytes
+from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 
 logger = logging.getLogger(__name__)
 
 MEASURE_SECONDS: Final = 0.05
+_MEASUREMENTS_PER_LIMIT: Final = 20  # so a lowered limit is noticed within a second
 
 MIN_HISTORY_BYTES: Final = 8 << 20
 MIN_REQUESTS: Final = 100_000
@@ -33,41 +35,45 @@ class MemoryKeeper:
     """Keeps one replica within its budget.
 
     Args:
-        budget: gets the measurements.
+        meter: measures the memory, and has the budget.
         store: its size limit is lowered in a critical shortage.
         history: its size limit is lowered in a severe shortage.
         window: may take a quarter of the memory, and stops growing in a critical shortage.
     """
 
-    def __init__(self, budget: MemoryBudget, store: Store, history: History, window: IdempotencyWindow) -> None:
-        self._budget = budget
+    def __init__(self, meter: MemoryMeter, store: Store, history: History, window: IdempotencyWindow) -> None:
+        self._meter = meter
+        self._budget = meter.budget
         self._store = store
         self._history = history
         self._window = window
-        window.max_requests = min(window.max_requests, max(MIN_REQUESTS, budget.limit_bytes // 4 // REQUEST_BYTES))
+        affordable_requests = meter.budget.limit_bytes // 4 // REQUEST_BYTES
+        window.max_requests = min(window.max_requests, max(MIN_REQUESTS, affordable_requests))
         self._max_bytes, self._history_bytes = store.max_bytes, history.limit_bytes
         self._max_requests = window.max_requests
-        self._sockets = SocketMemory()
         self._least_uncounted_bytes = 0  # since the last trim; see `_give_back`
         self._next_trim_at = self._next_log_at = 0.0
 
     async def run(self, on_measured: Callable[[], None]) -> None:
         """Measure at regular intervals until cancelled, and call `on_measured` each time."""
-        while True:
-            self.apply(self._measure())
+        for count in itertools.count():
+            if count % _MEASUREMENTS_PER_LIMIT == 0:
+                self._meter.refresh_limit()
+            self._meter.measure()
+            self._give_back()
+            self.adjust_limits()
             on_measured()
             await asyncio.sleep(MEASURE_SECONDS)
 
-    def apply(self, used_bytes: int) -> None:
-        """Pass a measurement to the budget, and lower or restore the limits."""
+    def adjust_limits(self) -> None:
+        """Lower or restore the limits, as the budget's last measurement requires."""
         budget, store, history, window = self._budget, self._store, self._history, self._window
-        budget.update(used_bytes)
         if budget.shortage is Shortage.NONE:
             history.limit_bytes = self._history_bytes
         elif budget.shortage >= Shortage.SEVERE:
             affordable_bytes = max(MIN_HISTORY_BYTES, history.size_bytes + budget.spare_bytes)
             history.limit_bytes = min(history.limit_bytes, affordable_bytes)
-        if budget.shortage is Shortage.CRITICAL:
+        if budget.shortage >= Shortage.CRITICAL:
             store.max_bytes = min(store.max_bytes, max(1, store.size_bytes))
             window.max_requests = min(window.max_requests, max(MIN_REQUESTS, len(window)))
         else:
@@ -75,29 +81,20 @@ class MemoryKeeper:
         if budget.shortage is not Shortage.NONE or not budget.has_room():
             self._log_shortage()
 
-    def _measure(self) -> int:
-        used_bytes = read_used_memory_bytes()
-        if self._give_back(used_bytes):
-            used_bytes = read_used_memory_bytes()
-        return used_bytes + self._sockets.read_bytes()
-
-    def _give_back(self, used_bytes: int) -> bool:
-        """Give freed memory back to the kernel, in a shortage or if much of it may have gathered.
-
-        Return True if `malloc_trim` was called.
-        """
+    def _give_back(self) -> None:
+        """Give freed memory back to the kernel, in a shortage or if much may have gathered. Then measure again."""
         counted_bytes = self._store.size_bytes + self._history.size_bytes + self._budget.transfer_bytes
-        uncounted_bytes = used_bytes - counted_bytes
+        uncounted_bytes = self._budget.used_bytes - counted_bytes
         self._least_uncounted_bytes = min(self._least_uncounted_bytes, uncounted_bytes)
         has_gathered = uncounted_bytes > self._least_uncounted_bytes + _TRIM_STEP_BYTES
         began = time.monotonic()
         if _malloc_trim is None or began < self._next_trim_at or not (has_gathered or self._budget.shortage):
-            return False
+            return
         _malloc_trim(0)
         ended = time.monotonic()
         self._next_trim_at = ended + min(1.0, _TRIM_PAUSE_FACTOR * (ended - began))
-        self._least_uncounted_bytes = read_used_memory_bytes() - counted_bytes
-        return True
+        self._meter.measure()
+        self._least_uncounted_bytes = self._budget.used_bytes - counted_bytes
 
     def _log_shortage(self) -> None:
         budget, now = self._budget, time.monotonic()

@@ -39,6 +39,7 @@ from sharedlogkv_replica.replication.leader import ConnectLeader
 from sharedlogkv_replica.replication.leader_mode import LeaderMode, LeaderSettings, describe_leader
 from sharedlogkv_replica.replication.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.log_monitor import LogMonitor
+from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
 
@@ -111,6 +112,7 @@ class Replica:
         max_bytes: int = NO_LIMIT,
         history_bytes: int = DEFAULT_LIMIT_BYTES,
         queue_limits: QueueLimits | None = None,
+        memory: MemoryMeter | None = None,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the replica, which does nothing before `run`.
@@ -130,6 +132,7 @@ class Replica:
             max_bytes: size limit of the store; see `Store.max_bytes`.
             history_bytes: size limit of the history.
             queue_limits: limits of the writes that wait for a batch, and of those that wait for a leader.
+            memory: measures the memory; see `Follower`.
             clock: monotonic clock in seconds; see `Committer`.
         """
         assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
@@ -149,6 +152,7 @@ class Replica:
             is_read_only=write_mode is WriteMode.READ_ONLY,
             on_open=self._log_opened,
             is_only_copy=self.log_monitor.has_lost_read_records,
+            memory=memory,
             now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
         )
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)

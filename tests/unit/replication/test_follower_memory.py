@@ -13,7 +13,8 @@ from sharedlogkv_replica.core.readiness import Reason
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.held_batches import HELD_LIMIT_RECORDS
-from sharedlogkv_replica.replication.memory_guard import FIRST_RETRY_SECONDS, MemoryGuard
+from sharedlogkv_replica.replication.memory_guard import FIRST_RETRY_SECONDS
+from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
@@ -28,10 +29,11 @@ class Pod:
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.limit_bytes, self.other_bytes, self.peak_bytes = 256 * MIB, 50 * MIB, 0
-        loop, memory = asyncio.get_running_loop(), MemoryGuard(lambda: self.limit_bytes, self._read_used_bytes)
+        loop = asyncio.get_running_loop()
+        self.meter = MemoryMeter(lambda: self.limit_bytes, self._read_used_bytes)
         self.follower = Follower(
             FaultyLog(broker),
-            memory=memory,
+            memory=self.meter,
             now=lambda: Moment(loop.time(), time.time_ns() // 1_000_000),
         )
         self.follower.recorder.history.limit_bytes = 8 * MIB
@@ -83,6 +85,7 @@ def test_a_store_that_does_not_fit_names_a_limit_with_which_it_starts() -> None:
             pod.limit_bytes = int(re.findall(r"needs about (\d+) MiB", follower.readiness.message)[0]) * MIB
             await asyncio.sleep(5)
             assert (follower.readiness.ready, len(follower.store)) == (True, 11_000)
+            assert pod.meter.budget.limit_bytes == pod.limit_bytes
 
     virtual_time.run(main())
 

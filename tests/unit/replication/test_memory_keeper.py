@@ -4,10 +4,13 @@ import pytest
 
 from sharedlogkv_replica.core.history import History
 from sharedlogkv_replica.core.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, Shortage
+from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, Shortage
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.store import Store
 from sharedlogkv_replica.replication.memory_keeper import MIN_REQUESTS, MemoryKeeper
+from sharedlogkv_replica.replication.memory_meter import MemoryMeter
+from tests.support.background import in_background
+from tests.support.eventually import eventually
 
 MIB = 1 << 20
 
@@ -16,12 +19,18 @@ class Kept:
     """The parts of a replica with a limit of 256 MiB."""
 
     def __init__(self) -> None:
-        self.budget = MemoryBudget(256 * MIB, max_transfer_bytes=32 * MIB)
+        self.limit_bytes, self.used_bytes = 256 * MIB, 0
+        self.meter = MemoryMeter(lambda: self.limit_bytes, lambda: self.used_bytes, max_transfer_bytes=32 * MIB)
+        self.budget = self.meter.budget
         self.store, self.history, self.window = Store(), History(64 * MIB), IdempotencyWindow()
         self.store.max_bytes = 128 * MIB
         self.store.apply([(Offset(0), b"key", b"value", None)])
         self.history.size_bytes = 60 * MIB
-        self.keeper = MemoryKeeper(self.budget, self.store, self.history, self.window)
+        self.keeper = MemoryKeeper(self.meter, self.store, self.history, self.window)
+
+    def use(self, used_bytes: int) -> None:
+        self.budget.update(used_bytes)
+        self.keeper.adjust_limits()
 
     def limits(self) -> tuple[int, int, int]:
         return self.history.limit_bytes, self.store.max_bytes, self.window.max_requests
@@ -36,33 +45,46 @@ class Kept:
         (225, Shortage.MILD, MIN_TRANSFER_BYTES),
         (233, Shortage.SEVERE, MIN_TRANSFER_BYTES),
         (241, Shortage.CRITICAL, MIN_TRANSFER_BYTES),
-        (300, Shortage.CRITICAL, MIN_TRANSFER_BYTES),
+        (249, Shortage.EXHAUSTED, MIN_TRANSFER_BYTES),
+        (300, Shortage.EXHAUSTED, MIN_TRANSFER_BYTES),
     ],
 )
 def test_transfers_never_get_the_reserve_but_always_a_minimum(used_mib, shortage, transfer_limit_bytes) -> None:
     kept = Kept()
-    kept.keeper.apply(used_mib * MIB)
+    kept.use(used_mib * MIB)
     assert (kept.budget.shortage, kept.budget.transfer_limit_bytes) == (shortage, transfer_limit_bytes)
 
 
 def test_the_history_gives_way_before_the_store_and_all_limits_return(caplog: pytest.LogCaptureFixture) -> None:
     kept = Kept()
     configured = (64 * MIB, 128 * MIB, 64 * MIB // REQUEST_BYTES)
-    kept.keeper.apply(230 * MIB)
+    kept.use(230 * MIB)
     assert kept.limits() == configured
-    kept.keeper.apply(234 * MIB)
+    kept.use(234 * MIB)
     assert kept.limits() == (50 * MIB, *configured[1:])
-    kept.keeper.apply(244 * MIB)
+    kept.use(244 * MIB)
     assert kept.limits() == (40 * MIB, kept.store.size_bytes, MIN_REQUESTS)
-    kept.keeper.apply(200 * MIB)
+    kept.use(200 * MIB)
     assert kept.limits() == configured
     assert [record.shortage for record in caplog.records] == ["mild"]
 
 
 def test_overwrites_in_a_critical_shortage_do_not_raise_the_size_limit() -> None:
     kept = Kept()
-    kept.keeper.apply(244 * MIB)
+    kept.use(244 * MIB)
     max_bytes = kept.store.max_bytes
     kept.store.apply([(Offset(1), b"key", b"a longer value", None)])
-    kept.keeper.apply(244 * MIB)
+    kept.use(244 * MIB)
     assert kept.store.max_bytes == max_bytes
+
+
+@pytest.mark.asyncio
+async def test_the_limits_follow_a_memory_limit_that_is_lowered_and_raised_in_place() -> None:
+    kept = Kept()
+    kept.used_bytes = 190 * MIB
+    async with in_background(lambda: kept.keeper.run(lambda: None)):
+        await eventually(lambda: kept.budget.used_bytes > 0)
+        kept.limit_bytes = 192 * MIB
+        await eventually(lambda: kept.store.max_bytes == kept.store.size_bytes)
+        kept.limit_bytes = 512 * MIB
+        await eventually(lambda: kept.store.max_bytes == 128 * MIB)
