@@ -43,9 +43,11 @@ COMPILED = (
     "core/lease_timers",
     "core/leases",
     "core/memory_budget",
+    "core/range_tree",
     "core/records",
     "core/revisions",
     "core/sharded_dict",
+    "core/sorted_batch",
     "core/store",
     "core/token_bucket",
     #

@@ -13,15 +13,15 @@ event when the history drops some. If the feed overflows, each watch notes where
 (`Watch.quiet_through`), and needs the history only from there on.
 """
 
-from bisect import bisect_left
 from collections.abc import Callable, Iterable
-from random import random
 from typing import Final, NamedTuple, TypeAlias, final
 
 from sharedlogkv_replica.core.authorization import KeyRange
-from sharedlogkv_replica.core.history import History, index_after, is_undo_only, revision_of_event
+from sharedlogkv_replica.core.history import History, index_after, revision_of_event
 from sharedlogkv_replica.core.history_index import HistoryIndex
+from sharedlogkv_replica.core.range_tree import RangeTree
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.sorted_batch import Run, SortedBatch
 from sharedlogkv_replica.core.store import Event
 from sharedlogkv_replica.errors import Overloaded
 
@@ -37,7 +37,6 @@ READ_BYTES: Final = 64 << 10
 SEARCH_BLOCKS: Final = 256  # blocks of the history that one read may search
 SEARCH_NEW_BLOCKS: Final = 4  # blocks that one read may sort
 
-_GROUP_KEYS: Final = 32  # see `_SortedBatch.find_earliest`
 _EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
 MAX_INDEX_ENTRIES: Final = 50_000
@@ -45,7 +44,6 @@ MAX_INDEX_ENTRIES: Final = 50_000
 INDEX_ENTRY_BYTES: Final = 320
 
 Ranges: TypeAlias = tuple[KeyRange, ...]
-_Run: TypeAlias = tuple[int, int]  # a slice of `_SortedBatch.keys`
 
 
 class Changes(NamedTuple):
@@ -103,7 +101,7 @@ class Feed:
         self.watches: Final[dict[Watch, None]] = {}
         self.oldest_revision = revision
 
-    def add(self, batch: "_SortedBatch", runs: list[_Run], max_events: int) -> None:
+    def add(self, batch: SortedBatch, runs: list[Run], max_events: int) -> None:
         """Append the events in `runs`. If they exceed `max_events`, they are only in the history."""
         count = 0
         for first, end in runs:
@@ -120,7 +118,7 @@ class Feed:
         if is_full:
             self.forget_through(revision_of_event(self.events[-FEED_EVENTS]))
 
-    def _note_quiet(self, batch: "_SortedBatch", runs: list[_Run]) -> None:
+    def _note_quiet(self, batch: SortedBatch, runs: list[Run]) -> None:
         """Tell each watch that reads the feed where its unread events begin: in the feed, or else in the new runs."""
         events = self.events
         quiet_through: dict[Revision, Revision] = {}  # by the revision of a watch; many watches have the same
@@ -142,123 +140,6 @@ class Feed:
 
 
 @final
-class _SortedBatch:
-    """New events, sorted by key. So the events of a range are a *run*, which two bisections find.
-
-    Attributes:
-        keys: the keys in byte order, without those of undo-only events.
-        last_revision: revision of the last event.
-    """
-
-    def __init__(self, events: list[Event]) -> None:
-        keys = [event[0] for event in events]
-        self._events = events
-        self._places = sorted([at for at, event in enumerate(events) if not is_undo_only(event)], key=keys.__getitem__)
-        self.keys: Final = [keys[at] for at in self._places]
-        self.last_revision: Final = revision_of_event(events[-1])
-        self._group_minimums: list[int] = []
-
-    def find_earliest(self, runs: list[_Run]) -> Event:
-        """Return the first event of these runs in log order. A long run is searched in groups of keys."""
-        places, size = self._places, _GROUP_KEYS
-        if not self._group_minimums:
-            self._group_minimums = [min(places[at : at + size]) for at in range(0, len(places), size)]
-        earliest = len(self._events)
-        for first, end in runs:
-            low, high = first // size + 1, end // size  # the groups within the run
-            if low < high:
-                candidates = places[first : low * size] + self._group_minimums[low:high] + places[high * size : end]
-            else:
-                candidates = places[first:end]
-            candidates.append(earliest)
-            earliest = min(candidates)
-        return self._events[earliest]
-
-    def select(self, runs: list[_Run]) -> list[Event]:
-        """Return the events of these runs, in log order."""
-        places: list[int] = []
-        for first, end in runs:
-            places.extend(self._places[first:end])
-        places.sort()
-        return [self._events[at] for at in places]
-
-
-@final
-class _Node:
-    """One range of a feed in an interval tree (Cormen et al., Introduction to Algorithms, "Interval trees").
-
-    The tree is a treap: a search tree by `order`, and a heap by a random `priority`, which keeps it balanced.
-
-    Attributes:
-        max_end: the highest end of a range in this subtree; None if a range has no end.
-    """
-
-    def __init__(self, start: bytes, end: bytes | None, feed: Feed) -> None:
-        self.start: Final = start
-        self.end: Final = end
-        self.feed: Final = feed
-        self.order: Final = (start, id(feed))
-        self.priority: Final = random()
-        self.left: _Node | None = None
-        self.right: _Node | None = None
-        self.max_end: bytes | None = end
-
-    def link(self, left: "_Node | None", right: "_Node | None") -> "_Node":
-        """Set the children, and return this node."""
-        self.left, self.right, self.max_end = left, right, self.end
-        for child in (left, right):
-            if child is not None and self.max_end is not None:
-                self.max_end = None if child.max_end is None else max(self.max_end, child.max_end)
-        return self
-
-
-def _insert(tree: _Node | None, node: _Node) -> _Node:
-    """Return the tree with a new node."""
-    if tree is None:
-        return node
-    if node.order < tree.order:
-        child = _insert(tree.left, node)
-        if child.priority > tree.priority:
-            return child.link(child.left, tree.link(child.right, tree.right))
-        return tree.link(child, tree.right)
-    child = _insert(tree.right, node)
-    if child.priority > tree.priority:
-        return child.link(tree.link(tree.left, child.left), child.right)
-    return tree.link(tree.left, child)
-
-
-def _remove(tree: _Node | None, order: tuple[bytes, int]) -> _Node | None:
-    """Return the tree without the node that has this order."""
-    assert tree is not None
-    if order == tree.order:
-        return _join(tree.left, tree.right)
-    if order < tree.order:
-        return tree.link(_remove(tree.left, order), tree.right)
-    return tree.link(tree.left, _remove(tree.right, order))
-
-
-def _join(left: _Node | None, right: _Node | None) -> _Node | None:
-    """Return one tree with the nodes of both. All nodes of `left` come before those of `right`."""
-    if left is None or right is None:
-        return right if left is None else left
-    if left.priority > right.priority:
-        return left.link(left.left, _join(left.right, right))
-    return right.link(_join(left, right.left), right.right)
-
-
-def _find_runs(node: _Node | None, keys: list[bytes], first: int, found: dict[Feed, list[_Run]]) -> None:
-    """Add to `found` the run of each range that has any of `keys`. The keys before `first` are below all ranges."""
-    while node is not None and first < len(keys) and (node.max_end is None or keys[first] < node.max_end):
-        if node.left is not None:
-            _find_runs(node.left, keys, first, found)
-        first = bisect_left(keys, node.start, first)
-        end = len(keys) if node.end is None else bisect_left(keys, node.end, first)
-        if first < end:
-            found.setdefault(node.feed, []).append((first, end))
-        node = node.right
-
-
-@final
 class Feeds:
     """The feeds of one history, and an index that finds the feeds of a key. It has one entry for each range.
 
@@ -270,8 +151,7 @@ class Feeds:
         self._history = history
         self.max_index_entries = max_index_entries
         self._feeds: dict[Ranges, Feed] = {}
-        self._index: _Node | None = None
-        self._index_entries = 0
+        self._index: RangeTree[Feed] = RangeTree()
         self._history_index = HistoryIndex(history)
         self._last_read: tuple[tuple[object, ...], list[Changes], Revision] | None = None  # arguments and result
 
@@ -284,12 +164,11 @@ class Feeds:
         feed = self._feeds.get(ranges)
         if feed is not None:
             return feed
-        if len(ranges) > 1 and self._index_entries + len(ranges) > self.max_index_entries:
+        if len(ranges) > 1 and len(self._index) + len(ranges) > self.max_index_entries:
             raise Overloaded("too many ranges are watched at this replica; retry on another one")
         feed = self._feeds[ranges] = Feed(ranges, self._history.revision)
-        for start, end in ranges:
-            self._index = _insert(self._index, _Node(start, end, feed))
-        self._index_entries += len(ranges)
+        for key_range in ranges:
+            self._index.add(key_range, feed)
         return feed
 
     def close(self, feed: Feed) -> None:
@@ -297,18 +176,16 @@ class Feeds:
         del self._feeds[feed.ranges]
         self._last_read = None
         feed.events.clear()  # a cache of encoded lines may still refer to the feed
-        for start, _ in feed.ranges:
-            self._index = _remove(self._index, (start, id(feed)))
-        self._index_entries -= len(feed.ranges)
+        for key_range in feed.ranges:
+            self._index.remove(key_range, feed)
 
     def add(self, events: list[Event]) -> set[Feed]:
         """Add new events of the history to their feeds. Return the feeds that got any."""
         self._last_read = None
-        if self._index is None or not events:
+        if not self._feeds or not events:
             return set()
-        batch = _SortedBatch(events)
-        found: dict[Feed, list[_Run]] = {}
-        _find_runs(self._index, batch.keys, 0, found)
+        batch = SortedBatch(events)
+        found = self._index.find_runs(batch.keys)
         max_events = min(2 * FEED_EVENTS, COPIED_EVENTS // max(len(found), 1))
         for feed, runs in found.items():
             feed.add(batch, runs, max_events)
