@@ -55,7 +55,6 @@ class Store:
         "data_bytes",
         "foreign",
         "garbage",
-        "get",
         "leases",
         "left_out",
         "max_bytes",
@@ -74,7 +73,6 @@ class Store:
         self.records_without_rev = 0
         self.foreign = ForeignRecords()
         self.leases = Leases(self.garbage)
-        self.get = self._map.get  # the hot path: a look-up without an extra Python call
 
     def __len__(self) -> int:
         return len(self._map)
@@ -83,6 +81,10 @@ class Store:
     def size_bytes(self) -> int:
         """Size of the store, as `max_bytes` counts it: the sum of `entry_size` over all keys, and the leases."""
         return self.data_bytes + KEY_OVERHEAD_BYTES * len(self._map) + LEASE_OVERHEAD_BYTES * len(self.leases.granted)
+
+    def get(self, key: bytes) -> Versioned | None:
+        """Return header and value of a key; None if it does not exist."""
+        return self._map.get(key)
 
     def get_visible(self, key: bytes) -> Versioned | None:
         """Return header and value of a key as clients see them: a foreign record has `FOREIGN_REV`."""

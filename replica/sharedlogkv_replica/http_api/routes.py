@@ -88,7 +88,7 @@ class DataHandler:
         self.guard = guard
         self._replica = replica
         self._follower = replica.follower  # a property would cost the fast path a tenth of its time
-        self._get = replica.store.get
+        self._store = replica.store
         self._foreign = replica.store.foreign.pending
         self._load_shedder = replica.load_shedder
         self._counters = counters
@@ -263,14 +263,14 @@ class DataHandler:
 
     def _answer_value(self, request: Request, key: bytes, formats: values.Formats, revision: Revision | None) -> Answer:
         """Return the response for a key. A large value and a past revision are long work."""
-        found = self._get(key)
+        found = self._store.get(key)
         if revision is None and (found is None or len(found[1]) < LARGE_BYTES):
             return self._render_found(request, found, formats, is_foreign=key in self._foreign)
         return self._defer(request, functools.partial(self._render_value, request, key, formats, revision))
 
     def _render_value(self, request: Request, key: bytes, formats: values.Formats, revision: Revision | None) -> Answer:
         if revision is None or revision == self._replica.revision:
-            return self._render_found(request, self._get(key), formats, is_foreign=key in self._foreign)
+            return self._render_found(request, self._store.get(key), formats, is_foreign=key in self._foreign)
         store = self._replica.past_views.at(revision)
         if store is None:
             return self._answer_value(request, key, formats, revision)
@@ -289,7 +289,7 @@ class DataHandler:
         """Return the value of a key as soon as it differs from the version that the client knows."""
 
         def is_unchanged() -> bool:
-            return values.is_known_version(request, self._get(key))
+            return values.is_known_version(request, self._store.get(key))
 
         def keeps_waiting() -> bool:
             return self.guard.is_still_admitted(request) and is_unchanged()
@@ -297,7 +297,7 @@ class DataHandler:
         def finish(*_: object) -> Answer:
             self.authorize(request)  # as in `_finish_read`
             replica.require_ready()
-            if self._get(key) is None:
+            if self._store.get(key) is None:
                 return values.render_missing(is_unchanged=is_unchanged(), state=state_headers(replica))
             return self._answer_value(request, key, formats, None)
 
@@ -333,7 +333,7 @@ class DataHandler:
         key, token, usage = target[7:], request.token, None
         if self.guard.unlimited_caller is None and (usage := self.guard.admit_fast_get(request, key)) is None:
             return None
-        found = self._get(key)
+        found = self._store.get(key)
         if found is None or target[:7] != KEY_PATH or target.translate(None, UNESCAPED_BYTES):
             return None
         rev, value = found
