@@ -19,7 +19,7 @@ from tests.support.waiting import wait_until
 
 KEYS: Final = 100_000
 CONNECTIONS: Final = 64
-PAIRS: Final = 9
+PAIRS: Final = 21
 SECONDS: Final = 2
 TARGET: Final = Target("ratio", "at most", 1.05)
 _WARM_UP_DEPTH: Final = 10
@@ -38,24 +38,20 @@ def measure(site: Site) -> Iterator[Figure]:
 
     with store("cpu-baseline", site.baseline) as baseline_store, store("cpu-ours", site.program) as our_store:
         baseline, ours = baseline_store.await_ready(), our_store.await_ready()
-        site.say("writing until the history is full")
+        site.say("writing until both histories are full")
         _fill_history(ours)
-        _warm_up(baseline)
+        _fill_history(baseline)
         for method, drive in (("PUT", _put), ("GET", _get)):
             site.say(f"one pair of {method} to warm up, then {PAIRS} pairs, {SECONDS} s each")
             _, *pairs = [_measure_pair(baseline, ours, drive, number) for number in range(1 + PAIRS)]
             yield _figure(method, pairs)
 
 
-def _warm_up(replica: Replica) -> None:
-    load.drive(replica.url, "put", connections=CONNECTIONS, depth=_WARM_UP_DEPTH, seconds=SECONDS, keys=KEYS)
-
-
 def _fill_history(replica: Replica) -> None:
     """Write until the replica drops old events. A replica in service has a full history most of the time."""
 
     def write() -> int:
-        _warm_up(replica)
+        load.drive(replica.url, "put", connections=CONNECTIONS, depth=_WARM_UP_DEPTH, seconds=SECONDS, keys=KEYS)
         return int(replica.status()["store"]["oldestRevision"])
 
     oldest = replica.status()["store"]["oldestRevision"]
