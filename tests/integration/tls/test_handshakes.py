@@ -19,6 +19,7 @@ import pytest_asyncio
 from tests.support.certificates import Certificate, client_context, create_authority, issue
 from tests.support.eventually import eventually
 from tests.support.replica.tls_port import Recorder, TlsPort
+from tests.support.replica.transport import RecordingTransport
 
 pytestmark = pytest.mark.asyncio
 
@@ -179,6 +180,16 @@ async def test_handshakes_that_begin_together_are_spread_over_turns_of_the_loop(
         await asyncio.sleep(0)
         answered.append(sum(map(is_answered, crowd)))
     assert max(later - earlier for earlier, later in itertools.pairwise(answered)) == 1
+
+
+async def test_in_a_crowd_each_new_connection_first_advances_the_oldest_handshakes(tmp_path: Path) -> None:
+    port = TlsPort(tmp_path, max_handshakes=512)
+    hello, crowd = create_hello(port), []
+    for _ in range(140):
+        protocol = port.tls.wrap(asyncio.Protocol())
+        crowd.append(RecordingTransport(protocol))
+        protocol.data_received(hello)
+    assert [bool(client.written) for client in crowd] == [True] * 12 + [False] * 128
 
 
 @VERSIONS
