@@ -188,7 +188,10 @@ class HttpConnection(asyncio.Protocol):
         """Keep the connection until every complete request is answered; the client will send no more."""
         self._client_closed = True
         has_requests = self._mark_last_request()
-        self._end_long_waits()
+        if self._stream is None:
+            self._end_long_waits()
+        else:  # a client that stops may have thousands of watches
+            self._transfers.cpu_queue.add(self._end_long_waits)
         if self._output.has_backlog and not has_requests:
             self._close()
             return True
@@ -549,6 +552,7 @@ class HttpConnection(asyncio.Protocol):
         self._output.clear()
         self._transfers.discard(self._resume)
         self._transfers.discard(self._send_stream_part)
+        self._transfers.discard(self._end_long_waits)
         self._count_memory()
 
     def _end(self) -> None:

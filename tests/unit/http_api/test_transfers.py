@@ -214,6 +214,16 @@ async def test_a_long_run_of_pipelined_requests_is_answered_over_several_turns()
     await eventually(lambda: client.transport.output.count(b"200 OK") == 2000)
 
 
+async def test_the_streams_of_a_client_that_stops_end_as_long_work() -> None:
+    port = Port()
+    clients = [port.send(STREAM) for _ in range(3)]
+    assert all(client.connection.eof_received() for client in clients)
+    clients[0].transport.close()
+    assert len(port.transfers.cpu_queue) == 2
+    await eventually(lambda: all(stream.is_closed for stream in port.handler.streams))
+    assert all(client.transport.closed for client in clients)
+
+
 async def test_a_shortage_refuses_and_then_closes_the_connections_above_the_minimum() -> None:
     port = Port()
     clients = [port.send(NOW) for _ in range(MIN_CONNECTIONS + 2)]
