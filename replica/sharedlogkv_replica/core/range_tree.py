@@ -1,11 +1,10 @@
 """Finds the ranges that contain any of some keys. The ranges may overlap.
 
 It is an interval tree (Cormen et al., Introduction to Algorithms, "Interval trees") in the form of a treap: a search
-tree by the starts of the ranges, and a heap by a random priority, which keeps it balanced.
+tree by the starts of the ranges, and a heap by their hashes, which keeps it balanced.
 """
 
 from bisect import bisect_left
-from random import random
 from typing import Any, Final, Generic, TypeVar, final
 
 from sharedlogkv_replica.core.authorization import KeyRange
@@ -55,7 +54,7 @@ class _Node:
         self.end: Final = end
         self.owner: Final = owner
         self.order: Final = (start, id(owner))
-        self.priority: Final = random()
+        self.priority: Final = hash(self.order)
         self.left: _Node | None = None
         self.right: _Node | None = None
         self.max_end: bytes | None = end
@@ -95,7 +94,7 @@ def _remove(tree: _Node | None, order: tuple[bytes, int]) -> _Node | None:
 
 
 def _join(left: _Node | None, right: _Node | None) -> _Node | None:
-    """Return one tree with the nodes of both. All nodes of `left` come before those of `right`."""
+    """Return one tree with the nodes of both. Each node of `left` comes before each node of `right`."""
     if left is None or right is None:
         return right if left is None else left
     if left.priority > right.priority:
