@@ -3,13 +3,8 @@
 New replicas can't start without the topic. And if the topic has lost its oldest records, the running replicas have the
 only copy of some keys; see `core.first_offset`.
 
-| Check | Held back |
-|---|---|
-| `PASSED` | nothing |
-| `OFFSET_UNREAD` | upgrades, and every new template while a replica is ready |
-| `TOPIC_UNSEEN` | the same if no first offset was ever recorded; otherwise upgrades |
-
-After either failure, a rollout that stops ready replicas first is held back too. A suspension never waits.
+So an upgrade waits. A change of the spec is the user's decision, and may be the remedy. It waits only if it replaces
+ready replicas, and either stops them first or the first offset was never recorded. A suspension never waits.
 """
 
 from enum import Enum, auto
@@ -57,4 +52,4 @@ def must_hold_rollout(resource: Resource, deployment: Child, check: TopicCheck) 
     if resource.spec.rollout.stops_replicas_first:
         return has_other_template(wanted, live) or progress.updated < progress.replicas
     is_recorded = resource.binding is not None and resource.binding.first_offset is not None
-    return has_other_template(wanted, live) and (check is TopicCheck.OFFSET_UNREAD or not is_recorded)
+    return has_other_template(wanted, live) and not is_recorded

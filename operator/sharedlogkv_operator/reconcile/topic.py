@@ -101,7 +101,8 @@ class TopicStep:
                     outcome = await self._apply(admin, resource, observed)
             except _FAILURES as error:
                 outcome = Outcome(Finding(_name_failure(error), str(error)), resource.binding)
-            if outcome.binding is not None and outcome.binding.id != (resource.binding and resource.binding.id):
+            former_id = None if resource.binding is None else resource.binding.id
+            if outcome.binding is not None and outcome.binding.id != former_id:
                 first_offset = outcome.binding.first_offset  # a new binding has just read it
             if outcome.binding is not None and outcome.binding != recorded:
                 status = {**resource.status, "topic": outcome.binding.to_json()}

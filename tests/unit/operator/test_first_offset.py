@@ -251,9 +251,11 @@ async def upgrade_with_unreadable_first_offset(*, is_recorded):
     return world
 
 
-@pytest.mark.parametrize("is_recorded", [False, True])
-@pytest.mark.parametrize("change", [{}, {"replicas": 5}, {"kafka": {"bootstrapServers": "new:9092"}}])
-async def test_no_rollout_replaces_ready_replicas_while_the_first_offset_is_unreadable(is_recorded, change):
+@pytest.mark.parametrize(
+    ("is_recorded", "change"),
+    [(True, {}), (False, {}), (False, {"replicas": 5}), (False, {"kafka": {"bootstrapServers": "new:9092"}})],
+)
+async def test_an_unchecked_rollout_waits_while_the_first_offset_is_unreadable(is_recorded, change):
     world = await upgrade_with_unreadable_first_offset(is_recorded=is_recorded)
     if change:
         world.kube.change_spec("demo", "store", **change)
@@ -263,6 +265,13 @@ async def test_no_rollout_replaces_ready_replicas_while_the_first_offset_is_unre
     world.kafka.first_offsets["id-1"] = 0
     await world.reconcile()
     assert "image:2" in str(world.deployment)
+
+
+async def test_a_store_with_a_recorded_first_offset_follows_its_spec_although_the_offset_is_unreadable():
+    world = await upgrade_with_unreadable_first_offset(is_recorded=True)
+    world.kube.change_spec("demo", "store", replicas=5)
+    await world.reconcile()
+    assert (world.deployment["spec"]["replicas"], "image:2" in str(world.deployment)) == (5, True)
 
 
 async def test_a_store_without_a_first_offset_waits_for_kafka_and_is_mended_by_its_spec():

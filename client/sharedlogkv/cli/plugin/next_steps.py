@@ -37,7 +37,7 @@ _PAUSING: Final = f"{RUNBOOK}#paused-planning"
 
 STEPS: Final = {
     "StoreNearlyFull": Step("Delete keys, or raise the replicas' memory limit and spec.maxBytes.", _EDIT),
-    "UpgradePending": Step("Wait: the rollout starts in its turn, and after Kafka has answered the operator."),
+    "UpgradePending": Step("If the message names Kafka, check spec.kafka. Otherwise wait for the turn."),
     "Progressing": Step("Wait for the operator. If nothing changes within a minute, check that it runs.", _OPERATOR),
     "RollingOut": Step("Wait until the replicas are replaced or removed.", _PODS),
     "ReplicasNotReady": Step(
