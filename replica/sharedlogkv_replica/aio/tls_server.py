@@ -29,8 +29,8 @@ logger = logging.getLogger(__name__)
 _LOG_INTERVAL_SECONDS: Final = 10.0
 _STEPS_PER_HANDSHAKE: Final = 2
 _BUSY_STEPS: Final = 128
-"""While this many steps of handshakes wait, each new connection first carries out the oldest ones. The event loop
-accepts one connection in each turn. So a crowd waits in the kernel's backlog, and does not exceed `max_handshakes`."""
+"""From this many waiting steps on, accepting a connection first runs two of them. This slows accepting, so a crowd
+waits in the kernel's backlog, and does not exceed `max_handshakes`."""
 
 _CaKeys: TypeAlias = frozenset[bytes]
 """Public keys of CAs. A CA that is renewed with the same key stays the same CA."""

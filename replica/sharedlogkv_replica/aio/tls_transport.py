@@ -11,12 +11,15 @@ protocol must delimit its messages itself. HTTP requests and the peers' frames d
 
 import asyncio
 import contextlib
+import logging
 import re
 import ssl
 from collections.abc import Callable, Iterable
 from typing import Any, Final, cast
 
 from sharedlogkv_replica.aio.long_work import WorkQueue
+
+logger = logging.getLogger(__name__)
 
 _RECORD_BYTES: Final = 16 * 1024
 """Most plain text in one record (RFC 8446 section 5.1). OpenSSL gets all data in pieces of this size, because a
@@ -112,9 +115,14 @@ class TlsTransport(asyncio.Protocol):
 
     def _take_step(self) -> None:
         data, self._step_input = self._step_input, b""
-        if not self._is_closing:
-            self._tcp.resume_reading()
+        if self._is_closing:
+            return
+        self._tcp.resume_reading()
+        try:
             self._receive(data)
+        except Exception:  # as the event loop does for `data_received`; the caller may be serving another connection
+            logger.exception("a connection failed")
+            self.abort()
 
     def _receive(self, data: bytes) -> None:
         """Continue the handshake, and pass all complete records to the protocol in one call."""

@@ -192,6 +192,19 @@ async def test_in_a_crowd_each_new_connection_first_advances_the_oldest_handshak
     assert [bool(client.written) for client in crowd] == [True] * 12 + [False] * 128
 
 
+async def test_a_bug_after_a_handshake_ends_only_its_connection(
+    port: TlsPort, clients: Clients, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    with monkeypatch.context() as patch:
+        patch.setattr(Recorder, "connection_made", lambda *_: 1 / 0)
+        patch.setattr(Recorder, "connection_lost", lambda *_: None)
+        client = await clients.shake_hands(clients.open_tcp(port), client_context(port.ca))
+        with pytest.raises(ssl.SSLEOFError):
+            await read_all(client)
+    assert caplog.messages == ["a connection failed"]
+    await clients.connect(port)
+
+
 @VERSIONS
 async def test_removing_a_ca_ends_only_its_connections_and_sessions(
     port: TlsPort, clients: Clients, version: ssl.TLSVersion
