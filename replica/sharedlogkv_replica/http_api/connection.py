@@ -129,6 +129,7 @@ class HttpConnection(asyncio.Protocol):
         self._shed_at: float | None = None
 
         self._read_paused = False
+        self._read_paused_at = 0.0
         self._client_closed = False  # the client sends no more, but may still read responses
         self._taken_bytes = 0  # `Output.taken_bytes` at the last sweep
         self._unread_since = 0.0
@@ -275,10 +276,12 @@ class HttpConnection(asyncio.Protocol):
         if pause == self._read_paused or self._transport.is_closing():
             return
         self._read_paused = pause
+        now, parser = self._clock.now, self._parser
         if pause:
+            self._read_paused_at = now
             self._transport.pause_reading()
-        else:
-            self._parser.phase_began_at = self._clock.now
+        else:  # the pause does not count against the client's timeout
+            parser.phase_began_at = min(now, parser.phase_began_at + now - self._read_paused_at)
             self._transport.resume_reading()
 
     def _begin_requests(self) -> None:
@@ -406,8 +409,9 @@ class HttpConnection(asyncio.Protocol):
             self._resume_later()
 
     def _write_backlog(self) -> None:
-        self._output.write_backlog()
-        self._parser.phase_began_at = self._clock.now
+        if self._output.has_backlog:
+            self._output.write_backlog()
+            self._parser.phase_began_at = self._clock.now
         self._transfers.resume()  # a part that is sent leaves room
 
     # --- streams ---

@@ -185,6 +185,18 @@ async def test_a_body_of_tiny_chunks_is_parsed_over_several_turns() -> None:
     await eventually(lambda: client.status == b"200")
 
 
+async def test_a_body_of_tiny_chunks_has_the_same_timeout_as_any_body() -> None:
+    port = Port()
+    client = port.send(TINY_CHUNKS)
+    for _ in range(2):
+        await eventually(client.transport.is_reading)
+        port.clock.now += 0.6 * Limits().body_timeout_seconds
+        client.connection.data_received(b"2\r\nab\r\n" * 5000)
+    await eventually(client.transport.is_reading)
+    client.connection.sweep()
+    assert client.status == b"408"
+
+
 async def test_results_of_the_leader_are_reserved_but_do_not_hold_back_pages() -> None:
     port = Port()
     results, page = [port.send(RESULT) for _ in range(4)], port.send(PAGE)
