@@ -67,8 +67,8 @@ class Watch:
     Attributes:
         feed: the latest events of its ranges.
         revision: the watch has read all events up to this revision.
-        quiet_through: the ranges have no unread event up to this revision. It is not a part of `revision`, because a
-            restart of the history makes it void.
+        quiet_through: the ranges have no unread event up to this revision. It is kept apart from `revision`, because
+            a restart of the history resets it.
         with_previous: True if it needs the previous values of the events.
         on_ready: called in a round (`replication/watches.py`) when a read may return something new. It must not raise.
         has_lost_map: True if the map was dropped while the watch was open.

@@ -1,7 +1,7 @@
 """The memory budget: decides from the measured memory of the replica what may still grow. See ADR 16.
 
 The measurement covers everything, also buffers of libraries and memory that was freed but not given back. The *reserve*
-is the last eighth of the limit. The less of it is free, the more has to give way:
+is the last eighth of the limit, between 24 and 256 MiB. The less of it is free, the more has to give way:
 
 | `Shortage` | free part of the reserve | in addition to the rows above |
 |---|---|---|
@@ -47,7 +47,7 @@ class MemoryBudget:
     """The memory of one replica.
 
     Args:
-        limit_bytes: the first value of the attribute.
+        limit_bytes: the initial memory limit.
         max_transfer_bytes: limit of `transfer_bytes`, however much memory is free.
 
     Attributes:

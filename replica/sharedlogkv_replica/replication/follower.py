@@ -17,7 +17,7 @@ Records become visible in steps, so that reads only see states that the log went
 | another log has the name (`LogReplaced`) | dropped | NotReady until the original log is back |
 | the next records were deleted with the log's beginning, after the replay | kept, as the only copy | reads on |
 | the log has lost the next position in another way (`LogTruncated`) | dropped | replay |
-| offsets are missing after an outage that was longer than the log keeps deletions | dropped | replay |
+| offsets are missing after an outage longer than the log keeps deletions | dropped, unless the only copy | replay |
 | too many records are held back (`held_batches.py`) | kept | NotReady; a replay continues from the map's position |
 | the map is about to exceed the memory limit | dropped | see `memory_guard.py` |
 | the log ends among repeated records of a copy | kept, but not advanced | waits until the copy continues |
@@ -157,7 +157,7 @@ class Follower:
         self._deleted_at_start = 0  # the same for offsets that were deleted before they were read
         self._has_had_map = False  # in the current run; unlike `has_map`, it stays True in `_catch_up`
         self._is_only_copy = is_only_copy
-        self._keeps_only_copy = False  # in the current run, even if it lacks deletions
+        self._keeps_only_copy = False  # True once this run has decided to keep a map that may lack deletions
         self._now = now
         self._memory = MemoryGuard(memory or MemoryMeter())
         self._on_open = on_open
@@ -400,7 +400,7 @@ class Follower:
                             self._end_outage("read")
                         self._hold(batch)
                         if self._may_need_replay:
-                            await self._replay_unless_only_copy()
+                            await self._require_only_copy()
                         self._show_held()
                         self._memory.check_growth(self.store.size_bytes)
                         if self._held.is_full(self._memory.limit_bytes):
@@ -472,7 +472,7 @@ class Follower:
                     batch = self._memory.live.compact(batch)
                 self._note_read(batch)
                 if self._may_need_replay:
-                    await self._replay_unless_only_copy()
+                    await self._require_only_copy()
                 self._apply_in_replay(batch, replay)
                 now = time.monotonic()
                 if now - logged_at >= PROGRESS_SECONDS:
@@ -515,8 +515,8 @@ class Follower:
         """True if the map may have missed a deletion. No held record becomes visible until this is decided."""
         return self.completeness.may_lack_deletions and not self._keeps_only_copy
 
-    async def _replay_unless_only_copy(self) -> None:
-        """Keep the map if the log has lost its beginning. Then a missed deletion is the smaller harm.
+    async def _require_only_copy(self) -> None:
+        """Raise to start a replay, unless the map is the only copy. Then a missed deletion is the smaller harm.
 
         Raises:
             LogTruncated: the log has its beginning, so it is read again.

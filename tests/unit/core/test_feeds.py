@@ -122,7 +122,7 @@ def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_c
             for key in (b"0", b"a", b"b", b"c", b"d", b"e"):
                 expected = {feed for feed in opened.values() if contains(feed.ranges, key)}
                 assert index.add([(key, b"1", b"", None)]) == expected
-        assert (index._index, index._index_entries) == (None, 0)
+        assert (index._index._root, len(index._index)) == (None, 0)
 
 
 def test_each_of_many_random_feeds_gets_exactly_its_events_in_order() -> None:
