@@ -56,6 +56,7 @@ class TcpProxy:
         self.damaged_answers = 0
         self._replacements: dict[bytes, bytes] = {}  # in answers
         self._damaged_word = b""
+        self._is_damage_lasting = False
 
     @property
     def accepted_connections(self) -> int:
@@ -96,9 +97,13 @@ class TcpProxy:
                 passage.to_client.transport.abort()
                 passage.to_server.transport.abort()
 
-    def damage(self, word: bytes) -> None:
-        """Change the last byte of `word` in the next answer that contains it. Only one answer is damaged."""
-        self._damaged_word = word
+    def damage(self, word: bytes, *, is_lasting: bool = False) -> None:
+        """Change the last byte of `word` in the next answer that contains it, or in each one until `end_damage`."""
+        self._damaged_word, self._is_damage_lasting = word, is_lasting
+
+    def end_damage(self) -> None:
+        """Damage no further answer."""
+        self._damaged_word = b""
 
     def replace_port(self, host: str, port: int, new: int) -> None:
         """Replace the port of the broker `host:port` in all answers, so that clients connect to this proxy again."""
@@ -166,7 +171,8 @@ class TcpProxy:
             answer = answer.replace(old, new)
         word = self._damaged_word
         if word and word in answer:
-            self._damaged_word = b""
+            if not self._is_damage_lasting:
+                self.end_damage()
             self.damaged_answers += 1
             answer = answer.replace(word, word[:-1] + bytes([word[-1] ^ 1]), 1)
         return answer

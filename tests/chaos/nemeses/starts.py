@@ -83,17 +83,24 @@ async def cut_from_partition_leader(scene: Scene) -> str:
 
 
 async def damage_record(scene: Scene) -> str:
-    """Change one byte of a record on its way from a broker to a new replica."""
+    """Change one byte of a record on its way from a broker to a new replica, until the replica notices it.
+
+    One damaged answer is not enough. An answer may end with a part of a batch, which the client drops unread.
+    """
     replica = scene.spare
     key = list(scene.clients.keys)[-8:][0]  # Clients have written it often, and not long ago.
     async with _proxy_to_brokers(scene, replica) as (proxy, launcher):
-        proxy.damage(key.encode())
+        proxy.damage(key.encode(), is_lasting=True)
         scene.note(f"start {replica.name}, and damage a record of the key {key} on the way")
         replica.start(launcher=launcher)
         async with _stopping_at_end(scene, replica):
+
+            def has_noticed() -> bool:
+                return bool(proxy.damaged_answers and replica.metric("slkv_replica_log_read_errors_total"))
+
+            await scene.until_effect(has_noticed, f"an error of {replica.name} at the damaged record")
+            proxy.end_damage()
             await _use(scene, replica)
-            if not proxy.damaged_answers or not replica.metric("slkv_replica_log_read_errors_total"):
-                raise NoEffect("the replica has read no damaged record")
             if replica.metric("slkv_replica_log_undecodable_records_total"):
                 scene.breaches.append(f"{replica.name} has skipped a record that was damaged on the way")
     return "a replica has read a damaged record again"
