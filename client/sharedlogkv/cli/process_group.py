@@ -114,7 +114,7 @@ class ProcessGroup:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(timeout_seconds):
                 await self._ended.wait()
-                while self._has_processes():  # noqa: ASYNC110 -- only a parent is told of the end of a process
+                while self._has_processes():  # noqa: ASYNC110 # no event reports the end of a grandchild
                     await asyncio.sleep(_POLL_SECONDS)
 
     async def end(self, grace_seconds: float) -> None:

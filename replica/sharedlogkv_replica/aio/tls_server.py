@@ -29,7 +29,7 @@ logger = logging.getLogger(__name__)
 _LOG_INTERVAL_SECONDS: Final = 10.0
 _STEPS_PER_HANDSHAKE: Final = 2
 _BUSY_STEPS: Final = 128
-"""From this many waiting steps on, accepting a connection first runs two of them. This slows accepting, so a crowd
+"""If this many steps wait, accepting a connection first runs two of them. This slows accepting, so a burst of clients
 waits in the kernel's backlog, and does not exceed `max_handshakes`."""
 
 _CaKeys: TypeAlias = frozenset[bytes]

@@ -104,7 +104,7 @@ class TlsTransport(asyncio.Protocol):
     def data_received(self, data: bytes) -> None:
         """Process the input, or keep it for a later step of the handshake.
 
-        More than a record is never kept, so that clients without credentials can't hold much memory.
+        Input larger than one TLS record is processed at once, so that anonymous clients can't hold much memory.
         """
         if self._is_established or self._steps is None or self._input_ended or len(data) > _RECORD_BYTES:
             self._receive(data)

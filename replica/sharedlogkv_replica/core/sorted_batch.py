@@ -16,7 +16,7 @@ class SortedBatch:
     """New events, sorted by key. So the events of a range are a *run*, which two bisections find.
 
     Attributes:
-        keys: the keys in byte order, without those of undo-only events.
+        keys: the keys of the events in byte order. Events that only serve past reads are left out.
         last_revision: revision of the last event.
     """
 
@@ -26,7 +26,7 @@ class SortedBatch:
         self._places = sorted([at for at, event in enumerate(events) if not is_undo_only(event)], key=keys.__getitem__)
         self.keys: Final = [keys[at] for at in self._places]
         self.last_revision: Final = revision_of_event(events[-1])
-        self._group_minimums: list[int] = []
+        self._group_minimums: list[int] = []  # the lowest of `_places` in each group of keys
 
     def find_earliest(self, runs: list[Run]) -> Event:
         """Return the first event of these runs in log order. A long run is searched in groups of keys."""

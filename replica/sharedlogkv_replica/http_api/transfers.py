@@ -5,8 +5,8 @@
 | | |
 |---|---|
 | a `Deferred` answer, such as a page of a list | waits; 503 after `Limits.queue_timeout_seconds` |
-| the next events of a watch | wait from 4 MiB above the limit on |
-| the next piece of a large response | waits from 6 MiB above the limit on |
+| the next events of a watch | wait if the limit is exceeded by 4 MiB |
+| the next piece of a large response | waits if the limit is exceeded by 6 MiB |
 | a large request body | 503 |
 | a client that has not read, or not completed its input, for `Limits.hold_timeout_seconds` | is ended |
 """
