@@ -24,7 +24,7 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 | from | event or condition | to | effects |
 |---|---|---|---|
 | FOLLOWING | eligible, and the election timeout has expired | CHECKING | CheckLeader |
-| FOLLOWING | the same, but there is no leader to check | CLAIMING | StartClaim |
+| FOLLOWING | the same, but the log has no term, or another replica has resigned | CLAIMING | StartClaim |
 | CHECKING | LeaderChecked (not gone), `CHECK_TIMEOUT_SECONDS` over, a leader's record applied | FOLLOWING | |
 | CHECKING | not eligible, MapLost | FOLLOWING | |
 | CHECKING | LeaderChecked (gone) | CLAIMING | StartClaim |
@@ -60,7 +60,8 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 6. At most one claim or resignation is in flight.
 7. An eligible replica in FOLLOWING always has a deadline. So if eligible replicas can reach the log, one of them leads
    in the end.
-8. A healthy leader stays. A replica that does not hear the leader asks it before claiming.
+8. A healthy leader stays. A replica that does not hear the leader asks it before claiming, and reads the log to its
+   end, which may name a newer leader. A former leader reads to the end, too.
 
 **Limit.** A machine that was frozen together with its clock (a paused virtual machine) can't notice this. It may answer
 reads under a lease that has ended. The log still refuses its writes.
@@ -288,13 +289,12 @@ class Election:
 
     def _suspect_leader(self, now: float) -> events.Effect:
         current_term = self._history.current_term
-        if current_term is None or current_term.resigned or current_term.is_ours:
-            return self._start_claim()
-        if current_term.claim.address in ("", self._config.address):
+        if current_term is None or (current_term.resigned and not current_term.is_ours):
             return self._start_claim()
         self._state = _State.CHECKING
         self._check_deadline = now + events.CHECK_TIMEOUT_SECONDS
-        return events.CheckLeader(current_term.term, current_term.claim.address)
+        address = current_term.claim.address
+        return events.CheckLeader(current_term.term, "" if address == self._config.address else address)
 
     def _end_check(self, term: Term, now: float, *, is_gone: bool) -> Iterator[events.Effect]:
         current_term = self._history.current_term

@@ -127,8 +127,9 @@ class Tick:
 class LeaderChecked:
     """Result of `CheckLeader`.
 
-    `is_gone` is False if the replica leads `term`, and also if the log did not answer. In this case the leader can't
-    write either, and a claim would end its term although it may be alive.
+    `is_gone` is False if the replica leads `term`, and also if the map did not reach the log's end in time. If the log
+    does not answer, the leader can't write either, and a claim would end its term although it may be alive. If our
+    reader is behind, the unread records may be those of a newer leader.
     """
 
     term: Term
@@ -231,7 +232,8 @@ Event: TypeAlias = (
 class CheckLeader:
     """Find out whether the leader of `term` is gone, although no record of it arrives.
 
-    Ask the replica at `address` whether it leads `term`, and the log for its end.
+    Ask the replica at `address` whether it leads `term`. If it does not, apply the log up to its end. `address` is
+    empty if there is nobody to ask: the term is our own, or its leader has no address.
     """
 
     term: Term

@@ -58,7 +58,7 @@ ELIGIBLE_LAG_SECONDS: Final = 1.0
 LEADER_TIMEOUT_SECONDS: Final = 0.5
 """Time for the leader to answer whether it still leads."""
 LOG_TIMEOUT_SECONDS: Final = 1.0
-"""Time for the log to answer before a claim."""
+"""Time to learn the log's end before a claim, and to apply the records up to it."""
 HEARTBEAT_WAIT_SECONDS: Final = 0.5
 """Time for a late heartbeat of a leader that answers, but has no valid lease. Perhaps the log was unreachable."""
 
@@ -382,9 +382,9 @@ class ElectionDriver:
         ]
 
     async def _check_leader(self, term: Term, address: str) -> None:
-        """Find out whether the leader is gone. If the log does not answer, assume that the leader is alive."""
-        leads = await self._leads(term, address)
-        is_gone = not leads and await self._log_answers()
+        """Find out whether the leader is gone. If the map can't catch up, assume that there is a leader."""
+        leads = await self._leads(term, address) if address else None
+        is_gone = not leads and await self._catch_up()
         if is_gone and leads is not None:
             await asyncio.sleep(HEARTBEAT_WAIT_SECONDS)
             is_gone = not await self._leads(term, address)  # our reader may still wait for a failed broker
@@ -398,10 +398,12 @@ class ElectionDriver:
         except (ReplicaError, OSError, TimeoutError):
             return None
 
-    async def _log_answers(self) -> bool:
+    async def _catch_up(self) -> bool:
+        """Wait until the map has reached the log's end. Return whether it has, in time."""
         try:
             async with asyncio.timeout(LOG_TIMEOUT_SECONDS):
-                await self._follower.ask_end()
+                end = await self._follower.ask_end()
+                await self._follower.offset_waiters.wait(end - 1, timeout_seconds=LOG_TIMEOUT_SECONDS)
         except (ReplicaError, TimeoutError):
             return False
         return True

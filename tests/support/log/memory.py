@@ -4,8 +4,8 @@ import asyncio
 import enum
 import secrets
 from bisect import bisect_left
-from collections.abc import AsyncIterator, Callable, Iterable, Sequence
-from contextlib import asynccontextmanager, suppress
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from operator import itemgetter
 from typing import Any, Final
 
@@ -173,6 +173,22 @@ class FaultyLog(MemoryLog):
     ) -> None:
         super().__init__(broker, expected_id=expected_id, query_timeout_seconds=query_timeout_seconds)
         self._broker = broker
+        self._is_reader_stalled = False
+
+    @contextmanager
+    def stalled_reader(self) -> Iterator[None]:
+        """Deliver no records during the block. Queries and appends, which have their own connections, still work."""
+        self._is_reader_stalled = True
+        yield
+        self._is_reader_stalled = False
+        self._broker.wake()
+
+    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
+        async with aclosing(super().read(start)) as batches:
+            async for batch in batches:
+                while self._is_reader_stalled:
+                    await self._broker.changed()
+                yield batch
 
     @asynccontextmanager
     async def _query(self) -> AsyncIterator[None]:

@@ -180,7 +180,8 @@ class SimulatedReplica:
         cluster = self._cluster
         match effect:
             case CheckLeader(term=term, address=address):
-                cluster.note(self.name, f"asks {address} whether it leads in term {term}")
+                if address:
+                    cluster.note(self.name, f"asks {address} whether it leads in term {term}")
                 self._ask(term, address)
             case StartClaim(open_producer_ids=open_producer_ids):
                 cluster.note(self.name, "claims")
@@ -204,6 +205,7 @@ class SimulatedReplica:
                 assert_never(effect)
 
     def _ask(self, term: Term, address: str) -> None:
+        """Check the leader. Unlike a real replica, do not wait for the reader: safety must not depend on that."""
         cluster = self._cluster
         asked = cluster.replicas.get(address)
         if asked is None or not asked.alive:

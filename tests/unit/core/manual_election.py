@@ -66,6 +66,11 @@ class ManualElection:
         self.now = end
         return tuple(effects)
 
+    def claim_after_reading(self, term: Term, *, within: float) -> None:
+        """Expect a check of `term` in which nobody is asked, and after it a claim."""
+        assert self.wait(within) == (CheckLeader(term, ""),)
+        assert self.step(LeaderChecked(term, is_gone=True)) == (StartClaim(SEVEN),)
+
 
 def follower(config: ElectionConfig = CONFIG) -> ManualElection:
     """Return an eligible replica that has just read a heartbeat of the leader "other"."""

@@ -211,7 +211,7 @@ def test_a_claim_of_unknown_outcome_that_appears_is_ours_and_nobody_leads_with_i
     assert driver.election.view == LeaderView(Role.FOLLOWER)
     assert not driver.election.holds_term(Term(50), driver.now)
     assert driver.wait(0.49) == ()
-    assert driver.wait(0.02) == (StartClaim(SEVEN),)
+    driver.claim_after_reading(Term(50), within=0.02)
     driver.step(ClaimSent(ProducerIdentity(7, 6)), acknowledged(driver, producer=ProducerIdentity(7, 6)))
     assert BecomeLeader(TERM) in driver.step(RecordApplied(Offset(TERM), claim_of("me", ProducerIdentity(7, 6))))
 

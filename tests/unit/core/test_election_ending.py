@@ -95,7 +95,7 @@ def test_who_stops_never_claims_again() -> None:
 def test_where_a_resignation_failed_somebody_leads_again_soon(event: Event) -> None:
     driver = leader()
     driver.step(TransferRequested("third"), event)
-    assert driver.wait(0.6) == (StartClaim(SEVEN),)
+    driver.claim_after_reading(TERM, within=0.6)
 
 
 def test_a_lost_map_ends_everything() -> None:

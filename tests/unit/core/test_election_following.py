@@ -115,7 +115,7 @@ def test_an_answer_about_another_term_says_nothing() -> None:
 def test_a_leader_without_an_address_is_not_asked() -> None:
     driver = follower()
     driver.step(RecordApplied(Offset(20), dataclasses.replace(OTHER_CLAIM, address="")))
-    assert driver.wait(ELECTION_TIMEOUT) == (StartClaim(SEVEN),)
+    driver.claim_after_reading(Term(20), within=ELECTION_TIMEOUT)
 
 
 def test_who_was_asleep_does_not_suspect_for_what_it_did_not_hear() -> None:

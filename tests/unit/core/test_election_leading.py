@@ -8,7 +8,6 @@ from sharedlogkv_replica.core.election_events import (
     Event,
     RecordApplied,
     SendHeartbeat,
-    StartClaim,
     StepDown,
     StepDownReason,
     Tick,
@@ -19,7 +18,6 @@ from tests.unit.core.manual_election import (
     MINE,
     MY_CLAIM,
     OTHER_CLAIM,
-    SEVEN,
     TERM,
     acknowledged,
     candidate,
@@ -66,7 +64,7 @@ def test_a_leader_without_acknowledgements_answers_no_reads_and_then_stands_down
     assert driver.election.may_append(driver.now)
     assert driver.wait(2.99) == (SendHeartbeat(TERM),) * 2
     assert driver.wait(0.02) == (StepDown(TERM, StepDownReason.NOT_ACKNOWLEDGED),)
-    assert driver.wait(0.5) == (StartClaim(SEVEN),), "it was awake, so a later claim would have been read"
+    driver.claim_after_reading(TERM, within=0.5)
 
 
 def test_a_leader_that_was_asleep_stands_down_before_it_writes() -> None:
@@ -100,7 +98,7 @@ def test_a_fenced_leader_waits_for_the_claim_that_fenced_it() -> None:
     driver = leader()
     assert driver.step(ClaimLost(fenced=True)) == (StepDown(TERM, StepDownReason.CLAIM_LOST),)
     assert driver.wait(3.1) == ()
-    assert driver.wait(0.1) == (StartClaim(SEVEN),)
+    driver.claim_after_reading(TERM, within=0.1)
 
 
 def test_a_leader_that_does_not_know_what_became_of_its_batch_claims_anew_and_waits_for_nobody() -> None:
@@ -108,7 +106,7 @@ def test_a_leader_that_does_not_know_what_became_of_its_batch_claims_anew_and_wa
     driver = leader()
     driver.step(ClaimLost(fenced=False))
     assert driver.election.view == LeaderView(Role.FOLLOWER)
-    assert driver.wait(0.6) == (StartClaim(SEVEN),)
+    driver.claim_after_reading(TERM, within=0.6)
     driver.step(ClaimSent(ProducerIdentity(7, 6)), acknowledged(driver, offset=200, producer=ProducerIdentity(7, 6)))
     assert BecomeLeader(Term(200)) in driver.step(RecordApplied(Offset(200), claim_of("me", ProducerIdentity(7, 6))))
 

@@ -1,6 +1,7 @@
 """Groups of replicas that elect a leader and transfer the leadership, in virtual time."""
 
 import asyncio
+from collections.abc import Awaitable
 
 import pytest
 
@@ -11,7 +12,7 @@ from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from tests.support import virtual_time
 from tests.support.log.memory import Fault
 from tests.support.replica.transactions import is_written, put, repeated
-from tests.unit.replication.replica_group import replica_group
+from tests.unit.replication.replica_group import Member, ReplicaGroup, replica_group
 
 
 def test_a_single_replica_becomes_the_leader_and_accepts_writes() -> None:
@@ -238,6 +239,59 @@ def test_a_leader_stays_if_its_lease_is_back_before_the_readers_of_its_peers(mon
             monkeypatch.setattr(leader.election_driver, "holds_term", lambda _: next(answers, True))
             await asyncio.sleep(10)
             assert leader.committer.term == term
+
+    virtual_time.run(main())
+
+
+async def _assert_that_one_successor_stays(group: ReplicaGroup, *, stalled: Member, end_term: Awaitable[None]) -> None:
+    """End the term while the reader of a replica is stalled. This replica must leave the next leader alone."""
+    with stalled.log.stalled_reader():
+        await end_term
+        await asyncio.sleep(30)
+    successor = await group.leader()
+    assert successor is not stalled
+    assert [view.role for view in successor.views].count(Role.LEADER) == 1
+    assert successor.election_driver.leader_changes == 2
+
+
+def test_a_leader_that_has_not_read_the_claim_of_its_successor_does_not_claim_again(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """After a network failure, the connection of the writer may be back seconds before that of the reader."""
+
+    async def main() -> None:
+        async with replica_group(2) as group:
+            leader = await group.leader()
+
+            async def lose_heartbeats() -> None:
+                monkeypatch.setattr(leader.committer, "send_heartbeat", lambda _: None)
+
+            await _assert_that_one_successor_stays(group, stalled=leader, end_term=lose_heartbeats())
+
+    virtual_time.run(main())
+
+
+def test_a_leader_that_has_resigned_does_not_claim_before_it_has_read_on() -> None:
+    async def main() -> None:
+        async with replica_group(2) as group:
+            leader = await group.leader()
+            await asyncio.sleep(3)
+
+            async def resign() -> None:
+                await leader.election_driver.transfer("")
+
+            await _assert_that_one_successor_stays(group, stalled=leader, end_term=resign())
+
+    virtual_time.run(main())
+
+
+def test_a_follower_that_knows_only_of_a_dead_leader_does_not_claim_before_it_has_read_on() -> None:
+    async def main() -> None:
+        async with replica_group(3) as group:
+            leader = await group.leader()
+            await asyncio.sleep(3)
+            stalled = next(member for member in reversed(group.members) if member is not leader)
+            await _assert_that_one_successor_stays(group, stalled=stalled, end_term=leader.kill())
 
     virtual_time.run(main())
 
