@@ -65,6 +65,9 @@ async def run_nemeses(scene: Scene, nemeses: Iterable[Nemesis], report: Report) 
     """Run the nemeses. Stop after the first one without an effect, because something may still be broken."""
     acted = 0
     for nemesis in nemeses:
+        # Writes go on before everything has recovered. A nemesis would then hit a former leader, or an unused broker.
+        await scene.until_in_sync()
+        await scene.until_leader_is_known()
         scene.say(f"== {nemesis.name}")
         mark = scene.recorder.mark
         try:

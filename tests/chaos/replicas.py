@@ -189,6 +189,12 @@ class Replica:
         status = self.status()
         return str(status.get("leader", {}).get("role", "none")) if status else "silent"
 
+    @property
+    def term(self) -> int | None:
+        """Term of the leader in `/status`; None if the replica knows no leader, or does not answer."""
+        term: int | None = self.status().get("leader", {}).get("term")
+        return term
+
     def items(self, *, prefix: str = "") -> Mapping[str, tuple[int, str]]:
         """Return the version and the value of each key that begins with `prefix`."""
         with ReplicaClient(self.address, HTTP_PORT) as client:

@@ -186,6 +186,15 @@ class Scene:
         await self.until(lambda: len(self.recorder.writes_ended("ok", since=mark)) >= 20, "acknowledged writes")
         self.note(f"  steady again after {time.monotonic() - begin:.1f} s")
 
+    async def until_leader_is_known(self) -> None:
+        """Wait until all replicas name the leader of the newest term. Return at once if the write mode has none."""
+
+        def is_known() -> bool:
+            return all(replica.term == self.watch.term for replica in self.replicas)
+
+        if self.has_leader:
+            await self.until(is_known, "a leader that all replicas know")
+
     async def until_compacted(self, values: Collection[str]) -> None:
         """Wait until compaction has removed all records with these values.
 

@@ -57,7 +57,6 @@ async def kill_two_brokers(scene: Scene) -> None:
         await asyncio.gather(*(scene.fault("broker-start", str(broker)) for broker in (leader, other)))
     await scene.until_steady()
     _require_outage(scene, mark)
-    await scene.until_in_sync()
 
 
 async def kill_transaction_coordinator(scene: Scene) -> None:
@@ -77,4 +76,3 @@ async def kill_transaction_coordinator(scene: Scene) -> None:
         await scene.fault("broker-start", str(broker))
         victim.start()
     await scene.until_steady()
-    await scene.until_in_sync()

@@ -35,7 +35,7 @@ async def drop_answers_of_brokers(scene: Scene) -> None:
 async def _isolate_leader(scene: Scene, victim: Replica, faults: Sequence[tuple[str, str, str]]) -> None:
     """Isolate the leader until another replica leads.
 
-    Then the old leader's packets pass again, and its last batches reach the log.
+    Then the old leader's packets pass again, and its last batches reach the log. It must leave its successor alone.
     """
     term, mark = scene.watch.term, scene.recorder.mark
     for fault in faults:
@@ -48,6 +48,9 @@ async def _isolate_leader(scene: Scene, victim: Replica, faults: Sequence[tuple[
     finally:
         await scene.fault("heal", victim.host)
     await scene.until_steady()
+    await scene.until_leader_is_known()
+    if scene.has_leader and scene.watch.claims[-1][1].replica == victim.name:
+        scene.breaches.append(f"{victim.name} has ended the term of its successor")
 
 
 async def cut_leader_from_peers(scene: Scene) -> None:

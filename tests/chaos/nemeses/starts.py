@@ -59,7 +59,10 @@ async def cut_from_partition_leader(scene: Scene) -> str:
     bounded reads for long.
     """
     replica, follower = scene.spare, await scene.follower()
-    broker = scene.broker_hosts[await asyncio.to_thread(scene.kafka.leader, scene.topic) - 1]
+    # Kafka gives a partition back to its preferred leader every five minutes, which would end the cut.
+    await asyncio.to_thread(scene.kafka.elect_preferred_leader, scene.topic)
+    await scene.until_steady()
+    broker = scene.broker_hosts[await asyncio.to_thread(scene.kafka.preferred_leader, scene.topic) - 1]
     scene.note(f"cut {follower.name} from {broker}, which leads the partition, and start {replica.name} without it")
     for host in (replica.host, follower.host):
         await scene.fault("cut", host, broker)
