@@ -33,8 +33,8 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 Left out:
 
-- The election timer, and the question to the leader before a claim. They only prevent needless claims. Here, every
-  replica may claim at any time.
+- The election timer, and the checks of the leader and the log before a claim. They only prevent needless claims. Here,
+  every replica may claim at any time.
 - Barriers. The offset of a barrier covers all writes, because the barrier is the last record of the log.
 - A change of the producer id, compaction, copied logs, and logs that lose records.
 - Restarts. A replica that has not applied any record yet acts like a restarted one.

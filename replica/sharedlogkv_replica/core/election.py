@@ -10,7 +10,7 @@ effects, and the duties of the caller.
 | state | meaning |
 |---|---|
 | FOLLOWING | Another replica leads, or none does. If no leader is heard for the election timeout, this replica acts. |
-| CHECKING | The election timeout has expired, and this replica finds out whether the leader is gone. |
+| CHECKING | The election timeout has expired, and this replica finds out whether there still is a leader. |
 | CLAIMING | Our claim is in flight. |
 | CLAIMED | Our claim is in the log. But this replica has not applied it yet, or an earlier lease may still hold. |
 | LEADING | This replica accepts writes. |
@@ -24,7 +24,7 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 | from | event or condition | to | effects |
 |---|---|---|---|
 | FOLLOWING | eligible, and the election timeout has expired | CHECKING | CheckLeader |
-| FOLLOWING | the same, but the log has no term, or another replica has resigned | CLAIMING | StartClaim |
+| FOLLOWING | the same, but the log has no term, or we are the named successor | CLAIMING | StartClaim |
 | CHECKING | LeaderChecked (not gone), `CHECK_TIMEOUT_SECONDS` over, a leader's record applied | FOLLOWING | |
 | CHECKING | not eligible, MapLost | FOLLOWING | |
 | CHECKING | LeaderChecked (gone) | CLAIMING | StartClaim |
@@ -58,10 +58,10 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 5. A replica never leads under a claim whose outcome was unknown. If such a claim appears in the log, its term has no
    leader.
 6. At most one claim or resignation is in flight.
-7. An eligible replica in FOLLOWING always has a deadline. So if eligible replicas can reach the log, one of them leads
-   in the end.
-8. A healthy leader stays. A replica that does not hear the leader asks it before claiming, and reads the log to its
-   end, which may name a newer leader. A former leader reads to the end, too.
+7. An eligible replica in FOLLOWING always has a deadline. So if eligible replicas can read the log to its end within
+   a check, one of them leads in the end.
+8. A healthy leader stays. Before a replica claims, it asks the last leader that it knows, and reads the log to its
+   end, which may name a newer leader. Only the first claim of a log and that of a named successor need no check.
 
 **Limit.** A machine that was frozen together with its clock (a paused virtual machine) can't notice this. It may answer
 reads under a lease that has ended. The log still refuses its writes.
@@ -289,12 +289,14 @@ class Election:
 
     def _suspect_leader(self, now: float) -> events.Effect:
         current_term = self._history.current_term
-        if current_term is None or (current_term.resigned and not current_term.is_ours):
+        # The named successor has just read the resignation, and a check would prolong each hand-over.
+        if current_term is None or (current_term.resigned and current_term.successor == self._config.name):
             return self._start_claim()
         self._state = _State.CHECKING
         self._check_deadline = now + events.CHECK_TIMEOUT_SECONDS
         address = current_term.claim.address
-        return events.CheckLeader(current_term.term, "" if address == self._config.address else address)
+        can_ask = not current_term.resigned and address != self._config.address
+        return events.CheckLeader(current_term.term, address if can_ask else "")
 
     def _end_check(self, term: Term, now: float, *, is_gone: bool) -> Iterator[events.Effect]:
         current_term = self._history.current_term

@@ -15,7 +15,7 @@ Duties of the caller:
 3. Call `Election.may_append` before each batch is sent, and pass a `Tick` if it returns False. Call
    `Election.renew_lease` when the batch is acknowledged. Call `Election.lease_holds` in the same turn of the event loop
    in which a read index or a failed condition is determined.
-4. Pass `EligibilityChanged(True)` only while the map is caught up. Then this replica has seen every claim in the log.
+4. Pass `EligibilityChanged(True)` only while the map is caught up, as far as this replica knows.
 """
 
 import enum
@@ -233,7 +233,7 @@ class CheckLeader:
     """Find out whether the leader of `term` is gone, although no record of it arrives.
 
     Ask the replica at `address` whether it leads `term`. If it does not, apply the log up to its end. `address` is
-    empty if there is nobody to ask: the term is our own, or its leader has no address.
+    empty if there is nobody to ask: the leader has resigned, has no address, or has our address.
     """
 
     term: Term

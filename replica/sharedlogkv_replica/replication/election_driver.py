@@ -1,6 +1,6 @@
 """Runs the election: passes events to the state machine `Election`, and carries out the effects that it returns.
 
-    the map applied a control record ─┐                  ┌─> ask the leader whether it still leads
+    the map applied a control record ─┐                  ┌─> ask the leader, and read the log to its end
     a claim or a batch has ended ─────┼─> Election.step ─┼─> send a claim, a heartbeat, a resignation (committer.py)
     timer, transfer request, SIGTERM ─┘                  └─> start or stop accepting writes
 
@@ -58,7 +58,9 @@ ELIGIBLE_LAG_SECONDS: Final = 1.0
 LEADER_TIMEOUT_SECONDS: Final = 0.5
 """Time for the leader to answer whether it still leads."""
 LOG_TIMEOUT_SECONDS: Final = 1.0
-"""Time to learn the log's end before a claim, and to apply the records up to it."""
+"""Time to learn the log's end and to apply the records up to it, before a claim against a leader that may be alive."""
+PATIENT_LOG_TIMEOUT_SECONDS: Final = events.CHECK_TIMEOUT_SECONDS - 0.2
+"""The same if there is no leader to ask. It is longer, so that a store on a slow log gets a leader, too."""
 HEARTBEAT_WAIT_SECONDS: Final = 0.5
 """Time for a late heartbeat of a leader that answers, but has no valid lease. Perhaps the log was unreachable."""
 
@@ -382,13 +384,19 @@ class ElectionDriver:
         ]
 
     async def _check_leader(self, term: Term, address: str) -> None:
+        self._dispatch(events.LeaderChecked(term, await self._is_leader_gone(term, address)))
+
+    async def _is_leader_gone(self, term: Term, address: str) -> bool:
         """Find out whether the leader is gone. If the map can't catch up, assume that there is a leader."""
-        leads = await self._leads(term, address) if address else None
-        is_gone = not leads and await self._catch_up()
-        if is_gone and leads is not None:
+        if not address:
+            return await self._catch_up(PATIENT_LOG_TIMEOUT_SECONDS)
+        leads = await self._leads(term, address)
+        if leads is False:  # It is alive without a lease. Once the log answers, it gets time for a heartbeat.
+            if not await self._catch_up(LOG_TIMEOUT_SECONDS):
+                return False
             await asyncio.sleep(HEARTBEAT_WAIT_SECONDS)
-            is_gone = not await self._leads(term, address)  # our reader may still wait for a failed broker
-        self._dispatch(events.LeaderChecked(term, is_gone))
+            leads = await self._leads(term, address)  # our reader may still wait for a failed broker
+        return not leads and await self._catch_up(LOG_TIMEOUT_SECONDS)
 
     async def _leads(self, term: Term, address: str) -> bool | None:
         """Return the answer of the replica at `address`; None if there is none."""
@@ -398,13 +406,14 @@ class ElectionDriver:
         except (ReplicaError, OSError, TimeoutError):
             return None
 
-    async def _catch_up(self) -> bool:
+    async def _catch_up(self, timeout_seconds: float) -> bool:
         """Wait until the map has reached the log's end. Return whether it has, in time."""
+        waiters = self._follower.offset_waiters
         try:
-            async with asyncio.timeout(LOG_TIMEOUT_SECONDS):
-                end = await self._follower.ask_end()
-                await self._follower.offset_waiters.wait(end - 1, timeout_seconds=LOG_TIMEOUT_SECONDS)
+            async with asyncio.timeout(timeout_seconds):
+                await waiters.wait(await self._follower.ask_end() - 1, timeout_seconds=timeout_seconds)
         except (ReplicaError, TimeoutError):
+            logger.info("no claim, because the log could not be read to its end", extra={"seconds": timeout_seconds})
             return False
         return True
 

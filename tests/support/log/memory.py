@@ -179,9 +179,11 @@ class FaultyLog(MemoryLog):
     def stalled_reader(self) -> Iterator[None]:
         """Deliver no records during the block. Queries and appends, which have their own connections, still work."""
         self._is_reader_stalled = True
-        yield
-        self._is_reader_stalled = False
-        self._broker.wake()
+        try:
+            yield
+        finally:
+            self._is_reader_stalled = False
+            self._broker.wake()
 
     async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         async with aclosing(super().read(start)) as batches:

@@ -171,7 +171,7 @@ def test_others_than_the_named_successor_claim_by_rank_and_give_it_a_start(succe
     driver.step(RecordApplied(Offset(12), BatchHeader(Term(10), 2, 0, Revision(1), standbys=("third", "me"))))
     assert driver.step(RecordApplied(Offset(13), Resignation(Term(10), OTHER_CLAIM, successor))) == ()
     assert driver.wait(seconds - 0.01) == ()
-    assert driver.wait(0.02) == (StartClaim(SEVEN),)
+    driver.claim_after_reading(Term(10), within=0.02)
 
 
 def test_a_resignation_is_understood_without_the_claim_that_compaction_dropped() -> None:

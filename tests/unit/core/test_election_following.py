@@ -180,6 +180,7 @@ def test_after_a_resignation_nobody_waits_for_the_lease_of_its_term() -> None:
         RecordApplied(Offset(100), BatchHeader(Term(10), 50, 1, Revision(1))),
         RecordApplied(Offset(101), Resignation(Term(10), OTHER_CLAIM, "")),
     )
-    assert driver.step(EligibilityChanged(True)) == (StartClaim(SEVEN),)
+    assert driver.step(EligibilityChanged(True)) == (CheckLeader(Term(10), ""),)
+    assert driver.step(LeaderChecked(Term(10), is_gone=True)) == (StartClaim(SEVEN),)
     driver.step(ClaimSent(MINE), ClaimAcknowledged(Offset(102), MINE, driver.now))
     assert BecomeLeader(Term(102)) in driver.step(RecordApplied(Offset(102), MY_CLAIM))

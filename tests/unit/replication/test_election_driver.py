@@ -296,6 +296,33 @@ def test_a_follower_that_knows_only_of_a_dead_leader_does_not_claim_before_it_ha
     virtual_time.run(main())
 
 
+def test_a_follower_that_has_read_only_a_resignation_does_not_claim_before_it_has_read_on() -> None:
+    async def main() -> None:
+        async with replica_group(3) as group:
+            leader = await group.leader()
+            await asyncio.sleep(3)
+            standby, stalled = (member for member in group.members if member is not leader)
+            with standby.log.stalled_reader():
+                await leader.election_driver.transfer(standby.name)
+                await asyncio.sleep(0.1)
+                assert stalled.election_driver.view.term is None, "it has read the resignation"
+            await _assert_that_one_successor_stays(group, stalled=stalled, end_term=asyncio.sleep(0))
+
+    virtual_time.run(main())
+
+
+def test_a_single_replica_leads_again_although_the_log_is_slow_to_tell_its_end(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def main() -> None:
+        async with replica_group(1) as group:
+            leader = await group.leader()
+            term = leader.committer.term
+            monkeypatch.setattr(leader.log, "end", lambda: asyncio.sleep(1.6, group.broker.end))
+            leader.election_driver.on_claim_lost(fenced=False)
+            assert (await group.leader()).committer.term != term
+
+    virtual_time.run(main())
+
+
 def test_a_short_outage_of_the_log_does_not_end_the_term() -> None:
     async def main() -> None:
         async with replica_group(2) as group:
