@@ -64,10 +64,8 @@ def order(nemeses: Sequence[Nemesis], chance: random.Random, *, until: float | N
 async def run_nemeses(scene: Scene, nemeses: Iterable[Nemesis], report: Report) -> None:
     """Run the nemeses. Stop after the first one without an effect, because something may still be broken."""
     acted = 0
+    await _until_recovered(scene)
     for nemesis in nemeses:
-        # Writes go on before everything has recovered. A nemesis would then hit a former leader, or an unused broker.
-        await scene.until_in_sync()
-        await scene.until_leader_is_known()
         scene.say(f"== {nemesis.name}")
         mark = scene.recorder.mark
         try:
@@ -78,8 +76,15 @@ async def run_nemeses(scene: Scene, nemeses: Iterable[Nemesis], report: Report) 
         report.facts.append(f"{nemesis.name}: {evidence}")
         report.outages[nemesis.name] = max(report.outages.get(nemesis.name, 0.0), scene.longest_outage(mark))
         acted += 1
+        await _until_recovered(scene)
     if not acted:
         report.breaches.append("no nemesis acted: such a run proves nothing")
+
+
+async def _until_recovered(scene: Scene) -> None:
+    """Wait for more than acknowledged writes. Else a nemesis could hit a former leader, or a broker out of sync."""
+    await scene.until_in_sync()
+    await scene.until_leader_is_known()
 
 
 async def _act(scene: Scene, nemesis: Nemesis) -> str:

@@ -2,13 +2,17 @@
 
 import asyncio
 from collections.abc import Sequence
+from itertools import pairwise
 
+from sharedlogkv_replica.core.control_records import BatchHeader, Claim, Resignation
+from tests.chaos.log_watch import Seen
 from tests.chaos.replicas import Replica
 from tests.chaos.scene import NoEffect, Scene
 from tests.chaos.sessions import Sessions
 
 _BOTH_DIRECTIONS = "cut"
 _FIRST_TO_SECOND = "drop"
+_WORKING_NANOSECONDS = 1_500_000_000  # half a lease
 
 
 async def cut_leader_from_brokers(scene: Scene) -> None:
@@ -35,9 +39,9 @@ async def drop_answers_of_brokers(scene: Scene) -> None:
 async def _isolate_leader(scene: Scene, victim: Replica, faults: Sequence[tuple[str, str, str]]) -> None:
     """Isolate the leader until another replica leads.
 
-    Then the old leader's packets pass again, and its last batches reach the log. It must leave its successor alone.
+    Then the old leader's packets pass again, and its last batches reach the log.
     """
-    term, mark = scene.watch.term, scene.recorder.mark
+    term, mark, seen = scene.watch.term, scene.recorder.mark, len(scene.watch.seen)
     for fault in faults:
         await scene.fault(*fault)
     try:
@@ -49,8 +53,20 @@ async def _isolate_leader(scene: Scene, victim: Replica, faults: Sequence[tuple[
         await scene.fault("heal", victim.host)
     await scene.until_steady()
     await scene.until_leader_is_known()
-    if scene.has_leader and scene.watch.claims[-1][1].replica == victim.name:
+    if _has_deposed_a_working_leader(victim, scene.watch.seen[seen:]):
         scene.breaches.append(f"{victim.name} has ended the term of its successor")
+
+
+def _has_deposed_a_working_leader(replica: Replica, seen: Sequence[Seen]) -> bool:
+    """Return whether a claim of the replica closely follows a leader's batch, without a resignation in between."""
+    entries = [entry for entry in seen if isinstance(entry.record, BatchHeader | Claim | Resignation)]
+    return any(
+        isinstance(before.record, BatchHeader)
+        and isinstance(after.record, Claim)
+        and after.record.replica == replica.name
+        and after.at - before.at < _WORKING_NANOSECONDS
+        for before, after in pairwise(entries)
+    )
 
 
 async def cut_leader_from_peers(scene: Scene) -> None:

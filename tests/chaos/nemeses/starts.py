@@ -59,10 +59,8 @@ async def cut_from_partition_leader(scene: Scene) -> str:
     bounded reads for long.
     """
     replica, follower = scene.spare, await scene.follower()
-    # Kafka gives a partition back to its preferred leader every five minutes, which would end the cut.
-    await asyncio.to_thread(scene.kafka.elect_preferred_leader, scene.topic)
-    await scene.until_steady()
-    broker = scene.broker_hosts[await asyncio.to_thread(scene.kafka.preferred_leader, scene.topic) - 1]
+    number = await asyncio.to_thread(scene.kafka.leader, scene.topic)
+    broker = scene.broker_hosts[number - 1]
     scene.note(f"cut {follower.name} from {broker}, which leads the partition, and start {replica.name} without it")
     for host in (replica.host, follower.host):
         await scene.fault("cut", host, broker)
@@ -74,7 +72,9 @@ async def cut_from_partition_leader(scene: Scene) -> str:
                 return replica.has_logged("stopped following the log") or replica.has_logged("replay finished")
 
             await scene.until_effect(has_tried, f"an attempt of {replica.name} to read the log")
-            if replica.has_logged("replay finished"):
+            is_ready = replica.has_logged("replay finished")
+            # Kafka gives a partition back to its preferred leader every five minutes. The replica can reach that one.
+            if is_ready and await asyncio.to_thread(scene.kafka.leader, scene.topic) == number:
                 scene.breaches.append(f"{replica.name} became Ready without the partition's leader")
             for host in (replica.host, follower.host):
                 await scene.fault("heal", host)
