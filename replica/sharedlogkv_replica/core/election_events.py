@@ -37,7 +37,7 @@ class ElectionConfig:
     Attributes:
         name: name of this replica.
         address: `host:port` at which peers reach this replica; empty if they can't.
-        jitter: random number in [0, 1), drawn once. It keeps replicas of the same rank from claiming at the same time.
+        jitter: random number in [0, 1), drawn once. It keeps replicas that are no standbys from claiming together.
         lease_seconds: length of the leader's lease. Each acknowledged batch renews the lease.
         rank_seconds: additional time that each standby waits, compared to the standby before it.
         drift: largest relative difference between the rates of two clocks.

@@ -96,8 +96,9 @@ class LeaderHistory:
     def election_timeout_seconds(self) -> float:
         """Return how long this replica waits for a sign of a leader before it suspects that there is none.
 
-        `rank` is this replica's place among the standbys, from 0 on. All other replicas come after the last standby.
-        With `delay = (rank + jitter) * rank_seconds`:
+        `rank` is this replica's place among the standbys, from 0 on. All other replicas come after the last standby,
+        in the order of their jitter. A standby has no jitter, which could bring it too close to the next one.
+        With `delay = rank * rank_seconds`:
 
         | current term | timeout |
         |---|---|
@@ -109,8 +110,8 @@ class LeaderHistory:
         | another replica's | lease, including clock drift, `+ delay` |
         """
         current_term, config = self.current_term, self._config
-        rank = self.standbys.index(config.name) if config.name in self.standbys else len(self.standbys)
-        delay_seconds = (rank + config.jitter) * config.rank_seconds
+        rank = self.standbys.index(config.name) if config.name in self.standbys else len(self.standbys) + config.jitter
+        delay_seconds = rank * config.rank_seconds
         if current_term is None:
             return delay_seconds
         if current_term.resigned and current_term.successor == config.name:

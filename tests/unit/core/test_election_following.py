@@ -61,6 +61,15 @@ def test_silence_is_suspected_after_a_lease_in_the_order_of_the_standbys(
     assert driver.wait(0.02) == (CheckLeader(Term(10), "other:8081"),)
 
 
+@pytest.mark.parametrize(("standbys", "seconds"), [(("me", "x"), 3.15), (("x", "me"), 3.35), (("x",), 3.548)])
+def test_chance_delays_only_a_replica_that_is_no_standby(standbys: tuple[str, ...], seconds: float) -> None:
+    """Otherwise two standbys could claim together, and the second one would have to wait for a lease."""
+    driver = follower(dataclasses.replace(CONFIG, jitter=0.99))
+    driver.step(RecordApplied(Offset(12), BatchHeader(Term(10), 2, 0, Revision(1), standbys=standbys)))
+    assert driver.wait(seconds - 0.01) == ()
+    assert driver.wait(0.02) == (CheckLeader(Term(10), "other:8081"),)
+
+
 def test_every_batch_of_the_leader_is_a_sign_of_life() -> None:
     driver = follower()
     for batch in range(2, 20):
