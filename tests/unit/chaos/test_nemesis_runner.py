@@ -1,9 +1,12 @@
 """A run fails if one of its nemeses had no effect, because it then proves nothing."""
 
+import asyncio
 import time
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 
 import pytest
 
@@ -29,11 +32,17 @@ pytestmark = pytest.mark.asyncio
 Act = Callable[[Scene], None]
 
 
+def recovered_scene(recorder: Recorder, **parts: Any) -> Scene:
+    """Return a scene without replicas, whose three brokers are in sync, unless `parts` says otherwise."""
+    recovered = {"kafka": SimpleNamespace(in_sync=lambda _: 3), "brokers": 3}
+    return replace(bare_scene(recorder, watch=SimpleNamespace(seen=[], term=7)), **(recovered | parts))
+
+
 @pytest.fixture
 def scene(tmp_path: Path) -> Iterator[Scene]:
     """A scene without brokers and replicas. The tests write its history."""
     with Recorder(tmp_path / "history.jsonl") as recorder:
-        yield bare_scene(recorder, watch=SimpleNamespace(seen=[]))
+        yield recovered_scene(recorder)
 
 
 def write(scene: Scene, outcome: EndKind = "ok", *, after_seconds: float = 0.0) -> None:
@@ -132,11 +141,31 @@ async def test_failed_reads_are_an_effect_only_if_the_replicas_take_no_writes(tm
     found = {}
     for mode in WriteMode:
         with Recorder(tmp_path / mode.value) as recorder:
-            scene = bare_scene(recorder, watch=SimpleNamespace(seen=[]), write_mode=mode)
+            scene = recovered_scene(recorder, write_mode=mode)
             found[mode] = (await run(scene, nemesis("n", a_failed_read))).breaches
     assert found[WriteMode.READ_ONLY] == []
     assert found[WriteMode.LEADER]
     assert found[WriteMode.LEADERLESS]
+
+
+@pytest.mark.parametrize(("part", "broken", "recovered"), [("copies", 2, 3), ("term", 6, 7)])
+async def test_the_next_nemesis_waits_for_the_brokers_and_for_a_leader_that_all_know(
+    tmp_path: Path, part: str, broken: int, recovered: int
+) -> None:
+    state = SimpleNamespace(copies=3, term=7)
+    found = []
+
+    def break_for_a_while(_: Scene) -> None:
+        setattr(state, part, broken)
+        asyncio.get_running_loop().call_later(0.2, setattr, state, part, recovered)
+
+    def look(_: Scene) -> None:
+        found.append(getattr(state, part))
+
+    with Recorder(tmp_path / "history.jsonl") as recorder:
+        scene = recovered_scene(recorder, kafka=SimpleNamespace(in_sync=lambda _: state.copies), replicas=[state])
+        await run(scene, nemesis("a", one_failure, break_for_a_while), nemesis("b", one_failure, look))
+    assert found == [recovered]
 
 
 async def test_the_summary_has_the_longest_outage_of_each_nemesis(scene: Scene) -> None:
