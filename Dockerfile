@@ -32,7 +32,7 @@ RUN /build/pip/bin/pip --python /app/bin/python install --no-compile -r requirem
 
 # mypyc compiles the replica. It runs in pip's venv, and reads the types of the dependencies through app.pth.
 RUN [ "$COMPILE" != 0 ] || exit 0; \
-    /build/pip/bin/pip install mypy setuptools -c constraints.txt \
+    /build/pip/bin/pip install mypy setuptools types-protobuf -c constraints.txt \
     && realpath /app/lib/python3*/site-packages > "$(realpath /build/pip/lib/python3*/site-packages)/app.pth"
 # Compiling takes a minute. This layer stays cached when only the operator or the client changes.
 COPY setup.py ./
@@ -57,7 +57,7 @@ COPY --from=build /build/own /app
 # libraries a user name, because the user id has no entry in /etc/passwd.
 ENV PATH=/app/bin:$PATH PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 USER=sharedlogkv
 USER 65532:65532
-EXPOSE 8080 8081 9090
+EXPOSE 2379 8080 8081 9090
 # The default command runs a replica without Kafka or Kubernetes. Pods set their own command.
 CMD ["sharedlogkv-replica", "--log", "memory:"]
 ARG VERSION=0.2.0

@@ -2,13 +2,13 @@
 
 Start:
     1. Admin port. It answers probes while the replica replays the log.
-    2. Peer port, then data port.
+    2. Peer port, then data port and etcd port.
     3. Follower and committer.
 
 Stop, after SIGTERM or SIGINT:
     1. The replica becomes NotReady, and a leader transfers the leadership.
     2. For `drain_seconds`, load balancers learn of this. Requests are still accepted.
-    3. The data port closes. Requests in progress are answered.
+    3. The data port and the etcd port close. Requests in progress are answered.
     4. The queued writes reach the log.
     5. The peer port, the log and the admin port close, in this order.
 
@@ -23,6 +23,7 @@ import signal
 import socket
 import time
 from pathlib import Path
+from typing import TYPE_CHECKING
 
 from sharedlogkv.inputs.files import Content
 from sharedlogkv_replica.aio.file_reloader import FileReloader
@@ -30,20 +31,16 @@ from sharedlogkv_replica.aio.loop_lag import LAG_BOUNDS_SECONDS, measure_loop_la
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.config import Config, waiting_write_bytes
-from sharedlogkv_replica.core.access_policy import OPEN_POLICY, parse_access_policy
-from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, default_transfer_bytes
+from sharedlogkv_replica.core.access.access_policy import OPEN_POLICY, parse_access_policy
+from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, default_transfer_bytes
 from sharedlogkv_replica.core.records import Position
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.admin import AdminHandler
-from sharedlogkv_replica.http_api.audit import AuditLog
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import Histogram, HttpCounters
-from sharedlogkv_replica.http_api.guard import Guard
-from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_api.server import HttpServer
-from sharedlogkv_replica.http_api.server_state import ServerState
-from sharedlogkv_replica.http_api.transfers import Transfers
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.server import HttpServer
+from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.open import open_log
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, own_address
@@ -53,9 +50,18 @@ from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.memory_keeper import MemoryKeeper
 from sharedlogkv_replica.replication.memory_meter import MemoryMeter
-from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.write_queue import QueueLimits
+from sharedlogkv_replica.service.audit import AuditLog
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.counters import Histogram
+from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.read_waits import ReadOptions
+from sharedlogkv_replica.service.service import Service
+from sharedlogkv_replica.service.transfers import Transfers
+
+if TYPE_CHECKING:
+    from sharedlogkv_replica.etcd_api.port import EtcdPort
 
 logger = logging.getLogger(__name__)
 
@@ -69,6 +75,7 @@ class App:
     Attributes:
         replica: the replica, without its servers.
         data: server of the data port.
+        etcd: server of etcd's API; None if the replica has no such port.
         admin: server of the admin port.
         peers: server of the peer port; None if the replica has no peers.
     """
@@ -87,6 +94,7 @@ class App:
             security=config.kafka_security,
             zone=config.zone,
             client_id=config.kafka_client_id,
+            value_limit_bytes=config.value_limit_bytes,
         )
         self._peer_endpoint = self._build_peer_endpoint(config)
         meter = MemoryMeter(max_transfer_bytes=default_transfer_bytes(config.max_bytes))
@@ -115,33 +123,38 @@ class App:
         if self.peers is not None:
             self._add_tls("peer", *internal_files)
         counters = HttpCounters()
-        self.replica.follower.load.count_served = counters.count_served
-        self.replica.follower.load.count_shed = lambda: counters.shed_reads
         clock, audit = CoarseClock(), AuditLog()
         self._data_guard = Guard(OPEN_POLICY, clock=clock, audit=audit)
         self._admin_guard = Guard(OPEN_POLICY, clock=CoarseClock(), audit=audit)
         if config.access_file is not None:
             self._reloader.watch("access", [config.access_file], self._load_access)
+        read_defaults = ReadOptions(
+            config.read_timeout_seconds, config.default_consistency, round(config.default_max_lag_seconds * 1000)
+        )
+        service = Service(self.replica, guard=self._data_guard, read_defaults=read_defaults)
+        self.replica.state.load.count_served = lambda: service.counters.count_served(counters.count_responses())
+        self.replica.state.load.count_shed = lambda: service.counters.shed_reads
         self._memory_keeper = MemoryKeeper(meter, self.replica.store, self.replica.history, self.replica.window)
-        self.replica.watches.limit_index(budget.limit_bytes // 16)  # it can fill up between two measurements
+        self.replica.watches.follow_budget(budget)
         self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
+        data = DataHandler(service, counters=counters)
+        data_limits = Limits(connections=config.max_connections)
+        self.data = HttpServer(ServerState(data, data_limits, clock, counters, transfers=Transfers(budget)))
+        self.etcd = None if config.etcd_port is None else self._build_etcd_port(config, service)
+        self._client_ports: list[HttpServer | EtcdPort] = [self.data] if self.etcd is None else [self.data, self.etcd]
         metrics = Metrics(
             self.replica,
             self._log.counters,
             counters,
+            service=service.counters,
             budget=budget,
             loop_lag=self._loop_lag,
             audit=audit,
             reloader=self._reloader,
             tls=self._tls.values(),
             peers=self._build_peer_collector(),
+            etcd_methods=() if self.etcd is None else self.etcd.api.methods.values(),
         )
-        read_defaults = ReadOptions(
-            config.read_timeout_seconds, config.default_consistency, round(config.default_max_lag_seconds * 1000)
-        )
-        data = DataHandler(self.replica, counters=counters, guard=self._data_guard, read_defaults=read_defaults)
-        data_limits = Limits(connections=config.max_connections)
-        self.data = HttpServer(ServerState(data, data_limits, clock, counters, transfers=Transfers(budget)))
         admin = AdminHandler(self.replica, metrics=metrics.exposition, guard=self._admin_guard)
         # The admin port has a small budget of its own, so that probes are answered in any shortage.
         admin_state = ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, HttpCounters())
@@ -150,10 +163,41 @@ class App:
         self._stop = asyncio.Event()
         self._stop_now = asyncio.Event()
 
-    def _add_tls(self, port: str, certificate: Path | None, key: Path | None, client_ca: Path | None = None) -> None:
+    def _build_etcd_port(self, config: Config, service: Service) -> "EtcdPort":
+        """Return a server that shares certificate, guard, counters, limits and memory with the data port."""
+        # Only a replica with this port loads protobuf and the library for HTTP/2.
+        from sharedlogkv_replica.etcd_api.api import EtcdApi  # noqa: PLC0415 # see above
+        from sharedlogkv_replica.etcd_api.port import ALPN, EtcdPort  # noqa: PLC0415 # see above
+
+        self._add_tls("etcd", config.tls_certificate_file, config.tls_key_file, config.tls_client_ca_file, alpn=ALPN)
+        api = EtcdApi(
+            service,
+            advertise_urls=config.etcd_advertise_urls,
+            progress_seconds=config.etcd_progress_seconds,
+            has_tls="etcd" in self._tls,
+            value_limit_bytes=config.value_limit_bytes,
+        )
+        shared = self.data.state
+        return EtcdPort(
+            api,
+            counters=shared.counters,
+            limits=shared.limits,
+            transfers=shared.transfers,
+            find_health_problem=service.state.find_health_problem,
+        )
+
+    def _add_tls(
+        self,
+        port: str,
+        certificate: Path | None,
+        key: Path | None,
+        client_ca: Path | None = None,
+        *,
+        alpn: tuple[str, ...] = ("http/1.1",),
+    ) -> None:
         if certificate is not None and key is not None:
             self._tls[port] = TlsServer(
-                port, self._reloader, certificate_file=certificate, key_file=key, client_ca_file=client_ca
+                port, self._reloader, certificate_file=certificate, key_file=key, client_ca_file=client_ca, alpn=alpn
             )
 
     def _build_peer_endpoint(self, config: Config) -> PeerEndpoint | None:
@@ -183,7 +227,7 @@ class App:
         )
 
     def _log_id(self) -> str | None:
-        return self.replica.follower.log_id
+        return self.replica.state.log_id
 
     def _report(self) -> PeerReport:
         return PeerReport(
@@ -206,8 +250,8 @@ class App:
             self._stop_now.set()
         self._stop.set()
 
-    async def run(self, data_socket: socket.socket | None = None) -> None:
-        """Serve until a signal arrives or `stop` is called. `data_socket` replaces the configured data port.
+    async def run(self, data_socket: socket.socket | None = None, etcd_socket: socket.socket | None = None) -> None:
+        """Serve until a signal arrives or `stop` is called. Each socket replaces its configured port.
 
         Raises:
             OSError: a port is not available.
@@ -221,12 +265,16 @@ class App:
             if self.peers is not None:
                 await self.peers.listen(self._config.host, self._config.peer_port, self._tls.get("peer"))
             await self.data.listen(self._config.host, data_socket or self._config.http_port, self._tls.get("data"))
+            if self.etcd is not None:
+                etcd_port = etcd_socket or self._config.etcd_port or 0
+                await self.etcd.listen(self._config.host, etcd_port, self._tls.get("etcd"))
             logger.info(
                 "replica started",
                 extra={
                     "version": VERSION,
                     "compiled": COMPILED,
                     "http_port": self.data.port,
+                    "etcd_port": None if self.etcd is None else self.etcd.port,
                     "admin_port": self.admin.port,
                     "tls_ports": list(self._tls),
                 },
@@ -244,7 +292,7 @@ class App:
         finally:
             if self._peer_endpoint is not None:
                 await self._peer_endpoint.connector.close()
-            await self.data.stop(timeout_seconds=0)
+            await self._stop_client_ports(timeout_seconds=0)
             if self.peers is not None:
                 await self.peers.stop(timeout_seconds=0)
             await self._log.close()
@@ -254,9 +302,16 @@ class App:
     async def _run_parts(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reloader.run(), name="file reloader")
-            tasks.create_task(self._memory_keeper.run(self.data.follow_budget), name="memory keeper")
+            tasks.create_task(self._memory_keeper.run(self._follow_budget), name="memory keeper")
             tasks.create_task(measure_loop_lag(self._loop_lag.observe), name="loop lag")
             await self.replica.run()
+
+    def _follow_budget(self) -> None:
+        for server in self._client_ports:
+            server.follow_budget()
+
+    async def _stop_client_ports(self, *, timeout_seconds: float) -> None:
+        await asyncio.gather(*(server.stop(timeout_seconds=timeout_seconds) for server in self._client_ports))
 
     async def _until_stopped(self, replica_task: "asyncio.Task[None]") -> None:
         stop = asyncio.create_task(self._stop.wait())
@@ -269,11 +324,12 @@ class App:
         deadline = time.monotonic() + self._config.stop_seconds
         logger.info("stopping", extra={"drain_seconds": self._config.drain_seconds})
         self.replica.begin_stop()
-        self.data.drain()
+        for server in self._client_ports:
+            server.drain()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(min(self._config.drain_seconds, self._config.stop_seconds)):
                 await self._stop_now.wait()
-        await self.data.stop(timeout_seconds=max(0.0, deadline - time.monotonic()))
+        await self._stop_client_ports(timeout_seconds=max(0.0, deadline - time.monotonic()))
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(max(0.0, deadline - time.monotonic())):
                 await self.replica.drain()

@@ -24,9 +24,9 @@ from sharedlogkv.inputs.typed import (
     parse_size,
     parse_word,
 )
-from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
@@ -100,6 +100,13 @@ def _file(text: str) -> Path | None:
 
 def _https_url(text: str) -> str | None:
     return add_scheme(text, "https") if text else None
+
+
+def _urls(text: str) -> tuple[str, ...]:
+    urls = tuple(url.strip().removesuffix("/") for url in text.split(",") if url.strip())
+    if not all(re.fullmatch(r"https?://[^\s/?#@]+", url) for url in urls):
+        raise ValueError("must be URLs without a path, such as https://store.example:2379")
+    return urls
 
 
 def _peer_address(text: str) -> str | None:
@@ -186,6 +193,17 @@ class Config:
     )
     host: str | None = _setting("", _text, "address to listen on (default: all addresses)")
     http_port: int = _setting("8080", _port, "port for clients")
+    etcd_port: int | None = _setting(
+        "", lambda text: _port(text) if text else None, "port of etcd's API, usually 2379 (default: no such port)"
+    )
+    etcd_advertise_urls: tuple[str, ...] = _setting(
+        "", _urls, "URLs of the etcd port for the list of members, with commas (default: the URL that the client used)"
+    )
+    etcd_progress_seconds: float = _setting(
+        "5",
+        _number(parse_seconds, minimum=0.01, maximum=3600),
+        "interval of the progress notifications of a quiet watch on the etcd port",
+    )
     admin_port: int = _setting("9090", _port, "port of /livez, /readyz, /metrics and /status")
     lease_seconds: float = _setting(
         "3", _number(parse_seconds, minimum=0.5, maximum=60), "duration of a leader's lease"
@@ -238,7 +256,9 @@ class Config:
         "size limit of the history for watches and past reads (default: up to a quarter of the memory, and 256 MiB)",
     )
     value_limit_bytes: int = _setting(
-        "1048576", _number(parse_size, minimum=1, maximum=64 << 20), "size limit of a value"
+        "1048576",
+        _number(parse_size, minimum=1, maximum=64 << 20),
+        "size limit of a value; a request of etcd's API may have 1.5 times this size",
     )
     shed_at_lag_seconds: float = _setting(
         "30",
@@ -246,7 +266,7 @@ class Config:
         "limit of the map's lag; some reads are refused before the lag reaches it; 0: no limit",
     )
     max_connections: int = _setting(
-        "10000", _number(parse_integer, minimum=1), "limit of open connections on the port for clients"
+        "10000", _number(parse_integer, minimum=1), "limit of open connections on the ports for clients"
     )
     drain_seconds: float = _setting(
         "5", _number(parse_seconds, minimum=0, maximum=600), "time from NotReady until new connections are refused"
@@ -310,6 +330,19 @@ def _find_incomplete_tls(values: Mapping[str, Any]) -> Iterator[str]:
             yield f"{given[0]} also needs {' and '.join(missing)}"
 
 
+def _find_etcd_problems(values: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the settings that contradict `--etcd-port`."""
+    port = values.get("etcd_port")
+    if port is None:
+        return
+    if values.get("write_mode", WriteMode.LEADER) is not WriteMode.LEADER:
+        yield "--etcd-port needs --write-mode Leader, because etcd's API has transactions and leases"
+    has_peers = values.get("peer_secret_file") is not None
+    for other in ("http", "admin", "peer") if has_peers else ("http", "admin"):
+        if port and port == values.get(f"{other}_port"):
+            yield f"--etcd-port and --{other}-port are both {port}; give each a port of its own"
+
+
 def find_unknown_variables(environment: Mapping[str, str]) -> list[str]:
     """Return the variables that look like settings of a replica, but are none.
 
@@ -358,6 +391,7 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
     ):
         problems.append("--default-consistency can't be linearizable with --write-mode ReadOnly: it may have to append")
     problems.extend(_find_incomplete_tls(values))
+    problems.extend(_find_etcd_problems(values))
     if problems:
         raise ConfigError("\n".join(problems))
     config = Config(**values)

@@ -3,7 +3,8 @@
 There are three families, because the caller must act differently:
     - Mistakes of the user: `ConfigError`, `InvalidToken`, `TokenOfAnotherLog`, `ConsistencyUnavailable`,
       `RecordTooLarge`, `InvalidTransaction`, `TransactionTooLarge`, `LeaseNotFound`, `StoreFull`, `HistoryGone`,
-      `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`.
+      `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`, `InvalidKey`, `ReadOnlyStore`, `NeedsLeaderMode`,
+      `RequestIdReused`, `StateConflict`.
     - Temporary failures: `NotReady`, `LogUnavailable`, `NoLeader`, `Fenced`, `OutcomeUnknown`, `WaitTimeout`,
       `Overloaded`, `PeerRefused`.
     - The followed log was replaced or lost records: `LogReplaced`, `LogTruncated`.
@@ -35,6 +36,26 @@ class ConsistencyUnavailable(ReplicaError):
     """This replica does not support the consistency level of a read."""
 
 
+class InvalidKey(ReplicaError):
+    """A key is empty or too long."""
+
+
+class ReservedKey(InvalidKey):
+    """A key belongs to the store's own records (`core/keys.py`)."""
+
+
+class ReadOnlyStore(ReplicaError):
+    """A write has reached a replica with the write mode `ReadOnly`."""
+
+
+class NeedsLeaderMode(ReplicaError):
+    """A request needs the write mode `Leader`, and the store has another one."""
+
+
+class RequestIdReused(ReplicaError):
+    """An earlier write had the same idempotency key, and asked for something else. Nothing was written."""
+
+
 class NotReady(ReplicaError):
     """The replica has no complete map, so it serves neither reads nor writes. Nothing was written."""
 
@@ -51,8 +72,32 @@ class TransactionTooLarge(ReplicaError):
     """A transaction has too many operations, or reads or changes too much. Nothing was written."""
 
 
-class LeaseNotFound(ReplicaError):
+class DuplicateKey(InvalidTransaction):
+    """A `Branch` writes a key twice, or writes and deletes it."""
+
+
+class TooManyOperations(TransactionTooLarge):
+    """A `Branch` has too many compares or steps."""
+
+
+class StateConflict(ReplicaError):
+    """A request does not fit the state of the store. Like the result of a read, this is a fact about the store."""
+
+
+class LeaseNotFound(StateConflict):
     """A lease has ended, has never existed, or belongs to another user. Nothing was written."""
+
+
+class KeyNotFound(StateConflict):
+    """An `Update` keeps the value or the lease of a key that does not exist. Nothing was written."""
+
+
+class FutureRevision(StateConflict):
+    """A request names a revision that the store has not reached. Nothing was written."""
+
+
+class RevisionCompacted(StateConflict):
+    """A request of etcd's API names a revision before the last `Compact`, or before the replica's history."""
 
 
 class HistoryGone(ReplicaError):
@@ -158,3 +203,9 @@ class AccessDenied(ReplicaError):
         super().__init__(message)
         self.reason = reason
         self.user = user
+
+
+def printable(raw: bytes, limit: int = 80) -> str:
+    """Return `raw` as text for an error message, cut after `limit` bytes."""
+    text = raw[:limit].decode("utf-8", "backslashreplace")
+    return text if len(raw) <= limit else text + "..."

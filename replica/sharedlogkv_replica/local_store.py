@@ -13,7 +13,7 @@ from typing import Final
 from sharedlogkv_replica import legacy
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import parse_config
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.file import parse_path
 from sharedlogkv_replica.log.open import complete_log_url
@@ -29,11 +29,14 @@ class LocalStoreFailed(Exception):
     """The store can't start. The message says why."""
 
 
-def serve(data_socket: socket.socket, log: str, *, on_ready: Callable[[str], None]) -> None:
+def serve(
+    data_socket: socket.socket, etcd_socket: socket.socket | None, log: str, *, on_ready: Callable[[str], None]
+) -> None:
     """Run the store until SIGINT or SIGTERM.
 
     Args:
         data_socket: the listening socket of the data port.
+        etcd_socket: the listening socket for etcd's API; None to leave it off.
         log: the path of the log file, or `memory:`.
         on_ready: called when the store accepts writes. Its argument is the URL of the admin port.
 
@@ -47,14 +50,17 @@ def serve(data_socket: socket.socket, log: str, *, on_ready: Callable[[str], Non
             raise ConfigError("--log must be a file; sharedlogkv-replica serves a Kafka topic")
         with _lock_log(url, holder=f"http://{host}:{port}"):
             legacy.migrate_log(url)
-            app = App(parse_config([f"--log={url}", f"--host={host}", *_SETTINGS], {}))
-            run_event_loop(_run(app, data_socket, lambda: on_ready(f"http://{host}:{app.admin.port}")))
+            etcd = [] if etcd_socket is None else ["--etcd-port=0"]  # the socket has the number
+            app = App(parse_config([f"--log={url}", f"--host={host}", *_SETTINGS, *etcd], {}))
+            run_event_loop(_run(app, data_socket, etcd_socket, lambda: on_ready(f"http://{host}:{app.admin.port}")))
     except ConfigError as error:
         raise LocalStoreFailed(str(error)) from error
 
 
-async def _run(app: App, data_socket: socket.socket, on_ready: Callable[[], None]) -> None:
-    running = asyncio.create_task(app.run(data_socket))
+async def _run(
+    app: App, data_socket: socket.socket, etcd_socket: socket.socket | None, on_ready: Callable[[], None]
+) -> None:
+    running = asyncio.create_task(app.run(data_socket, etcd_socket))
     try:
         while not app.replica.is_latest() and not running.done():
             if (readiness := app.replica.readiness).reason not in _WAITING:

@@ -20,17 +20,20 @@ from prometheus_client.registry import Collector
 
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.tls_server import TlsServer
-from sharedlogkv_replica.core.leader_view import Role
-from sharedlogkv_replica.core.memory_budget import MemoryBudget
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
+from sharedlogkv_replica.core.health.readiness import Reason
+from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.errors import PeerFault
-from sharedlogkv_replica.http_api.audit import AuditLog
-from sharedlogkv_replica.http_api.counters import Histogram, HttpCounters
+from sharedlogkv_replica.grpc_server.call import Method
+from sharedlogkv_replica.grpc_server.status import CODE_NAMES
+from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.replication.cgroup import read_cpu_limit
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.write_router import WriteRouter
+from sharedlogkv_replica.service.audit import AuditLog
+from sharedlogkv_replica.service.counters import Histogram, ServiceCounters
 
 METRICS: Final = """
 gauge info{version,compiled,write_mode}: Always 1. `compiled` is `true` if the data path is compiled.
@@ -128,7 +131,7 @@ gauge tls_certificate_expiry_timestamp_seconds{port}: Unix time at which the por
 gauge tls_certificate_lifetime_seconds{port}: Time from the start to the end of the certificate's validity.
 counter tls_handshake_failures{port,reason}: Accepted connections that did not complete the TLS handshake.
 counter file_reload_failures{files}: Failed attempts to load changed files. It grows while a file is broken.
-counter http_requests{method,status}: Answered requests, by method and class of the status code.
+counter http_requests{method,status}: Answered requests, by method and status class. An etcd call is a POST.
 counter http_received_bytes: Bytes received from clients.
 counter http_sent_bytes: Bytes sent to clients.
 gauge http_connections: Open connections, without refused ones.
@@ -137,13 +140,15 @@ counter http_refused_connections: Connections refused because too many were open
 counter http_slow_client_aborts: Connections closed because the client did not read its responses.
 gauge http_held_body_bytes: Size of the request bodies in memory.
 counter http_overloads: Requests refused and connections ended for lack of memory, or after a long wait in a queue.
+counter etcd_calls{method,code}: Ended calls of etcd's API, by gRPC or the JSON gateway, by method and status code.
+counter etcd_keepalives: Keepalives of leases that were answered on streams of etcd's API.
 gauge memory_used_bytes: Memory of the replica as its budget measures it.
 gauge memory_limit_bytes: Memory that the replica may use.
 gauge memory_shortage: How short of memory the replica is: 0 (not), 1 (mild), 2 (severe), 3 (critical) or 4 (exhausted).
 gauge memory_transfer_bytes: Memory of incomplete requests and unread responses.
 gauge memory_transfer_limit_bytes: Size of the transfers from which new ones wait or are refused.
 histogram event_loop_lag_seconds: Time by which the event loop was late for a timer, measured 20 times a second.
-counter access_refusals{reason}: Requests that access control refused on the data port or the admin port, by reason.
+counter access_refusals{reason}: Requests that access control refused on any port for clients or admins, by reason.
 counter audit_dropped_lines: Refusals that the audit log left out because of its rate limit.
 counter shed_reads: Reads refused so that the map keeps up with the log.
 counter read_waits: Reads that had to wait for the map or for a read index.
@@ -181,44 +186,46 @@ def _select(source: object, *names: str, prefix: str = "") -> dict[str, float]:
     return {prefix + name: getattr(source, name) for name in names}
 
 
-def _read_replica(replica: Replica, http: HttpCounters) -> dict[str, Value]:
+def _read_replica(replica: Replica, service: ServiceCounters, http: HttpCounters) -> dict[str, Value]:
     """Return the metrics of the map, of reads and of the HTTP server."""
-    follower, readiness, replay, now = replica.follower, replica.readiness, replica.follower.replay, time.monotonic()
+    state, follower, readiness = replica.state, replica.follower, replica.readiness
+    replay, now = follower.replay, time.monotonic()
     return {
         "info": {(VERSION, str(COMPILED).lower(), replica.write_mode.value): 1},
         "ready": readiness.ready,
         "readiness": {reason.value: reason is readiness.reason for reason in Reason},
-        "keys": len(follower.store),
-        **_select(follower.store, "data_bytes", "size_bytes", "max_bytes", "skipped_records"),
-        "left_out_records": len(follower.store.left_out),
-        "leases": len(follower.store.leases.granted),
+        "keys": len(state.store),
+        **_select(state.store, "data_bytes", "size_bytes", "max_bytes", "skipped_records"),
+        "left_out_records": len(state.store.left_out),
+        "leases": len(state.store.leases.granted),
         "history_bytes": replica.history.size_bytes,
         "history_oldest_revision": replica.history.oldest_revision,
         "watches": len(replica.watches),
-        **_select(http, "watch_deliveries", "watches_behind"),
-        "applied_records": follower.records,
+        **_select(service, "watch_deliveries", "watches_behind"),
+        "applied_records": state.records,
         "log_beginning": replica.log_monitor.beginning,
-        "log_end": follower.lag.end,
-        "lag_records": follower.lag.lag_records,
+        "log_end": state.lag.end,
+        "lag_records": state.lag.lag_records,
         "lag_seconds": follower.lag_seconds(time.time_ns() // 1_000_000),
         "revision": replica.revision,
-        **_select(follower, "position", "foreign_records", "log_unavailable_seconds"),
+        **_select(state, "position", "foreign_records"),
+        "log_unavailable_seconds": follower.log_unavailable_seconds,
         "open_transaction_seconds": follower.open_transaction.seconds,
         "follower_starts": follower.starts,
-        **_select(follower.load, "apply_cpu_seconds", "applied_bytes", "fetch_wait_seconds", "serve_cpu_seconds"),
+        **_select(state.load, "apply_cpu_seconds", "applied_bytes", "fetch_wait_seconds", "serve_cpu_seconds"),
         "cpu_limit": read_cpu_limit(),
         "shed_reads_ratio": replica.load_shedder.share,
         "replay_records": replay.records if replay else 0,
         "replay_seconds": replay.elapsed(now) if replay else 0,
         "replay_remaining_seconds": (replay.remaining_seconds(now) if replay else None) or 0,
-        "waiting_reads": len(follower.offset_waiters) + len(follower.revision_waiters),
+        "waiting_reads": len(state.offset_waiters) + len(state.revision_waiters),
         "http_requests": {(method, status): count for method, status, count in http.requests()},
         "http_connections": http.open_connections,
         **_select(http, "received_bytes", "sent_bytes", "held_body_bytes", "slow_client_aborts", prefix="http_"),
         **_select(http, "accepted_connections", "refused_connections", "overloads", prefix="http_"),
-        **_select(http, "shed_reads", "read_waits", "read_timeouts"),
-        "write_duration_seconds": http.write_seconds,
-        "read_wait_duration_seconds": http.read_wait_seconds,
+        **_select(service, "shed_reads", "read_waits", "read_timeouts"),
+        "write_duration_seconds": service.write_seconds,
+        "read_wait_duration_seconds": service.read_wait_seconds,
     }
 
 
@@ -262,6 +269,16 @@ def _read_leader_mode(replica: Replica) -> dict[str, Value]:
         },
         "idempotency_keys": len(replica.window),
     }
+
+
+def _read_etcd(methods: Collection[Method], service: ServiceCounters) -> dict[str, Value]:
+    """Return the metrics of etcd's API. A method's label is its path without the package, such as `KV/Range`."""
+    calls = {
+        (method.path.rpartition(".")[2], CODE_NAMES[code]): count
+        for method in methods
+        for code, count in method.ended_calls.items()
+    }
+    return {"etcd_calls": calls, "etcd_keepalives": service.keepalives}
 
 
 def _read_tls(servers: Collection[TlsServer]) -> dict[str, Value]:
@@ -324,22 +341,26 @@ class Metrics(Collector):
         log: LogCounters,
         http: HttpCounters,
         *,
+        service: ServiceCounters,
         budget: MemoryBudget,
         loop_lag: Histogram,
         audit: AuditLog,
         reloader: FileReloader,
         tls: Collection[TlsServer] = (),
         peers: PeerCollector | None = None,
+        etcd_methods: Collection[Method] = (),
     ) -> None:
         self._replica = replica
         self._log = log
         self._http = http
+        self._service = service
         self._budget = budget
         self._loop_lag = loop_lag
         self._audit = audit
         self._reloader = reloader
         self._tls = tls
         self._peers = peers
+        self._etcd_methods = etcd_methods
         self._registry = CollectorRegistry()
         self._registry.register(self)
         ProcessCollector(registry=self._registry)
@@ -347,7 +368,7 @@ class Metrics(Collector):
 
     def collect(self) -> Iterator[Metric]:
         """Return all metrics of the replica. The registry adds the metrics of the process and of Python."""
-        values = _read_replica(self._replica, self._http) | _read_writes(self._replica)
+        values = _read_replica(self._replica, self._service, self._http) | _read_writes(self._replica)
         values |= _read_leader_mode(self._replica) | _read_tls(self._tls)
         values |= {f"log_{name}": value for name, value in asdict(self._log).items()}
         values |= _select(self._budget, "used_bytes", "limit_bytes", "shortage", prefix="memory_")
@@ -358,6 +379,8 @@ class Metrics(Collector):
         values["file_reload_failures"] = self._reloader.failures
         if self._peers is not None:
             values |= self._peers.read()
+        if self._etcd_methods:
+            values |= _read_etcd(self._etcd_methods, self._service)
         return _build_metrics(values)
 
     def exposition(self) -> bytes:

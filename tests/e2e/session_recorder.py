@@ -25,7 +25,10 @@ _WATCHED = {
     "events": "/api/v1/events",
     "stores": "/apis/sharedlog.dev/v1alpha1/sharedlogkvs",
 }
-_PUBLIC_ENTRIES = (".crt", "SLKV_URL", "SLKV_CA", "SLKV_USER", "access.json", "ca-published-at", "user-secrets")
+_PUBLIC_ENTRIES = (
+    *(".crt", "SLKV_URL", "SLKV_CA", "SLKV_USER", "access.json", "ca-published-at", "user-secrets"),
+    *("ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_USER"),
+)
 """Endings of the keys in Secrets that hold no secret. All other entries count as secrets."""
 _POLL_SECONDS = 1.0
 

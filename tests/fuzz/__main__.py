@@ -5,6 +5,8 @@ A target is a module of this package with two members:
 - `SEEDS`: valid inputs, which the fuzzer mutates.
 - `check(data)`: passes one input to the code, and raises an exception if the code misbehaves.
 
+A slow target also has its own `SHORT_RUN_INPUTS`.
+
 A run fails on an exception, on a hang and on growing memory. The input is then saved in `build/fuzz`. After the fix,
 add it to a unit test.
 """
@@ -21,7 +23,7 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
-TARGETS = ("http_requests", "peer_messages", "tokens")
+TARGETS = ("etcd_messages", "gateway_bodies", "grpc_frames", "http_requests", "peer_messages", "tokens")
 RESULTS = Path("build/fuzz")
 SHORT_RUN_INPUTS = 10_000
 HANG_SECONDS = 30
@@ -75,7 +77,8 @@ def fuzz(name: str, corpus: Path, seconds: int | None) -> None:
         target.check(data)
         assert not log.errors, log.errors[0]
 
-    duration = [f"-max_total_time={seconds}"] if seconds else [f"-runs={SHORT_RUN_INPUTS}", "-seed=1", "-reload=0"]
+    inputs = getattr(target, "SHORT_RUN_INPUTS", SHORT_RUN_INPUTS)
+    duration = [f"-max_total_time={seconds}"] if seconds else [f"-runs={inputs}", "-seed=1", "-reload=0"]
     limits = [f"-timeout={HANG_SECONDS}", "-rss_limit_mb=512", "-max_len=4096"]
     atheris.Setup([name, str(corpus), f"-artifact_prefix={RESULTS / name}-", *duration, *limits], GrowthCheck(check))
     atheris.Fuzz()

@@ -5,7 +5,7 @@ import contextlib
 
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import LeaseId, Position, Revision
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.writes.transactions import (
     Condition,
     Delete,
     Get,

@@ -12,8 +12,8 @@ import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 from jwt.utils import base64url_encode
 
-from sharedlogkv_replica.core.authentication import AUDIENCE, LEEWAY_SECONDS, authenticate
-from sharedlogkv_replica.core.token import parse_token
+from sharedlogkv_replica.core.access.authentication import AUDIENCE, LEEWAY_SECONDS, authenticate
+from sharedlogkv_replica.core.reads.token import parse_token
 from sharedlogkv_replica.errors import AccessDenied, InvalidToken
 from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
 

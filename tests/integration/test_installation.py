@@ -98,7 +98,7 @@ def started(command, folder, environ):
 def test_one_installation_stores_a_key_and_starts_the_operator(repository, tmp_path, environ, install):
     programs = install(repository, tmp_path, environ)
     assert {run(str(programs / name), "--version", environ=environ).split()[1] for name in PROGRAMS} == {VERSION}
-    with started([programs / "slkv", "serve", "--port=0"], tmp_path, environ) as line:
+    with started([programs / "slkv", "serve", "--port=0", "--etcd-port=0"], tmp_path, environ) as line:
         url = re.search(r"http://[\d.:]+", line)[0]
         run(str(programs / "slkv"), "--url", url, "put", "greeting", "hello", environ=environ)
         assert run(str(programs / "slkv"), "--url", url, "get", "greeting", environ=environ) == "hello"
@@ -120,11 +120,11 @@ def test_the_client_can_be_installed_alone(repository, tmp_path, environ):
     installed = run(UV, "pip", "freeze", f"--python={programs}/python", environ=environ)
     assert ("aiohttp" in installed, "kafka" in installed, "kubernetes" in installed) == (True, False, False)
     slkv = str(Path(sys.executable).with_name("slkv"))
-    with started([slkv, "serve", "--port=0"], tmp_path, environ) as line:
+    with started([slkv, "serve", "--port=0", "--etcd-port=0"], tmp_path, environ) as line:
         url = re.search(r"http://[\d.:]+", line)[0]
         assert run(str(programs / "slkv"), "--url", url, "put", "a", "1", environ=environ).startswith("version")
     with pytest.raises(CommandFailed, match=r"sharedlogkv_replica is missing; .* `pip install \.`"):
-        run(str(programs / "slkv"), "serve", "--port=0", environ=environ)
+        run(str(programs / "slkv"), "serve", "--port=0", "--etcd-port=0", environ=environ)
 
 
 def test_the_client_alone_asks_for_the_same_versions():

@@ -9,7 +9,7 @@ TLC tries every order of events, and checks two promises:
 
 The rule that keeps the first promise: offsets are consecutive, so a gap shows that compaction may have removed records.
 The follower holds back the records after the gap until it reaches a *young end* of the log. The docstring of
-core/completeness.py explains the rule.
+core/reads/completeness.py explains the rule.
 
 `Completeness-without-hold.cfg` switches this rule off. TLC must then find a state that the log never had.
 
@@ -19,9 +19,9 @@ The code of each action, below replica/sharedlogkv_replica/:
 |-------------|------|
 | WriteRecord | a writer without a leader |
 | WriteBatch  | a leader: replication/committer.py `_commit` |
-| Read        | core/completeness.py `add`, replication/follower.py `_hold` and `_show_held` |
-| ObserveEnd  | core/completeness.py `observe_end`, replication/follower.py `ask_end` |
-| FailReader  | core/completeness.py `restart`, replication/follower.py `_drop_held` |
+| Read        | core/reads/completeness.py `add`, replication/follower.py `_hold` and `_show_held` |
+| ObserveEnd  | core/reads/completeness.py `observe_end`, replication/follower.py `ask_end` |
+| FailReader  | core/reads/completeness.py `restart`, replication/follower.py `_drop_held` |
 
 Compaction has no action of its own. Instead, a reader may miss every record that compaction may have removed by then.
 

@@ -12,8 +12,8 @@ TLC tries every order of events, and checks two promises:
 Four rules keep these promises:
 
 1. After a claim, the log refuses all batches of earlier claims (log/fenced_writer.py).
-2. A replica leads only after it has applied its own claim (core/election.py, invariant 1).
-3. A new leader waits until the leases of all earlier leaders have ended (core/election.py, invariant 3).
+2. A replica leads only after it has applied its own claim (core/leadership/election.py, invariant 1).
+3. A new leader waits until the leases of all earlier leaders have ended (core/leadership/election.py, invariant 3).
 4. A leader gives no read index while a batch is in flight (docs/adr/0007-the-read-index-waits-for-the-batch.md).
 
 `Election-without-fence.cfg` switches off rule 1. TLC must then find a broken promise.
@@ -22,13 +22,13 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 | action       | code |
 |--------------|------|
-| StartClaim   | core/election.py `_start_claim`, log/fenced_writer.py `_claim` |
-| BecomeLeader | core/election.py `_continue_term` |
+| StartClaim   | core/leadership/election.py `_start_claim`, log/fenced_writer.py `_claim` |
+| BecomeLeader | core/leadership/election.py `_continue_term` |
 | SendWrite, SendHeartbeat | replication/committer.py `_commit` |
-| Resign       | core/election.py `_resign` |
-| Acknowledge  | core/election.py `_accept_claim` and `renew_lease`, replication/follower.py `apply_own_batch` |
-| LoseAnswer   | the error `OutcomeUnknown`, after which core/election.py gives up the claim |
-| ApplyRecord  | core/leader_history.py `apply`, core/election.py `_apply_record` |
+| Resign       | core/leadership/election.py `_resign` |
+| Acknowledge  | core/leadership/election.py `_accept_claim` and `renew_lease`, replication/applied_state.py `apply_own_batch` |
+| LoseAnswer   | the error `OutcomeUnknown`, after which core/leadership/election.py gives up the claim |
+| ApplyRecord  | core/leadership/leader_history.py `apply`, core/leadership/election.py `_apply_record` |
 | ReachLog, ReachLogLate | Kafka appends a batch or refuses it (docs/adr/0004-leadership-by-producer-epoch.md) |
 
 Left out:
@@ -71,7 +71,7 @@ Last(kind, position) ==
 
 (* The state of a replica at its start. Leases are given in ticks until their end. *)
 NewReplica == [
-    state          |-> "FOLLOWING",  \* as in core/election.py; here, ASKING and RESIGNING are FOLLOWING
+    state          |-> "FOLLOWING",  \* as in core/leadership/election.py; here, ASKING and RESIGNING are FOLLOWING
     position       |-> 1,            \* the next offset to read; the map has applied everything below
     epoch          |-> 0,            \* producer epoch of its claim; 0 if it has none
     inFlight       |-> Nothing,      \* its batch whose acknowledgement it waits for

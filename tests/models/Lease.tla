@@ -38,8 +38,8 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 | action                 | code |
 |------------------------|------|
-| Claim, BecomeLeader, StepDown | core/election.py, core/lease_timers.py, core/checkpoint_epoch.py |
-| PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry, PlanCheckpoint | core/batch_planner.py |
+| Claim, BecomeLeader, StepDown | core/leadership/election.py, core/lease/lease_timers.py, core/lease/checkpoint_epoch.py |
+| PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry, PlanCheckpoint | core/writes/batch_planner.py |
 | QueueExpiry            | replication/lease_expiry.py |
 | ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/write_queue.py `_plan`, replication/committer.py `_send` |
 | ReachLog               | Kafka appends a batch |

@@ -28,10 +28,10 @@ The code of each action, below replica/sharedlogkv_replica/:
 | action              | code |
 |---------------------|------|
 | Apply, SkipGap      | replication/history_recorder.py `record` and `restart` |
-| Trim                | core/history.py `trim`, core/feeds.py `trim` |
-| OpenFeed, CloseFeed | core/feeds.py `open` and `close`, also for other watches of the same range |
+| Trim                | core/changes/history.py `trim`, core/changes/feeds.py `trim` |
+| OpenFeed, CloseFeed | core/changes/feeds.py `open` and `close`, also for other watches of the same range |
 | Connect, Disconnect | replication/watches.py `open` and `close` |
-| ReadFeed, ReadWindow, SendHistoryGone | core/feeds.py `read` |
+| ReadFeed, ReadWindow, SendHistoryGone | core/changes/feeds.py `read` |
 | SendProgress        | http_api/watch.py `WatchStream.read` |
 | ChangeReplica       | the client |
 

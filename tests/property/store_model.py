@@ -8,7 +8,8 @@ from random import Random
 from typing import Final, NamedTuple
 
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.writes.transactions import (
+    Compact,
     Condition,
     Delete,
     DescribeLease,
@@ -20,12 +21,20 @@ from sharedlogkv_replica.core.transactions import (
     Operation,
     OperationResult,
     Put,
+    ReadLeaseTtl,
     RevokeLease,
     Transaction,
     TransactionResult,
     check_transaction,
 )
-from sharedlogkv_replica.errors import InvalidTransaction, LeaseNotFound, StoreFull, TransactionTooLarge
+from sharedlogkv_replica.errors import (
+    FutureRevision,
+    InvalidTransaction,
+    LeaseNotFound,
+    RevisionCompacted,
+    StoreFull,
+    TransactionTooLarge,
+)
 
 KEYS: Final = (b"a", b"a/1", b"a/2", b"a/3", b"a0", b"b", b"\xff")
 PREFIXES: Final = (b"", b"a", b"a/", b"b", b"c", b"\xff")
@@ -62,13 +71,15 @@ class ModelLease(NamedTuple):
 
 @dataclass
 class StoreModel:
-    """The content of a store at one revision, and its limits."""
+    """The content of a store at one revision, its limits, and in `states` its keys at the revisions that it knows."""
 
     revision: int = 1
     keys: dict[bytes, ModelValue] = field(default_factory=dict)
     leases: dict[LeaseId, ModelLease] = field(default_factory=dict)
     max_bytes: int = UNLIMITED
     max_keys_of_lease: int = UNLIMITED
+    compact_revision: int = 0
+    states: dict[int, dict[bytes, ModelValue]] = field(default_factory=lambda: {1: {}}, repr=False)
 
     @property
     def size_bytes(self) -> int:
@@ -94,16 +105,23 @@ class StoreModel:
         succeeded = all(self._holds(condition) for condition in transaction.conditions)
         branch = transaction.then if succeeded else transaction.otherwise
         results = tuple(after._run(operation, transaction, now) for operation in branch)
-        for lease_id, lease in list(after.leases.items()):
-            if lease.ends_when_empty and not after.keys_of(lease_id):
-                del after.leases[lease_id]
         has_new_lease = any(isinstance(each, GrantLease) or getattr(each, "ttl_seconds", 0) for each in branch)
-        creates = has_new_lease or bool(after.keys.keys() - self.keys.keys())
-        if after.size_bytes > max(self.size_bytes, self.max_bytes if creates else self.max_bytes * 11 // 10):
-            raise StoreFull
-        after.revision += after.keys != self.keys
-        has_records = after.keys != self.keys or after.leases.keys() != self.leases.keys()
+        has_records = after.finish(self, has_new_lease=has_new_lease)
         return after, TransactionResult(Revision(after.revision), succeeded, results, has_records)
+
+    def finish(self, before: "StoreModel", *, has_new_lease: bool) -> bool:
+        """End the transaction that has changed a copy of `before`. Return whether it has records."""
+        for lease_id, lease in list(self.leases.items()):
+            if lease.ends_when_empty and not self.keys_of(lease_id):
+                del self.leases[lease_id]
+        creates = has_new_lease or bool(self.keys.keys() - before.keys.keys())
+        if self.size_bytes > max(before.size_bytes, self.max_bytes if creates else self.max_bytes * 11 // 10):
+            raise StoreFull
+        if self.keys != before.keys:
+            self.revision += 1
+            self.states = self.states | {self.revision: self.keys}
+            return True
+        return self.leases.keys() != before.leases.keys() or self.compact_revision != before.compact_revision
 
     def _holds(self, condition: Condition) -> bool:
         found = self.keys.get(condition.key)
@@ -121,7 +139,7 @@ class StoreModel:
     def _run(self, operation: Operation, transaction: Transaction, now: float) -> OperationResult:
         match operation:
             case Put():
-                self._put(operation, transaction)
+                self.put(operation, transaction)
             case Delete(key, is_prefix):
                 return len([self.keys.pop(each) for each in self._select(key, is_prefix)])
             case Get(key, is_prefix, keys_only):
@@ -130,21 +148,33 @@ class StoreModel:
             case GrantLease(lease_id, ttl_seconds):
                 self._grant(lease_id, ModelLease(ttl_seconds, transaction.user, ends_when_empty=False))
             case KeepLeaseAlive(lease_id):
-                lease = self._find_lease(lease_id, transaction)
+                lease = self.find_lease(lease_id, transaction)
                 if lease.deadline is not None:
                     self.leases[lease_id] = lease._replace(deadline=now + lease.ttl_seconds)
                 return LeaseState(lease.ttl_seconds, lease.ttl_seconds)
             case DescribeLease(lease_id):
-                lease = self._find_lease(lease_id, transaction)
+                lease = self.find_lease(lease_id, transaction)
                 remaining = lease.ttl_seconds if lease.deadline is None else max(0.0, lease.deadline - now)
                 return LeaseState(lease.ttl_seconds, remaining, tuple(self.keys_of(lease_id)))
+            case ReadLeaseTtl(lease_id):
+                state = self._run(DescribeLease(lease_id), Transaction((), is_admin=True), now)
+                return LeaseState(state.ttl_seconds, state.remaining_seconds)
+            case Compact(revision):
+                self._compact(revision)
             case RevokeLease(lease_id):
-                self._find_lease(lease_id, transaction)
+                self.find_lease(lease_id, transaction)
                 self._end_lease(lease_id)
             case ExpireLease(lease_id):
                 if lease_id in self.overdue_leases(now):
                     self._end_lease(lease_id)
         return None
+
+    def _compact(self, revision: int) -> None:
+        if revision > self.revision:
+            raise FutureRevision
+        if revision <= (self.compact_revision or -1):
+            raise RevisionCompacted
+        self.compact_revision = revision
 
     def overdue_leases(self, now: float) -> set[LeaseId]:
         """Return the leases whose deadline has passed."""
@@ -153,11 +183,12 @@ class StoreModel:
     def _select(self, key: bytes, is_prefix: bool) -> list[bytes]:
         return sorted(each for each in self.keys if each == key or (is_prefix and each.startswith(key)))
 
-    def _put(self, put: Put, transaction: Transaction) -> None:
+    def put(self, put: Put, transaction: Transaction) -> None:
+        """Write a key at the next revision."""
         if put.ttl_seconds:
             self._grant(put.lease, ModelLease(put.ttl_seconds, transaction.user, ends_when_empty=True))
         elif put.lease:
-            self._find_lease(put.lease, transaction)
+            self.find_lease(put.lease, transaction)
         revision, old = self.revision + 1, self.keys.get(put.key)
         created, writes = (revision, 1) if old is None else (old.created, old.writes + 1)
         self.keys[put.key] = ModelValue(put.value, revision, created, writes, put.lease)
@@ -169,7 +200,8 @@ class StoreModel:
             raise InvalidTransaction
         self.leases[lease_id] = lease
 
-    def _find_lease(self, lease_id: LeaseId, transaction: Transaction) -> ModelLease:
+    def find_lease(self, lease_id: LeaseId, transaction: Transaction) -> ModelLease:
+        """Return a lease that the user of `transaction` may use."""
         lease = self.leases.get(lease_id)
         if lease is None or (lease.user != transaction.user and not transaction.is_admin):
             raise LeaseNotFound
@@ -199,12 +231,13 @@ def draw_transaction(random: Random, model: StoreModel) -> Transaction:
         return transaction
 
 
-def _draw_lease(random: Random, model: StoreModel) -> LeaseId:
+def draw_lease(random: Random, model: StoreModel) -> LeaseId:
+    """Return a lease, which mostly exists."""
     return random.choice(sorted(model.leases) if model.leases and random.random() < 0.9 else LEASES)
 
 
 def _draw_lease_operation(random: Random, model: StoreModel) -> Operation:
-    lease = _draw_lease(random, model)
+    lease = draw_lease(random, model)
     grant = GrantLease(random.choice(LEASES), random.choice((2, 5)))
     return random.choices((grant, KeepLeaseAlive(lease), DescribeLease(lease), RevokeLease(lease)), (2, 3, 2, 1))[0]
 
@@ -213,7 +246,7 @@ def _draw_key_operation(random: Random, model: StoreModel) -> Operation:
     key, prefix, value = random.choice(KEYS), random.choice(PREFIXES), random.choice(VALUES)
     weights: dict[Operation, int] = {
         Put(key, value): 5,
-        Put(key, value, _draw_lease(random, model)): 6,
+        Put(key, value, draw_lease(random, model)): 6,
         Put(key, value, random.choice(LEASES), ttl_seconds=random.choice((2, 5))): 1,
         Delete(key): 2,
         Delete(prefix, is_prefix=True): 1,

@@ -6,11 +6,12 @@ from collections.abc import Iterable
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.access_policy import ANONYMOUS
-from sharedlogkv_replica.core.authorization import Action, Caller, allowed_ranges, is_allowed, key_end
+from sharedlogkv_replica.core.access.access_policy import ANONYMOUS
+from sharedlogkv_replica.core.access.authorization import Action, Caller, allowed_ranges, is_allowed, key_end
 from sharedlogkv_replica.core.records import Offset, Revision
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.http_api.listing import KeyPageQuery, render_page
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.service.pages import KeyPageQuery
+from tests.support.replica.pages import render_page
 
 Rules = list[tuple[Action, bytes]]
 

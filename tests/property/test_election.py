@@ -12,7 +12,7 @@ from typing import assert_never
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.election_events import ElectionConfig
+from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
 from tests.support.replica.election_cluster import Cluster
 from tests.support.replica.election_network import CalmNetwork, RandomNetwork, RequestFate, ScriptedNetwork
 from tests.support.replica.election_replica import SimulatedReplica

@@ -10,10 +10,10 @@ from random import Random
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
+from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Entry, Position, Revision
-from sharedlogkv_replica.core.store import Versioned
+from sharedlogkv_replica.core.storage.store import Versioned
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
@@ -60,13 +60,13 @@ class World:
 
     def check(self) -> None:
         """Check that map and revision are those after a whole batch, and not after an earlier one than before."""
-        if not self.follower.readiness.ready:
+        if not self.follower.state.readiness.ready:
             return
-        position = max(end for end in self.states if end <= self.follower.position)
-        shown = dict(self.follower.store.scan(b"", None))
-        assert shown == self.states[position], f"at position {self.follower.position}"
+        position = max(end for end in self.states if end <= self.follower.state.position)
+        shown = dict(self.follower.state.store.scan(b"", None))
+        assert shown == self.states[position], f"at position {self.follower.state.position}"
         if position in self.revisions:
-            assert self.follower.revisions.revision == self.revisions[position]
+            assert self.follower.state.revisions.revision == self.revisions[position]
         assert position >= self.shown
         self.shown = position
 

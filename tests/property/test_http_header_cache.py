@@ -6,13 +6,13 @@ from unittest import mock
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.header_cache import HeaderCache
-from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.messages import Request
-from sharedlogkv_replica.http_api.parser import IDLE, RequestParser
-from sharedlogkv_replica.http_api.server_state import ServerState
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.header_cache import HeaderCache
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.messages import Request
+from sharedlogkv_replica.http_server.parser import IDLE, RequestParser
+from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.replica.scripted_connection import ScriptedHandler
 
 LIMITS = Limits(target_bytes=8)

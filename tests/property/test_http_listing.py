@@ -7,10 +7,11 @@ import orjson
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.access_policy import ANONYMOUS
+from sharedlogkv_replica.core.access.access_policy import ANONYMOUS
 from sharedlogkv_replica.core.records import LogRecord, Offset, Revision
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.http_api.listing import decode_cursor, encode_cursor, parse_key_page_query, render_page
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.http_api.listing import decode_cursor, encode_cursor, parse_key_page_query
+from tests.support.replica.pages import render_page
 
 KEYS = st.one_of(
     st.binary(min_size=1, max_size=6), st.binary(min_size=1, max_size=3).map(lambda key: b"\xff" + key)

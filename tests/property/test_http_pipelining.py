@@ -8,16 +8,17 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.limits import Limits
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_api.server import HttpServer
-from sharedlogkv_replica.http_api.server_state import ServerState
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.server import HttpServer
+from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.read_waits import ReadOptions
+from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.access import open_guard
@@ -76,9 +77,8 @@ async def answers(pieces: list[bytes], *, expected: int, settle: bool) -> tuple[
     try:
         await eventually(lambda: replica.readiness.ready)
         clock, counters = CoarseClock(), HttpCounters()
-        handler = DataHandler(
-            replica, counters=counters, guard=open_guard(clock), read_defaults=ReadOptions(timeout_seconds=5)
-        )
+        service = Service(replica, guard=open_guard(clock), read_defaults=ReadOptions(timeout_seconds=5))
+        handler = DataHandler(service, counters=counters)
         server = HttpServer(ServerState(handler, Limits(pipelined_requests=3), clock, counters))
         connection = server.connect()
         transport = RecordingTransport(connection)

@@ -5,7 +5,7 @@ from urllib.parse import quote_from_bytes, quote_plus, unquote_to_bytes, urlenco
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.http_api.urls import parse_query, percent_decode, split_target
+from sharedlogkv_replica.http_server.urls import parse_query, percent_decode, split_target
 
 
 @given(key=st.binary(max_size=200), safe=st.sampled_from(["", "/", "/:@!$&'()*+,;=~"]))

@@ -6,12 +6,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core import key_index
-from sharedlogkv_replica.core.key_index import KeyIndex
+from sharedlogkv_replica.core.storage import key_index
+from sharedlogkv_replica.core.storage.key_index import KeyIndex
 
 KEYS = st.integers(min_value=0, max_value=60).map(lambda number: b"%02d" % number)
-PUT, DELETE, SCAN = range(3)
-STEPS = st.lists(st.tuples(st.sampled_from([PUT, PUT, DELETE, DELETE, SCAN]), KEYS, KEYS), max_size=200)
+PUT, DELETE, SCAN, COUNT = range(4)
+STEPS = st.lists(st.tuples(st.sampled_from([PUT, PUT, DELETE, DELETE, SCAN, COUNT]), KEYS, KEYS), max_size=200)
 
 
 @given(STEPS, st.sampled_from([2, 5, 2000]))
@@ -28,6 +28,9 @@ def test_a_scan_gives_the_keys_that_are_there_in_order(steps: list[tuple[int, by
             elif step == DELETE and key in data:
                 data.remove(key)
                 order.discard(key)
+            elif step == COUNT:
+                assert order.count(key, end) == sum(key <= other < end for other in data)
+                assert order.count(end, None) == sum(end <= other for other in data)
             elif step == SCAN:
                 assert list(order.scan(key, end)) == sorted(other for other in data if key <= other < end)
         assert list(order.scan(b"", None)) == sorted(data)

@@ -4,10 +4,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
-from sharedlogkv_replica.core.lease_records import Lease, encode_lease
-from sharedlogkv_replica.core.live_records import SCAN_KEY_BYTES, LiveRecordScan
+from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Batch, Entry, LeaseId, Offset, Position, Revision, records_from
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.storage.live_records import SCAN_KEY_BYTES, LiveRecordScan
+from sharedlogkv_replica.core.storage.store import Store
 
 KEYS = st.sampled_from([b"a", b"b", b"c", b"d", bytes(8), b"\0Zones", b""])
 LEASES = st.sampled_from([None, Lease(60, "", False), Lease(60, "", False, 5, 1)])

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.overload import MAX_SHED_SHARE, is_urgent, share_to_shed
+from sharedlogkv_replica.core.health.overload import MAX_SHED_SHARE, is_urgent, share_to_shed
 from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS, HANDED_OVER_BATCHES
 from sharedlogkv_replica.replication.follower import URGENT_BATCHES
 from sharedlogkv_replica.replication.load_shedding import CHECK_SECONDS

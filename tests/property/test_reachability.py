@@ -7,7 +7,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.control_records import Term, UnreachableReport
-from sharedlogkv_replica.core.reachability import REPORT_VALID_SECONDS, SETTLED_SECONDS, Reachability
+from sharedlogkv_replica.core.leadership.reachability import REPORT_VALID_SECONDS, SETTLED_SECONDS, Reachability
 
 Cuts = Collection[tuple[str, ...]]
 """Pairs of a follower and a leader that it can't reach."""

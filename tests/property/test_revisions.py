@@ -9,7 +9,6 @@ from typing import TypeAlias
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.control_records import (
     Claim,
     OffsetNumbering,
@@ -21,7 +20,8 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.revisions import RevisionTracker
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from tests.support.replica.transactions import put_or_delete
 
 Writes: TypeAlias = list[tuple[bytes, bytes | None]]

@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.records import Offset, Revision, records_from
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.errors import StoreFull
 from tests.support.replica.transactions import put_or_delete
 

@@ -5,7 +5,7 @@ from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LogRecord, Offset
-from sharedlogkv_replica.core.store import Store, Versioned, entry_size, prefix_end
+from sharedlogkv_replica.core.storage.store import Store, Versioned, entry_size, prefix_end
 
 KEYS = st.one_of(
     st.none(),

@@ -11,10 +11,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.batch_planner import READ_LIMIT_KEYS, BatchPlanner
-from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.lease_timers import EXPIRY_RETRY_SECONDS
+from sharedlogkv_replica.core.changes import past_view
+from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.changes.past_view import PastViews
+from sharedlogkv_replica.core.control_records import BatchHeader, Compaction, Term, encode_control_record
+from sharedlogkv_replica.core.lease.lease_timers import EXPIRY_RETRY_SECONDS
 from sharedlogkv_replica.core.records import (
     NO_LEASE,
     Entry,
@@ -26,8 +27,11 @@ from sharedlogkv_replica.core.records import (
     records_from,
 )
 from sharedlogkv_replica.core.revisions import RevisionTracker, record_bound_bytes, revision_of
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.batch_planner import READ_LIMIT_KEYS, BatchPlanner
+from sharedlogkv_replica.core.writes.branches import Branch
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import (
     Delete,
     ExpireLease,
     Get,
@@ -39,6 +43,7 @@ from sharedlogkv_replica.core.transactions import (
     WriteResult,
 )
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
+from tests.property.branch_model import draw_etcd_transaction, run_transaction
 from tests.property.store_model import UNLIMITED, StoreModel, draw_transaction
 
 SMALL_ROOM_BYTES = 1000
@@ -58,6 +63,9 @@ class Leader:
         self.store, self.revisions, self.window = Store(), RevisionTracker(), IdempotencyWindow()
         self.store.max_bytes = self.model.max_bytes
         self.timers = self.store.leases.start_timers(1)
+        self.views = PastViews(self.store, History())
+        self.views.history.restart(Revision(1))
+        self.compact_revision = 0
         self.log: list[LogRecord] = []
         self.now = 0.0
         self.queue: list[Transaction] = []
@@ -67,7 +75,7 @@ class Leader:
 
     def submit(self) -> None:
         """Queue a new transaction, or one with the request id of an earlier one, at any place."""
-        transaction = draw_transaction(self.random, self.model)
+        transaction = self.random.choice((draw_transaction, draw_etcd_transaction))(self.random, self.model)
         match self.random.choices(("no id", "new id", "repetition", "reused id"), (10, 6, 3, 1))[0]:
             case "repetition" if self.sent:
                 transaction = self.random.choice(self.sent[-5:])
@@ -97,7 +105,14 @@ class Leader:
     def commit(self, *, fails: bool) -> None:
         """Plan a batch from the queue, and apply it unless its append fails."""
         before, completed = self.model, dict(self.completed)
-        planner = BatchPlanner(self.store, revision=Revision(before.revision), room_bytes=self.room_bytes, now=self.now)
+        planner = BatchPlanner(
+            self.store,
+            revision=Revision(before.revision),
+            room_bytes=self.room_bytes,
+            now=self.now,
+            past_views=self.views,
+            compact_revision=self.compact_revision,
+        )
         while self.queue and self._plan(planner, self.queue[0]):
             del self.queue[0]
         assert sum(record_bound_bytes(entry.key, entry.value) for entry in planner.entries) <= self.room_bytes
@@ -108,10 +123,15 @@ class Leader:
         header = encode_control_record(planner.batch_header(Term(0), batch=len(self.log) + 1))
         records = records_from(Offset(len(self.log)), [header, *planner.entries])
         self.log += records
-        for _, record in self.revisions.apply(self.store.apply(records), Position(len(self.log))):
-            assert isinstance(record, BatchHeader)
-            self.window.add(record, timestamp_ms=1, now=self.now)
-        assert self.revisions.revision == self.model.revision
+        events = []
+        for _, record in self.revisions.apply(self.store.apply(records, events), Position(len(self.log))):
+            if isinstance(record, Compaction):
+                self.compact_revision = record.revision
+            else:
+                assert isinstance(record, BatchHeader)
+                self.window.add(record, timestamp_ms=1, now=self.now)
+        self.views.history.add(events, self.revisions.revision)
+        assert (self.revisions.revision, self.compact_revision) == (self.model.revision, self.model.compact_revision)
 
     def _adopt_later_deadlines(self) -> None:
         """Copy the map's deadlines to the model. An unconfirmed keepalive may extend a deadline, but not shorten it."""
@@ -132,7 +152,8 @@ class Leader:
         except ReplicaError as error:
             result = type(error)
         if result is None or (result is TransactionTooLarge and self._may_exceed_batch(transaction)):
-            assert result is not None or not planner.is_empty, "an empty batch has no room"
+            is_building_view = self.views.count_events_after(Revision(0)) > past_view.STEP_EVENTS
+            assert result is not None or not planner.is_empty or is_building_view, "an empty batch has no room"
             self._adopt_later_deadlines()
             after = self.model
         else:
@@ -155,7 +176,7 @@ class Leader:
             repeated = TransactionResult(result.revision, result.succeeded, repeated=True)
             return self.model, repeated if request == first else RequestMismatch()
         try:
-            return self.model.run(transaction, now=self.now)
+            return run_transaction(self.model, transaction, now=self.now)
         except ReplicaError as error:
             return self.model, type(error)
 
@@ -165,7 +186,9 @@ class Leader:
         The model does not know the sizes of records. A single put and the end of a lease fit every batch.
         """
         branches = (transaction.then, transaction.otherwise)
-        is_large = any(len(branch) > 1 or any(isinstance(each, Delete) for each in branch) for branch in branches)
+        is_large = any(
+            len(branch) > 1 or any(isinstance(each, (Delete, Branch)) for each in branch) for branch in branches
+        )
         return is_large and self.room_bytes == SMALL_ROOM_BYTES
 
     def _check_records(self, entries: list[Entry], after: StoreModel) -> None:
@@ -183,6 +206,9 @@ class Leader:
             self.store = Store()
             self.store.max_bytes = self.model.max_bytes = self.random.choice((1500, 3000, UNLIMITED))
             self.store.apply([each for each in self.log if each[0] >= compacted_below or newest[each[1]] == each[0]])
+            self.views = PastViews(self.store, History())
+            self.views.history.restart(Revision(self.model.revision))
+            self.model.states = {self.model.revision: self.model.keys}
         self.timers = self.store.leases.start_timers(1)
         self.model.leases = {name: lease._replace(deadline=None) for name, lease in self.model.leases.items()}
 

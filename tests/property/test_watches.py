@@ -15,10 +15,10 @@ from unittest.mock import patch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core import feeds, history_index, past_view
-from sharedlogkv_replica.core.completeness import Moment
-from sharedlogkv_replica.core.feeds import Changes, Ranges, Watch
-from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
+from sharedlogkv_replica.core.changes import feeds, history_index, past_view
+from sharedlogkv_replica.core.changes.feeds import Changes, Ranges, Watch
+from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
+from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.errors import HistoryGone, NotReady
@@ -61,7 +61,7 @@ class Replica:
         loop, random = asyncio.get_running_loop(), world.random
         self.log = BreakingLog(world.broker, Random(random.random()))
         self.follower = Follower(self.log, now=lambda: Moment(loop.time(), int(loop.time() * 1000)))
-        self.history, self.watches = self.follower.recorder.history, self.follower.recorder.watches
+        self.history, self.watches = self.follower.state.recorder.history, self.follower.state.recorder.watches
         if not world.scenario.is_fault_free:
             self.history.limit_bytes = random.choice((2000, 10_000, DEFAULT_LIMIT_BYTES, DEFAULT_LIMIT_BYTES))
         self.task = asyncio.create_task(self.follower.run())
@@ -196,7 +196,7 @@ class World:
     @property
     def ready_replicas(self) -> list[Replica]:
         """The replicas that serve requests."""
-        return [replica for replica in self.replicas if replica.follower.readiness.ready]
+        return [replica for replica in self.replicas if replica.follower.state.readiness.ready]
 
     def change_log(self) -> None:
         """Apply one random event to the log."""
@@ -217,7 +217,7 @@ class World:
             case _:
                 first, entries = log.write()
                 if log.is_led and self.replicas and random.random() < 0.3:
-                    self.replicas[0].follower.apply_own_batch(first, entries)
+                    self.replicas[0].follower.state.apply_own_batch(first, entries)
 
     def _change_numbering(self) -> None:
         """Take the store over, or change the write mode.
@@ -283,12 +283,12 @@ class World:
             self._check_read(replica, gone.oldest_revision, start, end)
 
     def _check_read(self, replica: Replica, revision: int, start: bytes, end: bytes | None) -> None:
-        while (view := replica.follower.recorder.past_views.at(Revision(revision))) is None:
+        while (view := replica.follower.state.recorder.past_views.at(Revision(revision))) is None:
             pass
         state, skipped = self.log.visible_state_at(revision), set(self.uncertain_keys)
         if self.log.state_at(revision) is self.log.state_at(replica.history.revision):
             # The replica may not have read all foreign records after its last transaction yet.
-            pending = replica.follower.store.foreign.pending
+            pending = replica.follower.state.store.foreign.pending
             unread = {key for key, found in state.items() if found[0] == FOREIGN_REV}
             skipped = {*pending, *unread, *(self.log.state_at(revision).keys() - state.keys())}
         keys = [key for key in KEYS if key not in skipped]
@@ -299,10 +299,10 @@ class World:
 
     def check_end(self) -> None:
         """Check that the replicas have equal maps and a history since the last gap, and the watches have all events."""
-        first, second = (replica.follower for replica in self.replicas)
+        first, second = (replica.follower.state for replica in self.replicas)
         assert list(first.store.scan_visible(b"", None)) == list(second.store.scan_visible(b"", None))
         for replica in self.replicas:
-            assert replica.follower.revisions.revision == replica.history.revision == self.log.revision
+            assert replica.follower.state.revisions.revision == replica.history.revision == self.log.revision
             assert replica.history.size_bytes <= replica.history.limit_bytes
             if replica.history.limit_bytes == DEFAULT_LIMIT_BYTES and not self.scenario.changes_numbering:
                 gapless_from = max(self._find_ends_of_gaps(), default=START)

@@ -17,9 +17,9 @@ from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView, Role
+from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Position, Revision
-from sharedlogkv_replica.core.transactions import RequestId, Transaction, TransactionResult
+from sharedlogkv_replica.core.writes.transactions import RequestId, Transaction, TransactionResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.limits import PeerLimits

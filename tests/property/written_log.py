@@ -15,10 +15,10 @@ from sharedlogkv_replica.core.control_records import (
     Term,
     encode_control_record,
 )
-from sharedlogkv_replica.core.ownership import TAKE_OVER_REVISIONS
+from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
-from sharedlogkv_replica.core.store import Versioned
+from sharedlogkv_replica.core.storage.store import Versioned
 from tests.property.store_model import KEYS, ModelValue
 from tests.support.log.memory import MemoryBroker
 

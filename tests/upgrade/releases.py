@@ -62,6 +62,8 @@ RELEASES = (
     Release("b693092", has_revisions=False),
     Release("a98a1b3"),
 )
+SAME_FORMAT_RELEASES = (Release("45c029e"),)
+"""Releases that store data in the format of the last one in `RELEASES`. Only their replicas are tested."""
 
 
 def for_each(releases):
@@ -77,3 +79,6 @@ def for_each(releases):
 each_release = for_each(RELEASES)
 each_release_with_revisions = for_each([release for release in RELEASES if release.has_revisions])
 each_release_without_revisions = for_each([release for release in RELEASES if not release.has_revisions])
+each_release_that_joins_a_store = for_each(
+    [release for release in (*RELEASES, *SAME_FORMAT_RELEASES) if release.has_revisions]
+)

@@ -8,6 +8,7 @@
 | the version in the code, the chart, the Dockerfile, the OpenAPI document and the docs | pyproject.toml |
 | the chart's copy of the CRD | crds/ |
 | dist/install.yaml | the chart |
+| `messages_pb2.py` and `messages_pb2.pyi` in the replica's `etcd_api/` | `messages.proto` beside them |
 | tables between `<!-- generated: NAME -->` and `<!-- end -->` | see `tables.py` |
 """
 
@@ -18,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from tools.generate import install_manifest
+from tools.generate import install_manifest, protobuf_modules
 from tools.generate.tables import TABLES
 from tools.project import CHART, CRD, REPOSITORY, VERSION
 from tools.testbed import build, machine, steps
@@ -55,6 +56,7 @@ def derive_files() -> Iterator[tuple[Path, str]]:
         yield REPOSITORY / name, set_version((REPOSITORY / name).read_text(), before=before)
     for name in PAGES_WITH_TABLES:
         yield REPOSITORY / name, fill_tables((REPOSITORY / name).read_text())
+    yield from protobuf_modules.compile_schema()
     yield CHART / "files/crds" / CRD.name, CRD.read_text()
     helm = steps.helm()
     if build.find_outdated([helm]):

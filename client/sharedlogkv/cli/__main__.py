@@ -44,7 +44,7 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     try:
         with explain_missing_package("slkv"):
             if arguments.command == "serve":
-                serve(port=arguments.port, log=arguments.log)
+                serve(port=arguments.port, etcd_port=arguments.etcd_port, log=arguments.log)
             elif arguments.command == "completion":
                 show_completion_script(arguments.shell)
             else:

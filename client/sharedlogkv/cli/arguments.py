@@ -61,7 +61,7 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
         arguments = parser.parse_args(words, argparse.Namespace(**defaults))
     has_common_options = any(getattr(arguments, name) != value for name, value in defaults.items())
     if arguments.command == "serve" and has_common_options:
-        parser.error("`serve` takes only --port and --log; the other options are for commands that connect to a store")
+        parser.error("`serve` takes only --port, --etcd-port and --log; other options are for connecting to a store")
     if arguments.command == "del" and getattr(arguments, "in_parts", False) and not arguments.prefix:
         parser.error("--in-parts needs --prefix")
     if getattr(arguments, "program", None) is not None:
@@ -151,6 +151,8 @@ def _add_local_commands(commands: Any) -> None:
     command.set_defaults(command="serve")
     summary = f"port on {serve.HOST}; 0 picks a free port (default: %(default)s)"
     command.add_argument("--port", type=_parse_port, default=serve.DEFAULT_PORT, help=summary)
+    summary = f"port for etcd's clients, or `{serve.NO_PORT}` (default: {serve.DEFAULT_ETCD_PORT} if it is free)"
+    command.add_argument("--etcd-port", metavar="PORT", type=_parse_optional_port, help=summary)
     summary = "file with the data, or `memory:` for no file (default: %(default)s)"
     command.add_argument("--log", metavar="FILE", default=serve.DEFAULT_LOG, help=summary)
 
@@ -327,6 +329,10 @@ def _parse_port(text: str) -> int:
     if _parse_number(text) > 65535:
         raise argparse.ArgumentTypeError(f"{text!r} is not a port from 0 to 65535")
     return int(text)
+
+
+def _parse_optional_port(text: str) -> int | str:
+    return serve.NO_PORT if text.lower() == serve.NO_PORT else _parse_port(text)
 
 
 def _parse_store(text: str) -> str:

@@ -13,7 +13,7 @@ Invariants:
 
 import asyncio
 from collections.abc import Callable, Generator
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, Generic, Protocol, TypeVar, cast
 
 T = TypeVar("T")
 
@@ -151,3 +151,23 @@ def fail(future: "asyncio.Future[Any] | Promise[Any]", error: BaseException) -> 
         future.set_exception(error)
         if isinstance(future, asyncio.Future):
             future.exception()  # marks the error as retrieved, so that asyncio does not report it
+
+
+class FutureLike(Protocol):
+    """Common interface of `asyncio.Future` and of our own `Promise`, which has a single listener."""
+
+    def add_done_callback(self, listener: Callable[[Any], object], /) -> None:
+        """Call `listener` with this future in a later turn of the loop, once it is done."""
+        ...
+
+    def done(self) -> bool:
+        """Return whether there is a result, an error or a cancellation."""
+        ...
+
+    def result(self) -> Any:
+        """Return the result, or raise the error."""
+        ...
+
+    def cancel(self) -> bool:
+        """Cancel it."""
+        ...

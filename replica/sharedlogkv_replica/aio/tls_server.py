@@ -56,6 +56,7 @@ class TlsServer:
         certificate_file: the server's certificate, followed by its chain.
         key_file: its private key.
         client_ca_file: CAs of the optional client certificates. Without it, clients are not asked for one.
+        alpn: the application protocols, the preferred one first.
         handshake_seconds: time from the accepted connection to the end of its handshake.
         max_handshakes: handshakes in progress. A further one replaces the oldest, so silent connections can't keep
             other clients out.
@@ -76,10 +77,12 @@ class TlsServer:
         certificate_file: Path,
         key_file: Path,
         client_ca_file: Path | None = None,
+        alpn: tuple[str, ...] = ("http/1.1",),
         handshake_seconds: float = 10.0,
         max_handshakes: int = 512,
     ) -> None:
         self.port_name = port_name
+        self._alpn = alpn
         self.failures = dict.fromkeys(HandshakeFailure, 0)
         self._next_log_at = dict.fromkeys(HandshakeFailure, 0.0)
         self._handshake_seconds, self._max_handshakes = handshake_seconds, max_handshakes
@@ -103,7 +106,7 @@ class TlsServer:
 
     def _build_context(self, chain: Content, key: Content, authorities: list[x509.Certificate]) -> ssl.SSLContext:
         context = create_context(is_server=True)
-        context.set_alpn_protocols(["http/1.1"])
+        context.set_alpn_protocols(self._alpn)
         # Python can't rotate the key of session tickets, and a long-lived key defeats forward secrecy.
         context.options |= ssl.OP_NO_TICKET
         context.num_tickets = 0

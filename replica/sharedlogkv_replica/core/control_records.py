@@ -14,8 +14,9 @@ newer one tells how the changes are numbered.
 | `\0N` | `LeaderNumbering` | Leaders have begun to number the changes here. |
 | `\0P` and a producer id | `ProducerOpened` | A claim uses this producer id. |
 | `\0P` and a producer id | `ProducerFenced` (a deletion) | This producer id is fenced: no batch of it follows. |
-| `\0S` | `Ownership` | The store in this log belongs to this owner (`core/ownership.py`). |
-| `\0U` | `UnreachableReport` | A follower can't connect to the leader (`core/reachability.py`). |
+| `\0S` | `Ownership` | The store in this log belongs to this owner (`core/leadership/ownership.py`). |
+| `\0U` | `UnreachableReport` | A follower can't connect to the leader (`core/leadership/reachability.py`). |
+| `\0Slkv/compact` | `Compaction` | A client of etcd's API has given up the revisions below this one. |
 
 **Batches.** A batch is one atomic append, so its records follow the batch header without a gap. A batch header without
 records is a heartbeat. Every batch shows that the leader is alive. The header is a record of its own, so user records
@@ -38,6 +39,7 @@ from typing import Final, NewType, TypeAlias
 
 import orjson
 
+from sharedlogkv_replica.core.keys import EXTENSION_PREFIX
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 
 CLAIM_KEY: Final = b"\x00L"
@@ -46,10 +48,14 @@ PRODUCER_KEY_PREFIX: Final = b"\x00P"
 NUMBERING_KEY: Final = b"\x00N"
 OWNERSHIP_KEY: Final = b"\x00S"
 UNREACHABLE_KEY: Final = b"\x00U"
+COMPACTION_KEY: Final = EXTENSION_PREFIX + b"compact"
 
-LEADER_VERSION: Final = 2
-"""Version of the rules that a leader follows. A claim without a version has version 1. Such a leader does not know the
-keys of users that begin with a zero byte, and ignores the checkpoints of leases."""
+LEADER_VERSION: Final = 3
+"""Version of the rules that a leader follows. A claim without a version has version 1."""
+ZERO_BYTE_KEYS_VERSION: Final = 2
+CHECKPOINTS_VERSION: Final = 2
+ETCD_API_VERSION: Final = 3
+"""The first versions that know keys with a leading zero byte, checkpoints of leases, and etcd's operations."""
 
 Term = NewType("Term", int)
 """Number of a leader's term: the offset of its claim. Terms increase along the log, and no two leaders share one."""
@@ -128,9 +134,10 @@ class BatchHeader:
         revision: revision of the store after the batch.
         requests: the transactions in the batch whose clients sent a request id.
         standbys: names of the replicas that are eligible to lead next, the best one first. Empty means no change.
-        rewrites_below: if the batch rewrites foreign records (`core/foreign_records.py`), the position up to which the
-            leader had read the log. Otherwise 0.
-        checkpoint_epoch: the leader's epoch if any lease has a checkpoint (`core/checkpoint_epoch.py`). Otherwise 0.
+        rewrites_below: if the batch rewrites foreign records (`core/storage/foreign_records.py`), the position up to
+            which the leader had read the log. Otherwise 0.
+        checkpoint_epoch: the leader's epoch if any lease has a checkpoint (`core/lease/checkpoint_epoch.py`). Otherwise
+            0.
     """
 
     term: Term
@@ -152,7 +159,7 @@ class OffsetNumbering:
 class LeaderNumbering:
     """Marks the first batch of the first leader. Unlike claims and batch headers, this record survives compaction.
 
-    So a new replica can tell the content of an adopted topic from foreign records (`core/foreign_records.py`).
+    So a new replica can tell the content of an adopted topic from foreign records (`core/storage/foreign_records.py`).
     """
 
 
@@ -197,6 +204,16 @@ class UnreachableReport:
     is_candidate: bool
 
 
+@dataclass(frozen=True, slots=True)
+class Compaction:
+    """The result of etcd's `Compact`: that API refuses reads and watches below `revision`. Nothing is removed.
+
+    It is a record of its own, because a leader of an earlier release would drop a field of the batch header.
+    """
+
+    revision: Revision
+
+
 ControlRecord: TypeAlias = (
     Claim
     | Resignation
@@ -207,6 +224,7 @@ ControlRecord: TypeAlias = (
     | ProducerFenced
     | Ownership
     | UnreachableReport
+    | Compaction
 )
 
 
@@ -274,6 +292,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
             return Entry(OWNERSHIP_KEY, orjson.dumps({"owner": owner, "topic": log_id, "store": store_id}))
         case UnreachableReport(term=term, replica=replica, is_candidate=is_candidate):
             return Entry(UNREACHABLE_KEY, orjson.dumps({"term": term, "replica": replica, "candidate": is_candidate}))
+        case Compaction(revision=revision):
+            return Entry(COMPACTION_KEY, orjson.dumps({"revision": revision}))
 
 
 def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | None:
@@ -299,6 +319,8 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
             return Ownership(str(fields["owner"]), str(fields["topic"]), str(fields["store"]))
         if key == UNREACHABLE_KEY:
             return UnreachableReport(Term(_integer(fields["term"])), str(fields["replica"]), bool(fields["candidate"]))
+        if key == COMPACTION_KEY:
+            return Compaction(Revision(_integer(fields["revision"])))
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError
         return None
     return None

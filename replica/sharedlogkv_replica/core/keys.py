@@ -14,6 +14,7 @@ import re
 from typing import Final
 
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LEASE_ID_DIGITS
+from sharedlogkv_replica.errors import InvalidKey, ReservedKey
 
 EXTENSION_PREFIX: Final = b"\x00Slkv/"
 
@@ -44,6 +45,28 @@ def is_own_record(key: bytes, value: bytes | None) -> bool:
     if _PRODUCER_KEY.fullmatch(key):
         return value is None or value.startswith(b'{"producerId":')
     return key.startswith(EXTENSION_PREFIX)
+
+
+def check_key(key: bytes) -> bytes:
+    """Return `key` if users may have such a key.
+
+    Raises:
+        InvalidKey: the key is empty, too long or reserved.
+    """
+    if not key:
+        raise InvalidKey("the key is empty")
+    if len(key) > KEY_LIMIT_BYTES:
+        raise InvalidKey(f"the key has {len(key)} bytes; at most {KEY_LIMIT_BYTES} are possible")
+    if is_reserved(key):
+        raise ReservedKey("keys of a zero byte, a capital letter and text are the store's own; choose another key")
+    return key
+
+
+def check_prefix(prefix: bytes) -> bytes:
+    """Return `prefix`, which may be empty or reserved. Raises `InvalidKey` if it is longer than every key."""
+    if len(prefix) > KEY_LIMIT_BYTES:
+        raise InvalidKey(f"the prefix has {len(prefix)} bytes; at most {KEY_LIMIT_BYTES} are possible")
+    return prefix
 
 
 class LeftOutRecords:

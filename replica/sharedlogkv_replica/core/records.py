@@ -29,7 +29,7 @@ Revision = NewType("Revision", int)
 """Number of a change of the store. A later change has a higher revision. 0 means that the log is empty."""
 
 LeaseId = NewType("LeaseId", str)
-"""Name of a client's lease (`core/leases.py`): `LEASE_ID_DIGITS` hexadecimal digits in lower case."""
+"""Name of a client's lease (`core/lease/leases.py`): `LEASE_ID_DIGITS` hexadecimal digits in lower case."""
 
 LogRecord: TypeAlias = tuple[Offset, bytes | None, bytes | None, bytes | None]
 """Offset, key, value and header `slkv-rev` of a record in the log. It is a plain tuple, because a replay creates
@@ -45,6 +45,16 @@ RECORD_OVERHEAD_BYTES: Final = 21
 """Largest size of a record without headers, not counting its key and value. These bytes hold the record's length, its
 attributes, the deltas of timestamp and offset, the lengths of key and value, and the header count. All numbers have a
 variable length. Source: Kafka's record batch format, version 2 (KIP-98)."""
+
+
+def lease_number(lease_id: LeaseId) -> int:
+    """Return the id of a lease in etcd's API: its 64 bits as a signed number. `NO_LEASE` is 0."""
+    return int.from_bytes(bytes.fromhex(lease_id), "big", signed=True) if lease_id else 0
+
+
+def lease_id_of(number: int) -> LeaseId:
+    """Return the lease that has this `lease_number`."""
+    return LeaseId(number.to_bytes(8, "big", signed=True).hex()) if number else NO_LEASE
 
 
 class ValueObject:

@@ -20,7 +20,7 @@ text:
 | `1043` | Revision 1043 created the key. |
 | `1050 1043 3` | Revision 1050 wrote the key. Revision 1043 created it. This is the third write, with the creation. |
 | `1051 1043 3`, null value | Revision 1051 deleted the key after three writes. |
-| `1051`, null value | Revision 1051 deleted a key that had no revision (`core/foreign_records.py`). |
+| `1051`, null value | Revision 1051 deleted a key that had no revision (`core/storage/foreign_records.py`). |
 | `1060 1060 1 694d77aa9e38260f` | Revision 1060 created the key, and attached it to this lease. |
 
 All records of a transaction have the same revision. The numbers are etcd's `mod_revision`, `create_revision` and
@@ -29,7 +29,7 @@ All records of a transaction have the same revision. The numbers are etcd's `mod
 The map keeps the header as text, because decoding it for every record would slow down a replay.
 
 A record without a valid header gets one from its offset. While leaders number the changes, this is only a
-placeholder until the leader has written the key again (`core/foreign_records.py`).
+placeholder until the leader has written the key again (`core/storage/foreign_records.py`).
 
 **Requirement:** no replica writes without a leader while another one leads. The operator changes the write mode in two
 steps, through `ReadOnly`.
@@ -90,6 +90,18 @@ def lease_of(rev: bytes) -> LeaseId:
     if len(rev) <= LEASE_ID_DIGITS or rev.count(b" ") < 3:
         return NO_LEASE
     return LeaseId(rev[-LEASE_ID_DIGITS:].decode("ascii"))
+
+
+def parse_rev(rev: bytes) -> tuple[int, int, int]:
+    """Return etcd's `mod_revision`, `create_revision` and `version` of a key with the header `rev`.
+
+    All three are 1 for `FOREIGN_REV`, because 0 means in etcd that the key does not exist.
+    """
+    numbers = rev.split(b" ")
+    if len(numbers) >= 3:
+        return int(numbers[0]), int(numbers[1]), int(numbers[2])
+    revision = int(numbers[0]) or 1
+    return revision, revision, 1
 
 
 def build_rev(revision: Revision, previous: bytes | None, *, deletes: bool = False, lease: LeaseId = NO_LEASE) -> bytes:

@@ -1,1 +1,1 @@
-"""HTTP servers of the data port and the admin port."""
+"""Endpoints of the data port and the admin port. Each one parses a request, calls `service/`, and renders."""

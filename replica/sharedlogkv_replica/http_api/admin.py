@@ -9,16 +9,17 @@ from typing import Final
 
 import orjson
 
-from sharedlogkv_replica.core.authorization import Action
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.access.authorization import Action
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.errors import NoLeader
-from sharedlogkv_replica.http_api import cors
-from sharedlogkv_replica.http_api.guard import Guard
-from sharedlogkv_replica.http_api.messages import Answer, PendingResponse, Request, Response
-from sharedlogkv_replica.http_api.problems import RequestRefused, problem
-from sharedlogkv_replica.http_api.router import PUBLIC, READ_METHODS, Endpoint, Permission, Router, Scope
-from sharedlogkv_replica.http_api.urls import parse_query
+from sharedlogkv_replica.http_server import cors
+from sharedlogkv_replica.http_server.messages import Answer, PendingResponse, Request, Response
+from sharedlogkv_replica.http_server.problems import RequestRefused, problem
+from sharedlogkv_replica.http_server.router import PUBLIC, READ_METHODS, Endpoint, Router
+from sharedlogkv_replica.http_server.urls import parse_query
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.permissions import Permission, Scope
 
 _TEXT: Final = b"Content-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\n"
 _JSON: Final = b"Content-Type: application/json\r\nCache-Control: no-store\r\n"

@@ -1,16 +1,17 @@
 """Parser of the lease ids and times to live in requests, and the ids of new leases."""
 
 import re
-import secrets
 from collections.abc import Mapping
 from typing import Final
 
-from sharedlogkv_replica.core.leases import MAX_TTL_SECONDS, MIN_TTL_SECONDS
+from sharedlogkv_replica.core.lease.leases import MAX_TTL_SECONDS, MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import LEASE_ID_DIGITS, NO_LEASE, LeaseId
+from sharedlogkv_replica.errors import printable
 from sharedlogkv_replica.http_api import preconditions
-from sharedlogkv_replica.http_api.messages import Request
-from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import parse_duration, printable
+from sharedlogkv_replica.http_server.messages import Request
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.http_server.urls import parse_duration
+from sharedlogkv_replica.service import request_ids
 
 PARAMETERS: Final = frozenset({"lease", "ttl"})
 
@@ -48,12 +49,6 @@ def parse_lease_id(text: bytes) -> LeaseId:
 
 
 def create_lease_id(request: Request, place: str = "") -> LeaseId:
-    """Return the id of a lease that `request` creates. `place` tells several leases of one request apart.
-
-    With an `Idempotency-Key`, every replica computes the same id. So a repetition is the same transaction.
-    """
+    """Return the id of a lease that `request` creates. `place` tells several leases of one request apart."""
     idempotency_key = preconditions.parse_idempotency_key(request.headers)
-    if idempotency_key is None:
-        return LeaseId(secrets.token_hex(LEASE_ID_DIGITS // 2))
-    parts = [request.require_caller().name.encode(), idempotency_key.encode(), place.encode()]
-    return LeaseId(preconditions.digest(parts)[:LEASE_ID_DIGITS])
+    return request_ids.create_lease_id(user=request.require_caller().name, idempotency_key=idempotency_key, place=place)

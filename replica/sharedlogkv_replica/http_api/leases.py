@@ -5,36 +5,32 @@ Each request about one lease is a transaction with one operation, because only t
 
 import functools
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
 from typing import Final
 
 import orjson
 
-from sharedlogkv_replica.core.authorization import Action, Caller, is_allowed, key_end
-from sharedlogkv_replica.core.leases import Leases
-from sharedlogkv_replica.core.records import LEASE_ID_DIGITS, NO_LEASE, LeaseId
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.records import NO_LEASE
+from sharedlogkv_replica.core.writes.transactions import (
     DescribeLease,
     GrantLease,
     KeepLeaseAlive,
     LeaseState,
     RevokeLease,
     Transaction,
+    TransactionResult,
 )
 from sharedlogkv_replica.http_api import listing
 from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, describe_key
 from sharedlogkv_replica.http_api.lease_options import create_lease_id, parse_lease_id, parse_ttl
-from sharedlogkv_replica.http_api.messages import NO_STORE, Answer, PendingResponse, Request, Response
-from sharedlogkv_replica.http_api.problems import RequestRefused, refuse_fields
 from sharedlogkv_replica.http_api.state_headers import lease_header
-from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, parse_query
-from sharedlogkv_replica.http_api.writes import Writes
+from sharedlogkv_replica.http_api.writes import WriteEndpoints
+from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
+from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields
+from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
+from sharedlogkv_replica.service.pages import LeasePage, LeasePageQuery
+from sharedlogkv_replica.service.state import StoreState
 
 PAGE_PARAMETERS: Final = frozenset({"limit", "cursor"})
-
-PAGE_SCAN_LEASES: Final = 4000
-"""A page ends soon after it has passed over this many leases, even if none of them belongs to the caller."""
-_CURSOR_DIGITS: Final = 4  # the cursor of such a page tells only this much of another user's lease
 
 _LeaseOperation = GrantLease | KeepLeaseAlive | DescribeLease | RevokeLease
 
@@ -42,8 +38,9 @@ _LeaseOperation = GrantLease | KeepLeaseAlive | DescribeLease | RevokeLease
 class LeaseEndpoints:
     """Grants, keeps alive, describes and revokes leases. Each `route_...` method is an `Endpoint.route`."""
 
-    def __init__(self, writes: Writes) -> None:
+    def __init__(self, writes: WriteEndpoints, state: StoreState) -> None:
         self._writes = writes
+        self._state = state
 
     def route_grant(self, request: Request, query: bytes, _: bytes) -> Callable[[], Answer]:
         """`POST /v1/leases?ttl=`."""
@@ -67,12 +64,11 @@ class LeaseEndpoints:
     def _route(self, request: Request, query: bytes, operation: _LeaseOperation) -> Callable[[], Answer]:
         parse_query(query, NO_PARAMETERS)
         refuse_fields(request, (b"if-match", b"if-none-match", b"if-unmodified-since"), "a lease has no version")
-        self._writes.require_leader("leases")
-        finish = functools.partial(self._finish, operation)
-        return functools.partial(self._writes.send, request, Transaction((operation,)), finish)
+        self._state.require_leader("leases")
+        render = functools.partial(self._render, operation)
+        return functools.partial(self._writes.send, request, Transaction((operation,)), render)
 
-    def _finish(self, operation: _LeaseOperation, request: Request, pending: PendingResponse) -> Response:
-        result = self._writes.take_result(request, pending)
+    def _render(self, operation: _LeaseOperation, request: Request, result: TransactionResult) -> Response:
         headers, lease_id = self._writes.result_headers(request, result), operation.lease
         if isinstance(operation, RevokeLease):
             return Response(204, headers)
@@ -84,18 +80,9 @@ class LeaseEndpoints:
         assert isinstance(state, LeaseState), "these operations have no request id, so the result is not a repetition"
         document: JsonObject = {"id": lease_id, "ttl": state.ttl_seconds}
         if isinstance(operation, DescribeLease):
-            caller = request.require_caller()
-            readable = [key for key in state.keys if is_allowed(caller, Action.READ, key, key_end(key))]
-            document |= {"remainingSeconds": round(state.remaining_seconds, 1), "keys": [*map(describe_key, readable)]}
+            keys = [describe_key(key) for key in state.keys]
+            document |= {"remainingSeconds": round(state.remaining_seconds, 1), "keys": keys}
         return Response(200, headers, orjson.dumps(document))
-
-
-@dataclass(frozen=True, slots=True)
-class LeasePageQuery:
-    """One page of `GET /v1/leases`: up to `limit` leases whose ids are above `after`."""
-
-    after: LeaseId
-    limit: int
 
 
 def parse_lease_page_query(parameters: Mapping[str, bytes]) -> LeasePageQuery:
@@ -104,19 +91,9 @@ def parse_lease_page_query(parameters: Mapping[str, bytes]) -> LeasePageQuery:
     return LeasePageQuery(after, listing.parse_limit(parameters))
 
 
-def render_lease_page(leases: Leases, page: LeasePageQuery, caller: Caller) -> bytes:
-    """Return one page of the caller's leases as JSON: `leases`, and `cursor` if there may be more."""
-    is_admin, last = is_allowed(caller, Action.ADMIN, b"", None), page.after
-    found: list[JsonObject] = []
-    document: JsonObject = {"leases": found}
-    for count, (lease_id, lease) in enumerate(leases.scan(page.after)):
-        if count >= PAGE_SCAN_LEASES and not lease_id.startswith(last[:_CURSOR_DIGITS]):
-            document["cursor"] = last[:_CURSOR_DIGITS].ljust(LEASE_ID_DIGITS, "f")
-            break
-        if is_admin or lease.user == caller.name:
-            if len(found) == page.limit:
-                document["cursor"] = found[-1]["id"]
-                break
-            found.append({"id": lease_id, "ttl": lease.ttl_seconds})
-        last = lease_id
+def render_lease_page(page: LeasePage) -> bytes:
+    """Return a page as JSON: `leases`, and `cursor` if there may be more."""
+    document: JsonObject = {"leases": [{"id": lease_id, "ttl": ttl_seconds} for lease_id, ttl_seconds in page.leases]}
+    if page.last is not None:
+        document["cursor"] = page.last
     return orjson.dumps(document)

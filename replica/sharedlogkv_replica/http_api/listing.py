@@ -7,45 +7,24 @@ and every replica accepts the cursor as long as its history reaches back to this
 import base64
 import binascii
 import hashlib
-import itertools
 from collections.abc import Mapping
-from dataclasses import dataclass, replace
 from typing import Final
 
 import orjson
 
-from sharedlogkv_replica.core.authorization import Action, Caller, KeyRange, allowed_ranges, key_end
-from sharedlogkv_replica.core.past_view import PastView
+from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, allowed_ranges, key_end
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
-from sharedlogkv_replica.core.store import Store, prefix_end
+from sharedlogkv_replica.core.storage.store import prefix_end
 from sharedlogkv_replica.http_api.items import JsonObject, describe_item
-from sharedlogkv_replica.http_api.problems import RequestRefused
 from sharedlogkv_replica.http_api.read_options import parse_revision
-from sharedlogkv_replica.http_api.urls import parse_number
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.http_server.urls import parse_number
+from sharedlogkv_replica.service.pages import KeyPage, KeyPageQuery
 
 RANGE_PARAMETERS: Final[frozenset[str]] = frozenset({"prefix", "start", "end"})
 PARAMETERS: Final = RANGE_PARAMETERS | {"limit", "cursor", "revision"}
 DEFAULT_LIMIT: Final = 100
 MAX_LIMIT: Final = 1000
-PAGE_BYTES: Final = 1 << 20  # limit for keys and values; a page has at least one item, whatever its size
-MAX_SKIPPED_KEYS: Final = 2000  # keys that were created after the revision of the page
-
-
-@dataclass(frozen=True, slots=True)
-class KeyPageQuery:
-    """Range of keys that one page lists.
-
-    Attributes:
-        start: lower bound, inclusive.
-        end: upper bound, exclusive; None if there is none.
-        limit: maximum number of items.
-        revision: revision to read; None for the present one.
-    """
-
-    start: bytes
-    end: bytes | None
-    limit: int
-    revision: Revision | None = None
 
 
 def parse_range(parameters: Mapping[str, bytes]) -> KeyRange:
@@ -111,33 +90,10 @@ def filter_header(caller: Caller, key_range: KeyRange) -> bytes:
     return b"SLKV-Filter: %b\r\n" % hashlib.sha256(repr(ranges).encode()).hexdigest()[:16].encode()
 
 
-def render_page(
-    store: Store | PastView, page: KeyPageQuery, caller: Caller, *, revision: Revision
-) -> bytes | KeyPageQuery:
-    """Return one page of the store at `revision` as JSON: `revision`, `items`, and `cursor` if there may be more.
-
-    A page ends early after `MAX_SKIPPED_KEYS`. If it has no item yet, return the query with which to continue instead.
-    Keys that `caller` may not read are not scanned, so they affect neither the items nor the cursor.
-    """
-    scans = (store.scan_visible(start, end) for start, end in allowed_ranges(caller, Action.READ, page.start, page.end))
-    items: list[JsonObject] = []
-    size = skipped = 0
-    last = b""
-    document: dict[str, object] = {"revision": revision, "items": items}
-    for key, found in itertools.chain.from_iterable(scans):
-        if found is None:
-            skipped += 1
-            if skipped < MAX_SKIPPED_KEYS:
-                continue
-            if not items:
-                return replace(page, start=key_end(key), revision=revision)
-            document["cursor"] = encode_cursor(revision, key)
-            break
-        rev, value = found
-        size += len(key) + len(value)
-        if len(items) == page.limit or (items and size > PAGE_BYTES):
-            document["cursor"] = encode_cursor(revision, last)
-            break
-        items.append(describe_item(key, rev, value))
-        last = key
+def render_page(page: KeyPage) -> bytes:
+    """Return a page as JSON: `revision`, `items`, and `cursor` if there may be more."""
+    items = [describe_item(key, rev, value) for key, rev, value in page.items]
+    document: JsonObject = {"revision": page.revision, "items": items}
+    if page.last is not None:
+        document["cursor"] = encode_cursor(page.revision, page.last)
     return orjson.dumps(document)

@@ -8,23 +8,19 @@ Source: RFC 9110 sections 8.8.3, 13.1.1 (`If-Match` uses the strong comparison: 
 (`If-None-Match` uses the weak comparison: it ignores `W/`).
 """
 
-import hashlib
 import re
 from collections.abc import Mapping
 from typing import Final
 
-import msgspec
-
-from sharedlogkv_replica.core.foreign_records import NO_VERSION
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.transactions import REQUEST_ID_LIMIT_BYTES, Condition, RequestId, Transaction
-from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import printable
+from sharedlogkv_replica.core.storage.foreign_records import NO_VERSION
+from sharedlogkv_replica.core.writes.transactions import REQUEST_ID_LIMIT_BYTES, Condition
+from sharedlogkv_replica.errors import printable
+from sharedlogkv_replica.http_server.problems import RequestRefused
 
 FIELDS: Final = (b"if-match", b"if-none-match", b"idempotency-key")
 
 _VERSION: Final = re.compile(rb'"(0|[1-9][0-9]{0,17})"')
-_ENCODER: Final = msgspec.msgpack.Encoder(order="deterministic")
 _IDEMPOTENCY_KEY: Final = re.compile(rb"[\x21-\x7e]{1,%d}" % REQUEST_ID_LIMIT_BYTES)
 
 
@@ -83,20 +79,3 @@ def parse_idempotency_key(headers: Mapping[bytes, bytes]) -> str | None:
             "ASCII, and be sent once",
         )
     return text.decode("ascii")
-
-
-def build_request_id(idempotency_key: str, *, user: str, transaction: Transaction) -> RequestId:
-    """Return the request id of a write: digests of its user and `Idempotency-Key`, and of its transaction.
-
-    Each user has its own ids, so it can neither block nor detect the writes of another user.
-    """
-    return RequestId(digest([user.encode(), idempotency_key.encode()]), digest([_ENCODER.encode(transaction)]))
-
-
-def digest(parts: list[bytes]) -> str:
-    """Return a hash of `parts` as 32 hexadecimal digits."""
-    hashed = hashlib.blake2b(digest_size=16)
-    for part in parts:
-        hashed.update(b"%d:" % len(part))
-        hashed.update(part)
-    return hashed.hexdigest()

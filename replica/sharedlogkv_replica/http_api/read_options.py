@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from typing import Final
 
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import parse_choice, parse_duration, parse_number
-from sharedlogkv_replica.replication.reads import ReadOptions
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.http_server.urls import parse_choice, parse_duration, parse_number
+from sharedlogkv_replica.service.read_waits import ReadOptions
 
 PARAMETERS: Final = frozenset({"consistency", "max_lag_ms", "timeout_ms"})
 _LEVELS: Final = tuple(level.value for level in ConsistencyLevel)

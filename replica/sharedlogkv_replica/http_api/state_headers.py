@@ -4,22 +4,22 @@ The token of a response is never older than the token of its request. So a clien
 it received, whatever the status was, and never sees older data than before.
 """
 
+from sharedlogkv_replica.core.reads.token import Token, parse_token
 from sharedlogkv_replica.core.records import LeaseId, Revision
-from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import InvalidToken
-from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.state import StoreState
 
 
-def state_headers(replica: Replica, sent: bytes | None = None) -> bytes:
+def state_headers(state: StoreState, sent: bytes | None = None) -> bytes:
     """Return token and lag of the map; nothing while the replica is not ready, because the map may be incomplete.
 
     `sent` is the token of the request. If the map has not reached it, it is the token of the response too. Such a
     response shows nothing of the map. It makes no statement about a write that failed or is in doubt.
     """
-    if not replica.follower.readiness.ready:
+    if not state.is_ready:
         return b""
-    revision = later(replica.revision, sent, replica.log_id)
-    return token_header(replica.log_id, revision) + lag_header(replica)
+    revision = later(state.revision, sent, state.log_id)
+    return token_header(state.log_id, revision) + lag_header(state)
 
 
 def later(revision: Revision, sent: bytes | None, log_id: str) -> Revision:
@@ -38,9 +38,9 @@ def token_header(log_id: str, revision: Revision) -> bytes:
     return f"SLKV-Token: {Token(log_id, revision)}\r\n".encode("ascii")
 
 
-def lag_header(replica: Replica) -> bytes:
+def lag_header(state: StoreState) -> bytes:
     """Return the lag of the map behind the log; nothing while the replica is not ready."""
-    return b"SLKV-Lag-Ms: %d\r\n" % replica.lag_ms() if replica.follower.readiness.ready else b""
+    return b"SLKV-Lag-Ms: %d\r\n" % state.lag_ms() if state.is_ready else b""
 
 
 def lease_header(lease_id: LeaseId) -> bytes:
@@ -49,5 +49,5 @@ def lease_header(lease_id: LeaseId) -> bytes:
 
 
 def etag_header(version: Revision, *, is_weak: bool = False) -> bytes:
-    """Return the version of a key as an entity tag. A foreign record has a weak tag (`core/foreign_records.py`)."""
+    """Return the version of a key as an entity tag. A foreign record has a weak tag (`foreign_records.py`)."""
     return b'ETag: %b"%d"\r\n' % (b"W/" if is_weak else b"", version)

@@ -5,7 +5,7 @@ from typing import Annotated
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from sharedlogkv_replica.core.leases import MAX_TTL_SECONDS, MIN_TTL_SECONDS
+from sharedlogkv_replica.core.lease.leases import MAX_TTL_SECONDS, MIN_TTL_SECONDS
 
 
 class ConditionJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):

@@ -9,10 +9,8 @@ import orjson
 from msgspec import UNSET, UnsetType
 
 from sharedlogkv.inputs.saved import to_utf8
-from sharedlogkv_replica.core.authorization import Action, Caller, KeyRange, is_allowed, key_end
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.store import prefix_end
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.writes.transactions import (
     Condition,
     Delete,
     Get,
@@ -20,17 +18,17 @@ from sharedlogkv_replica.core.transactions import (
     OperationResult,
     Put,
     Transaction,
+    TransactionResult,
     check_lengths,
-    check_transaction,
 )
-from sharedlogkv_replica.http_api.guard import Guard
 from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, describe_item
 from sharedlogkv_replica.http_api.lease_options import create_lease_id, parse_lease_id
-from sharedlogkv_replica.http_api.messages import NO_STORE, Answer, PendingResponse, Request, Response
-from sharedlogkv_replica.http_api.problems import RequestRefused, problem, refuse_fields
 from sharedlogkv_replica.http_api.transaction_schema import ConditionJson, OperationJson, TransactionJson
-from sharedlogkv_replica.http_api.urls import NO_PARAMETERS, check_key, check_prefix, parse_query
-from sharedlogkv_replica.http_api.writes import Writes
+from sharedlogkv_replica.http_api.writes import WriteEndpoints
+from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
+from sharedlogkv_replica.http_server.problems import RequestRefused, problem, refuse_fields
+from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
+from sharedlogkv_replica.service.state import StoreState
 
 PATH: Final = "/v1/txn"
 
@@ -41,9 +39,9 @@ _ANY_VERSION: Final[frozenset[Revision]] = frozenset()
 class TransactionEndpoint:
     """Answers `POST /v1/txn`."""
 
-    def __init__(self, writes: Writes, guard: Guard) -> None:
+    def __init__(self, writes: WriteEndpoints, state: StoreState) -> None:
         self._writes = writes
-        self._guard = guard
+        self._state = state
 
     def route(self, request: Request, query: bytes, _: bytes) -> Callable[[], Answer]:
         """See `Endpoint`."""
@@ -51,45 +49,34 @@ class TransactionEndpoint:
         if request.headers:
             fields = (b"if-match", b"if-none-match", b"if-unmodified-since")
             refuse_fields(request, fields, 'the conditions of a transaction belong in its member "if"')
-        self._writes.require_leader("transactions")
+        self._state.require_leader("transactions")
         return functools.partial(self._begin, request)
 
     def _begin(self, request: Request) -> Answer:
         transaction, has_else = parse_transaction(request)
-        check_transaction(transaction)
-        for condition in transaction.conditions:
-            self._guard.require(request, Action.READ, (condition.key, key_end(condition.key)), endpoint=PATH)
-        for operation in transaction.then + transaction.otherwise:
-            action = Action.READ if isinstance(operation, Get) else Action.WRITE
-            self._guard.require(request, action, _range_of(operation), endpoint=PATH)
-        return self._writes.send(request, transaction, functools.partial(self._finish, transaction, has_else))
+        return self._writes.send(request, transaction, functools.partial(self._render, transaction, has_else))
 
-    def _finish(self, transaction: Transaction, has_else: bool, request: Request, pending: PendingResponse) -> Response:
-        result = self._writes.take_result(request, pending)
+    def _render(
+        self, transaction: Transaction, has_else: bool, request: Request, result: TransactionResult
+    ) -> Response:
         state = self._writes.result_headers(request, result)
         if not result.succeeded and not has_else:
             detail = f"a condition does not hold at revision {result.revision}; nothing was written"
             return problem("precondition-failed", detail, state=state)
-        branch, caller = transaction.then if result.succeeded else transaction.otherwise, request.require_caller()
+        branch = transaction.then if result.succeeded else transaction.otherwise
         results = [
-            _result_json(operation, each, result.revision, caller)
+            _result_json(operation, each, result.revision)
             for operation, each in zip(branch, result.results, strict=False)  # a repetition has no results
         ]
         document = {"succeeded": result.succeeded, "revision": result.revision, "results": results}
         return Response(200, NO_STORE + JSON_TYPE + state, orjson.dumps(document))
 
 
-def _range_of(operation: Operation) -> KeyRange:
-    assert isinstance(operation, (Put, Delete, Get)), "the document has no other operations"
-    is_prefix = not isinstance(operation, Put) and operation.is_prefix
-    return operation.key, prefix_end(operation.key) if is_prefix else key_end(operation.key)
-
-
-def _result_json(operation: Operation, result: OperationResult, revision: Revision, caller: Caller) -> JsonObject:
+def _result_json(operation: Operation, result: OperationResult, revision: Revision) -> JsonObject:
     if isinstance(operation, Put):
         return {"version": revision, "lease": operation.lease} if operation.lease else {"version": revision}
     if isinstance(operation, Delete):
-        return {"deleted": result} if is_allowed(caller, Action.READ, *_range_of(operation)) else {}
+        return {} if result is None else {"deleted": result}
     assert isinstance(result, list), "the operation is a `Get`"
     return {"items": [describe_item(key, rev, value) for key, rev, value in result]}
 
@@ -122,7 +109,7 @@ def _parse_condition(document: ConditionJson, place: str) -> Condition:
         raise _invalid(place, 'the version 0 never matches; for a key that does not exist, use "exists": false')
     match = _ANY_VERSION if exists is True else None
     return Condition(
-        check_key(key),
+        key,
         match if version is UNSET else frozenset((Revision(version),)),
         _ANY_VERSION if exists is False else None,
         value,
@@ -137,7 +124,7 @@ def _parse_operation(document: OperationJson, place: str, request: Request) -> O
     keys = [key for key in (put, delete, get) if key is not None]
     if len(keys) != 1:
         raise _invalid(place, 'an operation needs exactly one of "put", "delete" and "get"')
-    key = check_prefix(keys[0]) if document.prefix else check_key(keys[0])
+    key = keys[0]
     value = _parse_bytes(document.value, document.value_base64, place)
     lease, ttl = document.lease, document.ttl
     if put is None:

@@ -10,13 +10,13 @@ import orjson
 from sharedlogkv.inputs.saved import to_utf8
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import lease_of, revision_of
-from sharedlogkv_replica.core.store import Versioned
+from sharedlogkv_replica.core.storage.store import Versioned
 from sharedlogkv_replica.http_api.items import JSON_TYPE
-from sharedlogkv_replica.http_api.messages import Request, Response
 from sharedlogkv_replica.http_api.preconditions import parse_version
-from sharedlogkv_replica.http_api.problems import problem
 from sharedlogkv_replica.http_api.state_headers import etag_header, lease_header
-from sharedlogkv_replica.http_api.urls import parse_choice
+from sharedlogkv_replica.http_server.messages import Request, Response
+from sharedlogkv_replica.http_server.problems import problem
+from sharedlogkv_replica.http_server.urls import parse_choice
 
 # Clients may store a response, but must revalidate it by its ETag before they use it again. Shared caches
 # must not store it, because it depends on the caller.

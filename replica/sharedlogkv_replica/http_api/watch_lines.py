@@ -12,35 +12,32 @@ from typing import Final, final
 
 import orjson
 
-from sharedlogkv_replica.core.feeds import Changes, Feed, sent_bytes
-from sharedlogkv_replica.core.history import History
-from sharedlogkv_replica.core.store import Event
+from sharedlogkv_replica.core.changes.feeds import Changes, Feed, sent_bytes
+from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
+from sharedlogkv_replica.core.storage.store import Event
 from sharedlogkv_replica.http_api.items import JsonObject, add_value, describe_key
-from sharedlogkv_replica.http_api.output import LARGE_BYTES
 from sharedlogkv_replica.http_api.watch_options import WatchOptions
-
-CACHE_BYTES: Final = 4 << 20
-_PIECE_OVERHEAD_BYTES: Final = 300
+from sharedlogkv_replica.service.watch_cache import Encoded, EncodedCache, Name
 
 
 @final
-class Piece:
+class Piece(Encoded):
     """Consecutive events of one line.
 
     Attributes:
         data: the encoded events.
         event_count: their number.
         is_framed: True if `data` also has the bytes before and after the events (`frame`).
-        users: number of watches that are sending the piece. It stays in the cache while there is one.
     """
 
-    __slots__ = ("data", "event_count", "is_framed", "users")
+    __slots__ = ("data", "event_count", "is_framed")
 
     def __init__(self, data: bytes, event_count: int, *, is_framed: bool) -> None:
+        super().__init__(len(data))
         self.data: Final = data
         self.event_count: Final = event_count
         self.is_framed: Final = is_framed
-        self.users = 0
 
 
 @final
@@ -49,14 +46,13 @@ class PieceCache:
 
     def __init__(self, history: History) -> None:
         self._history = history
-        self._pieces: dict[tuple[object, ...], Piece] = {}
-        self._added_bytes = 0  # since unused pieces were last dropped
+        self._pieces: EncodedCache[Piece] = EncodedCache()
 
     def find(self, feed: Feed, changes: Changes, start: int, options: WatchOptions) -> Piece:
         """Return the piece of `changes` that begins with the event at the index `start`."""
         event, with_previous, restarts = changes.events[start], options.with_previous, self._history.restarts
         is_large = sent_bytes(event, with_previous) >= LARGE_BYTES
-        name: tuple[object, ...]
+        name: Name
         if is_large:  # with merged revisions, the previous value depends on the first revision of the line
             name = (event[0], restarts, event[1], with_previous and changes.first_revision)
         else:
@@ -67,15 +63,12 @@ class PieceCache:
                 piece = Piece(orjson.dumps(_describe_event(event, with_previous)), 1, is_framed=False)
             else:
                 piece = _encode_run(changes, start, options)
-            self._add(name, piece)
+            self._pieces.add(name, piece)
         return piece
 
-    def _add(self, name: tuple[object, ...], piece: Piece) -> None:
-        if self._added_bytes > CACHE_BYTES:
-            self._pieces = {each_name: each for each_name, each in self._pieces.items() if each.users}
-            self._added_bytes = 0
-        self._pieces[name] = piece
-        self._added_bytes += _PIECE_OVERHEAD_BYTES + len(piece.data)
+    def exchange(self, sent: Piece | None, sending: Piece | None) -> None:
+        """See `EncodedCache.exchange`."""
+        self._pieces.exchange(sent, sending)
 
 
 def frame(changes: Changes, start: int, end: int, options: WatchOptions) -> tuple[bytes, bytes]:

@@ -2,16 +2,19 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, Literal
+from typing import Final
 
-from sharedlogkv_replica.core.authorization import KeyRange, key_end
+from sharedlogkv_replica.core.access.authorization import KeyRange, key_end
+from sharedlogkv_replica.core.keys import check_key
+from sharedlogkv_replica.core.reads.token import parse_token
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.token import Token, parse_token
+from sharedlogkv_replica.errors import printable
 from sharedlogkv_replica.http_api import listing, read_options
-from sharedlogkv_replica.http_api.messages import Request
-from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import check_key, parse_choice, parse_duration, printable
 from sharedlogkv_replica.http_api.values import accepted_types
+from sharedlogkv_replica.http_server.messages import Request
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.http_server.urls import parse_choice, parse_duration
+from sharedlogkv_replica.service.watch import Start
 
 PARAMETERS: Final = (
     frozenset({"key", "from", "previous", "progress"}) | listing.RANGE_PARAMETERS | read_options.PARAMETERS
@@ -35,7 +38,7 @@ class WatchOptions:
 
     key_range: KeyRange
     key: bytes | None
-    after: Revision | Token | Literal["now", "oldest"]
+    after: Start
     with_previous: bool
     progress_seconds: float
     is_event_stream: bool
@@ -63,7 +66,7 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
     )
 
 
-def _parse_start(name: str, text: bytes | None) -> Revision | Token | Literal["now", "oldest"]:
+def _parse_start(name: str, text: bytes | None) -> Start:
     if text is None:
         return "now"
     if text.lower() == b"oldest":

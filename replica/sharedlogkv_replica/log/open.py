@@ -13,8 +13,7 @@ from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.memory import MemoryLog, MemoryPartition
 
 LOCAL_BATCH_LIMIT_BYTES: Final = 2 << 20
-"""Enough for a value of 1 MiB, the default limit of values, with its key and framing. Kafka's own default is too
-small."""
+"""The least batch limit of a file or memory log. It has room for a request with the default limit of values."""
 
 MEMORY_COMPACTION_LAG_SECONDS: Final = 10.0
 """Long enough for a client's retries. Short enough that a few keys take little memory, however often they are
@@ -54,6 +53,7 @@ def open_log(
     security: KafkaSecurity = PLAINTEXT,
     zone: str = "",
     client_id: str = DEFAULT_CLIENT_ID,
+    value_limit_bytes: int = 0,
 ) -> SharedLog:
     """Return a handle on the log that `url` names. It does not connect before its `open()`.
 
@@ -65,20 +65,20 @@ def open_log(
         security: how to connect to Kafka. Other logs ignore it.
         zone: `broker.rack` of the Kafka brokers to read from, if possible. Other logs ignore it.
         client_id: name of the Kafka clients. Other logs ignore it.
+        value_limit_bytes: a file or memory log accepts batches of twice this size. A topic has its own limit.
 
     Raises:
         ConfigError: the URL names no log, or a broker's prefix asks for more security than `security` has.
     """
     url = complete_log_url(url)
+    batch_limit_bytes = max(LOCAL_BATCH_LIMIT_BYTES, 2 * value_limit_bytes)
     if url == "memory:":
         partition = MemoryPartition(
-            batch_limit_bytes=LOCAL_BATCH_LIMIT_BYTES, compaction_lag_seconds=MEMORY_COMPACTION_LAG_SECONDS
+            batch_limit_bytes=batch_limit_bytes, compaction_lag_seconds=MEMORY_COMPACTION_LAG_SECONDS
         )
         return MemoryLog(partition, expected_id=expected_id)
     if url.startswith("file:"):
-        return FileLog(
-            parse_path(url), expected_id=expected_id, creates=True, batch_limit_bytes=LOCAL_BATCH_LIMIT_BYTES
-        )
+        return FileLog(parse_path(url), expected_id=expected_id, creates=True, batch_limit_bytes=batch_limit_bytes)
     location = parse_location(url)
     security.require_protocols(location.protocols)
     return KafkaLog(location, expected_id=expected_id, security=security, zone=zone, client_id=client_id)

@@ -12,9 +12,12 @@ The client sends requests, and the server responds in any order. Both sides coun
 so a request carries no number. A response names the number of its request. A server sends `GoAway` to ask for no more
 requests.
 
-Compatibility: msgpack arrays identify a field by its position. A new field goes to the end and has a default, so that
-older replicas can still read the message. Any other change needs a new `PROTOCOL_VERSION`. A message that can't be
-decoded ends its connection.
+Compatibility: msgpack arrays identify a field by its position, and a message that can't be decoded ends its connection.
+
+- A new field goes to the end and has a default. Older replicas ignore it, so it must not change a write's meaning.
+- A new operation gets a new tag, and needs a new `LEADER_VERSION`. Followers send it only to a leader whose claim has
+  this version (`core/leadership/leader_version.py`). New kinds of results and errors answer only new operations.
+- Any other change needs a new `PROTOCOL_VERSION`, which stops all forwarding during a rollout.
 """
 
 import struct
@@ -24,12 +27,26 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from sharedlogkv_replica.core.batch_planner import READ_LIMIT_BYTES
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Offset, Position
-from sharedlogkv_replica.core.transactions import LeaseState, Transaction, TransactionResult, WriteResult
+from sharedlogkv_replica.core.records import Offset, Position
+from sharedlogkv_replica.core.writes.branch_rules import (
+    BRANCH_RESULT_LIMIT_BYTES,
+    MAX_PARTS,
+    PART_BYTES,
+    request_limit_bytes,
+    steps_bound_bytes,
+)
+from sharedlogkv_replica.core.writes.transactions import (
+    BranchResult,
+    LeaseState,
+    Transaction,
+    TransactionResult,
+    WriteResult,
+)
 from sharedlogkv_replica.errors import (
+    FutureRevision,
     InvalidTransaction,
+    KeyNotFound,
     LeaseNotFound,
     LogRefused,
     LogUnavailable,
@@ -39,6 +56,7 @@ from sharedlogkv_replica.errors import (
     PeerRefused,
     RecordTooLarge,
     ReplicaError,
+    RevisionCompacted,
     StoreFull,
     TransactionTooLarge,
 )
@@ -50,12 +68,13 @@ FRAME_TARGET_BYTES: Final = 256 * 1024
 MESSAGE_OVERHEAD_BYTES: Final = 64
 """Upper bound of the size of a message, without its bytes, texts and versions."""
 
-RESPONSES_LIMIT_BYTES: Final = READ_LIMIT_BYTES + 2 * FRAME_TARGET_BYTES
+RESPONSES_LIMIT_BYTES: Final = BRANCH_RESULT_LIMIT_BYTES + FRAME_TARGET_BYTES
 """Size of the largest frame with responses."""
 
 _LENGTH: Final = struct.Struct("!I")
 _ITEM_BYTES: Final = 96  # upper bound of the encoded size of an item, without its key and value
 _TRANSACTION_OVERHEAD_BYTES: Final = 64 * 1024  # upper bound of a transaction beyond the body of its HTTP request
+_MIN_REQUEST_BYTES: Final = 2 << 20  # so a replica with a low limit of values accepts the writes of the others
 _TEXT_LIMIT: Final = 1_000  # characters; longer error texts are cut
 
 
@@ -134,6 +153,7 @@ PeerMessage: TypeAlias = PeerRequest | PeerResponse | GoAway
 _ENCODER: Final = msgspec.msgpack.Encoder()
 _REQUESTS: Final = msgspec.msgpack.Decoder(list[PeerRequest])
 _RESPONSES: Final = msgspec.msgpack.Decoder(list[PeerResponse | GoAway])
+_DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)  # branches may be nested
 
 _ERRORS: Final[dict[str, type[ReplicaError]]] = {
     "no-leader": NoLeader,
@@ -143,6 +163,9 @@ _ERRORS: Final[dict[str, type[ReplicaError]]] = {
     "invalid-transaction": InvalidTransaction,
     "transaction-too-large": TransactionTooLarge,
     "lease-not-found": LeaseNotFound,
+    "key-not-found": KeyNotFound,
+    "future-revision": FutureRevision,
+    "revision-compacted": RevisionCompacted,
     "store-full": StoreFull,
     "outcome-unknown": OutcomeUnknown,
 }
@@ -150,9 +173,12 @@ _KINDS: Final = {error: kind for kind, error in _ERRORS.items()}
 
 
 def frame_limit_bytes(value_limit_bytes: int) -> int:
-    """Return the largest frame that a replica accepts if clients may write values of `value_limit_bytes`."""
-    largest = value_limit_bytes + KEY_LIMIT_BYTES + _TRANSACTION_OVERHEAD_BYTES
-    return max(FRAME_TARGET_BYTES, largest) + MESSAGE_OVERHEAD_BYTES
+    """Return the largest frame that a replica accepts if the HTTP API accepts values of `value_limit_bytes`.
+
+    It has room for etcd's API even if this replica does not serve it, because another replica may.
+    """
+    largest = max(request_limit_bytes(value_limit_bytes), _MIN_REQUEST_BYTES) + MAX_PARTS * PART_BYTES
+    return largest + _TRANSACTION_OVERHEAD_BYTES + MESSAGE_OVERHEAD_BYTES
 
 
 def encode_frame(message: object) -> bytearray:
@@ -171,7 +197,7 @@ def decode_requests(payload: memoryview) -> list[PeerRequest]:
     """
     try:
         return _REQUESTS.decode(payload)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except _DECODE_ERRORS as error:
         raise PeerRefused(PeerFault.MALFORMED, f"a frame holds no requests: {error}") from None
 
 
@@ -183,7 +209,7 @@ def decode_responses(payload: memoryview) -> list[PeerResponse | GoAway]:
     """
     try:
         return _RESPONSES.decode(payload)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
+    except _DECODE_ERRORS as error:
         raise PeerRefused(PeerFault.MALFORMED, f"a frame holds no responses: {error}") from None
 
 
@@ -276,6 +302,8 @@ def response_bound_bytes(response: PeerResponse) -> int:
                 size_bytes += sum(_ITEM_BYTES + len(key) + len(value) for key, _, value in result)
             elif isinstance(result, LeaseState):
                 size_bytes += sum(_ITEM_BYTES + len(key) for key in result.keys)
+        if isinstance(response.result, BranchResult):
+            size_bytes += steps_bound_bytes(response.result.steps)
     return size_bytes
 
 

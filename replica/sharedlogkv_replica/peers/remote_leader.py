@@ -17,7 +17,7 @@ from sharedlogkv_replica.aio.deadlines import Deadlines
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset
-from sharedlogkv_replica.core.transactions import WriteResult
+from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.peers.address import parse_address
 from sharedlogkv_replica.peers.client_connection import PeerClientConnection

@@ -20,7 +20,7 @@ import secrets
 from typing import TYPE_CHECKING, assert_never, cast
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
-from sharedlogkv_replica.core.transactions import WriteResult
+from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused, ReplicaError
 from sharedlogkv_replica.peers.handshake import (
     HANDSHAKE_FRAME_LIMIT_BYTES,

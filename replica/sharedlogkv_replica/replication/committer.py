@@ -17,8 +17,8 @@ committer does both.
 In the write mode `Leaderless`, offsets number the changes. If a leader has counted them before, the first batch begins
 with a record that says so (`core/revisions.py`).
 
-If the log does not name its owner yet, the first batch does (`core/ownership.py`). Writes wait until the map has
-applied this batch.
+If the log does not name its owner yet, the first batch does (`core/leadership/ownership.py`). Writes wait until the map
+has applied this batch.
 
 The result of the append decides about the writes, and about the claim:
 
@@ -46,7 +46,6 @@ from collections.abc import Callable, Collection, Coroutine, Sequence
 from typing import Any, Final, Protocol, TypeAlias
 
 from sharedlogkv_replica.aio.completion import fail
-from sharedlogkv_replica.core.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.control_records import (
     ControlRecord,
     LeaderNumbering,
@@ -58,12 +57,13 @@ from sharedlogkv_replica.core.control_records import (
     UnreachableReport,
     encode_control_record,
 )
-from sharedlogkv_replica.core.election import Election
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.keys import is_reserved
-from sharedlogkv_replica.core.ownership import first_revision_after_take_over
+from sharedlogkv_replica.core.leadership.election import Election
+from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
 from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
+from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import (
     Fenced,
     LogRefused,
@@ -75,8 +75,8 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
+from sharedlogkv_replica.replication.applied_state import AppliedState
 from sharedlogkv_replica.replication.commit_delay import CommitDelay
-from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
 from sharedlogkv_replica.replication.write_queue import BATCH_RECORDS, PlannedWrite, QueueLimits, WriteQueue
 
@@ -163,7 +163,7 @@ class Committer:
     def __init__(
         self,
         log: SharedLog,
-        follower: Follower,
+        state: AppliedState,
         window: IdempotencyWindow,
         *,
         batch_limit_bytes: int,
@@ -176,7 +176,7 @@ class Committer:
 
         Args:
             log: the log to append to.
-            follower: keeps the map against which conditions are checked.
+            state: has the map against which conditions are checked.
             window: requests that were already carried out.
             batch_limit_bytes: size of the largest batch, until the log reports its own limit.
             needs_term: True in the write mode `Leader`: writes are accepted only between `start_term` and `end_term`,
@@ -189,7 +189,7 @@ class Committer:
         self._log = log
         self._fenced_writer = log.fenced_writer() if needs_term else None
         self._only_barriers = only_barriers
-        self._follower = follower
+        self._state = state
         self._window = window
         self._clock = clock
         self._election: Election | None = None
@@ -276,20 +276,20 @@ class Committer:
     def start_term(self, term: Term) -> None:
         """Accept writes from now on, in the term of the last claim."""
         self.term = term
-        follower = self._follower
-        epoch = follower.checkpoint_epoch.find(
-            intact_from=follower.completeness.intact_from, is_take_over=follower.ownership.missing_record() is not None
+        state = self._state
+        epoch = state.checkpoint_epoch.find(
+            intact_from=state.completeness.intact_from, is_take_over=state.ownership.missing_record() is not None
         )
-        if follower.has_skipped_records:  # one of them may have removed a checkpoint
+        if state.has_skipped_records:  # one of them may have removed a checkpoint
             epoch = 0
-        follower.store.leases.start_timers(epoch or 1 + secrets.randbits(48))  # a term may recur in a copy of the log
+        state.store.leases.start_timers(epoch or 1 + secrets.randbits(48))  # a term may recur in a copy of the log
         self.queue.refusal = None
         self._wake.set()
 
     def end_term(self, reason: str) -> None:
         """Accept no more writes. Writes that were not sent yet fail with `NoLeader`."""
         self.term = self._heartbeat_term = None
-        self._follower.store.leases.stop_timers()
+        self._state.store.leases.stop_timers()
         self.queue.refusal = _NOT_LEADING
         self.queue.fail_waiting(NoLeader(f"{reason}; nothing was written"))
 
@@ -302,7 +302,7 @@ class Committer:
 
     def record_applied(self, offset: Offset, record: ControlRecord) -> None:
         """Process a control record that the map has applied. It may show the outcome of a batch."""
-        self.in_doubt.record_applied(offset, record, gapless_from=self._follower.completeness.gapless_from)
+        self.in_doubt.record_applied(offset, record, gapless_from=self._state.completeness.gapless_from)
 
     def map_lost(self) -> None:
         """Fail all batches in doubt, because the log that could show their outcome is gone."""
@@ -418,7 +418,7 @@ class Committer:
         self._end_barriers(barrier_count, last)
         if term is None and ownership is not None:  # another owner may have appended its record at the same time
             with contextlib.suppress(ReplicaError):
-                await self._follower.offset_waiters.wait(last, timeout_seconds=READ_BACK_TIMEOUT_SECONDS)
+                await self._state.offset_waiters.wait(last, timeout_seconds=READ_BACK_TIMEOUT_SECONDS)
 
     def _end_overdue_term(self) -> bool:
         """End the term if the log has acknowledged no batch of it for too long. Return whether it was ended."""
@@ -432,7 +432,7 @@ class Committer:
     def _missing_ownership(self) -> Ownership | None:
         """Return the record about the log's owner that the next batch must contain; None if there is none."""
         is_writer = self.term is not None or (self._fenced_writer is None and not self._only_barriers)
-        return self._follower.ownership.missing_record() if is_writer and not self._is_map_behind() else None
+        return self._state.ownership.missing_record() if is_writer and not self._is_map_behind() else None
 
     def _plan(self, term: Term | None, ownership: Ownership | None) -> tuple[BatchPlanner, list[PlannedWrite]]:
         """Plan the next batch, and take its writes from the queue.
@@ -444,21 +444,26 @@ class Committer:
         | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
         | otherwise | the effects of the waiting writes |
         """
-        follower, is_map_behind = self._follower, self._is_map_behind()
+        state, is_map_behind = self._state, self._is_map_behind()
         revision = None  # without a leader, offsets number the changes
         if term is not None:
-            revision = self._committed_revision if is_map_behind else follower.revisions.revision
-            if ownership is not None and follower.ownership.current is not None:
+            revision = self._committed_revision if is_map_behind else state.revisions.revision
+            if ownership is not None and state.ownership.current is not None:
                 revision = first_revision_after_take_over(revision, now_us=time.time_ns() // 1000)
         planner = BatchPlanner(
-            follower.store, revision=revision, room_bytes=self.queue.batch_room_bytes, now=self._clock()
+            state.store,
+            revision=revision,
+            room_bytes=self.queue.batch_room_bytes,
+            now=self._clock(),
+            past_views=state.recorder.past_views,
+            compact_revision=state.compact_revision,
         )
         if is_map_behind:
             return planner, []
         if ownership is not None:
             planner.entries.append(encode_control_record(ownership))
             return planner, []
-        if follower.store.foreign.pending and self._may_rewrite():
+        if state.store.foreign.pending and self._may_rewrite():
             self._plan_rewrites(planner)
             self._is_clients_turn = True
             return planner, []
@@ -473,14 +478,14 @@ class Committer:
         """Fill a batch with foreign records. A record that is too large for any batch keeps its weak ETag."""
         self._next_rewrite_at = self._clock() + REWRITE_INTERVAL_SECONDS
         room_bytes = self.queue.batch_room_bytes
-        for key, (_, value) in self._follower.store.foreign.pending.items():
+        for key, (_, value) in self._state.store.foreign.pending.items():
             size_bytes = record_bound_bytes(key, value)
             if size_bytes > self.queue.batch_room_bytes:
                 continue
             room_bytes -= size_bytes
             if room_bytes < 0 or len(planner.entries) >= self.queue.batch_records:
                 return
-            planner.add_rewrite(key, value, position=self._follower.position)
+            planner.add_rewrite(key, value, position=self._state.position)
 
     def _lease_holds(self) -> bool:
         return self._callbacks is not None and self._callbacks.lease_holds()
@@ -490,17 +495,17 @@ class Committer:
     ) -> tuple[SentBatch, list[Entry]]:
         """Return the planned batch and its records. The first record of a leader's batch is the batch header."""
         if term is not None:
-            if not self._follower.revisions.has_batch:
+            if not self._state.revisions.has_batch:
                 planner.entries.insert(0, encode_control_record(LeaderNumbering()))
             self._batch_number += 1
             batch_header = planner.batch_header(term, batch=self._batch_number, standbys=self.standbys)
             self.standbys = ()
             entries = [encode_control_record(batch_header), *planner.entries]
-            return SentBatch(writes, batch_header, self._producer_id, self._follower.position), entries
+            return SentBatch(writes, batch_header, self._producer_id, self._state.position), entries
         assert self._fenced_writer is None, "a leader appends nothing without a term"
         entries = planner.entries or [self._barrier_entry]
         self._barrier_entry = BARRIER
-        if writes and self._follower.revisions.is_numbered_by_leader:
+        if writes and self._state.revisions.is_numbered_by_leader:
             entries = [encode_control_record(OffsetNumbering()), *entries]
         return SentBatch(writes), entries
 
@@ -518,7 +523,7 @@ class Committer:
 
         Raises the errors of the log's writers.
         """
-        sent_at, position, uses_claim = self._clock(), self._follower.position, batch.header is not None
+        sent_at, position, uses_claim = self._clock(), self._state.position, batch.header is not None
         in_flight = self.in_flight = asyncio.get_running_loop().create_future()
         self.in_doubt.add(batch)
         self.queue.outage = self._failure
@@ -527,7 +532,7 @@ class Committer:
                 self._check_append_without_claim(batch)
             first = await self._append(entries, timeout_seconds=self._append_timeout(batch), uses_claim=uses_claim)
             # An offset below the position of the map belongs to another log.
-            if first < position or not self._follower.has_map:
+            if first < position or not self._state.has_map:
                 self.in_doubt.fail_all("the log was replaced")
                 raise OutcomeUnknown("the log was replaced while the batch was on its way")
         except _APPEND_ERRORS as error:
@@ -548,13 +553,13 @@ class Committer:
             LogUnavailable: the replica has no map at the moment.
             LogRefused: the log has another owner, or it is a copy whose revisions can't continue as offsets.
         """
-        follower = self._follower
-        if not follower.has_map:
+        state = self._state
+        if not state.has_map:
             raise LogUnavailable("the replica does not follow the log at the moment; nothing was written")
-        if not follower.ownership.may_write:
-            raise LogRefused(f"{follower.ownership.refusal}")
-        revisions = follower.revisions
-        if batch.writes and revisions.is_numbered_by_leader and revisions.revision > follower.position:
+        if not state.ownership.may_write:
+            raise LogRefused(f"{state.ownership.refusal}")
+        revisions = state.revisions
+        if batch.writes and revisions.is_numbered_by_leader and revisions.revision > state.position:
             raise LogRefused("after a copy or take-over, the revisions are above the offsets; use writeMode Leader")
 
     def _append_timeout(self, batch: SentBatch) -> float:
@@ -596,12 +601,12 @@ class Committer:
             self._committed_revision = batch.header.revision
             self.heartbeats += not batch.writes
             self._election.renew_lease(sent_at)
-            if self._follower.apply_own_batch(first, entries) and batch.header.requests:
-                self._window.add(batch.header, timestamp_ms=self._follower.lag.applied_ms, now=self._clock())
+            if self._state.apply_own_batch(first, entries) and batch.header.requests:
+                self._window.add(batch.header, timestamp_ms=self._state.lag.applied_ms, now=self._clock())
 
     def _is_map_behind(self) -> bool:
         """Return whether the map has not applied the last batch of this leader yet."""
-        return self._follower.position <= self.committed_offset
+        return self._state.position <= self.committed_offset
 
     async def _wait_applied(self) -> None:
         """Wait until the map has applied the last batch, because the next plan depends on it.
@@ -611,4 +616,4 @@ class Committer:
         """
         while self.term is not None and self._heartbeat_term is None and self._is_map_behind():
             with contextlib.suppress(ReplicaError):
-                await self._follower.offset_waiters.wait(self.committed_offset, timeout_seconds=TERM_CHECK_SECONDS)
+                await self._state.offset_waiters.wait(self.committed_offset, timeout_seconds=TERM_CHECK_SECONDS)

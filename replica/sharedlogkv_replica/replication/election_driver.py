@@ -6,9 +6,10 @@
 
 The driver gets its events from the follower and the committer. Caller's duty: run `run()` in one supervised task.
 
-**Owner of the log.** A replica is not eligible to lead while the log has another owner (`core/ownership.py`). This rule
-holds before a claim, and again when the map has applied the claim: the driver first checks the owner, and then passes
-the claim to the election. So a replica that learns of another owner too late resigns before it leads.
+**Owner of the log.** A replica is not eligible to lead while the log has another owner
+(`core/leadership/ownership.py`). This rule holds before a claim, and again when the map has applied the claim: the
+driver first checks the owner, and then passes the claim to the election. So a replica that learns of another owner too
+late resigns before it leads.
 """
 
 import asyncio
@@ -19,9 +20,9 @@ from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, assert_never
 
 from sharedlogkv_replica.aio.completion import fail
-from sharedlogkv_replica.core import election_events as events
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
+    Claim,
     ControlRecord,
     Ownership,
     ProducerIdentity,
@@ -31,11 +32,12 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
     records_of_claim,
 )
-from sharedlogkv_replica.core.election import Election
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
-from sharedlogkv_replica.core.reachability import Reachability
+from sharedlogkv_replica.core.leadership import election_events as events
+from sharedlogkv_replica.core.leadership.election import Election
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.leadership.reachability import Reachability
 from sharedlogkv_replica.core.records import Entry, Offset
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, LogUnavailable, NoLeader, NoStandby, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.committer import MAX_STANDBYS, Committer
@@ -63,6 +65,9 @@ PATIENT_LOG_TIMEOUT_SECONDS: Final = events.CHECK_TIMEOUT_SECONDS - 0.2
 """The same if there is no leader to ask. It is longer, so that a store on a slow log gets a leader, too."""
 HEARTBEAT_WAIT_SECONDS: Final = 0.5
 """Time for a late heartbeat of a leader that answers, but has no valid lease. Perhaps the log was unreachable."""
+
+LEADER_SILENCE_LEASES: Final = 3
+"""The store counts as having no leader after this many leases without a heartbeat. A normal failover is shorter."""
 
 
 class ElectionDriver:
@@ -111,6 +116,7 @@ class ElectionDriver:
         self._election = election
         self._committer = committer
         self._follower = follower
+        self._state = follower.state
         self._window = window
         self._name = name
         self._lease_seconds = lease_seconds
@@ -131,14 +137,19 @@ class ElectionDriver:
         self._transfers: list[asyncio.Future[None]] = []
         self._sent_standbys: tuple[str, ...] = ()
         self._sent_standbys_at = 0.0
-        self._checked_at = clock()
+        self._checked_at = self._leader_heard_at = clock()
+        self._leader_lease_seconds = lease_seconds  # of the newest claim
         committer.attach_election(election, self)
-        follower.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)
+        self._state.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)
 
     @property
     def seconds_since_check(self) -> float:
         """Seconds since the last check by `run`, for the liveness probe."""
         return self._clock() - self._checked_at
+
+    def has_leader(self) -> bool:
+        """Return whether a leader was heard within `LEADER_SILENCE_LEASES` leases, or the replay ended within them."""
+        return self._clock() - self._leader_heard_at < LEADER_SILENCE_LEASES * self._leader_lease_seconds
 
     # --- requests ---
 
@@ -190,14 +201,17 @@ class ElectionDriver:
     def on_applied(self, control_records: Sequence[tuple[Offset, ControlRecord]]) -> None:
         """Process control records that the map has applied.
 
-        The follower does not call this for batches that `Follower.apply_own_batch` has applied.
+        It is not called for batches that `AppliedState.apply_own_batch` has applied.
         """
-        applied_ms = self._follower.lag.applied_ms
+        applied_ms = self._state.lag.applied_ms
         for offset, record in control_records:
             if isinstance(record, BatchHeader):
                 self._window.add(record, timestamp_ms=applied_ms, now=self._clock())
+                self._leader_heard_at = self._clock()
+            elif isinstance(record, Claim):
+                self._leader_lease_seconds = record.lease_ms / 1000
             self._committer.record_applied(offset, record)
-        if not self._follower.has_map:  # a replay brings old requests, whose age only the log knows
+        if not self._state.has_map:  # a replay brings old requests, whose age only the log knows
             self._window.forget_expired(applied_ms, now=math.inf)
         if any(isinstance(record, Ownership) for _, record in control_records):
             self._check_eligibility()
@@ -271,10 +285,12 @@ class ElectionDriver:
 
     def _check(self) -> None:
         self._check_eligibility()
+        if self.lease_holds() or not self._state.has_map:
+            self._leader_heard_at = self._clock()
         if self._committer.term is not None:
             self._rank_standbys()
             self._hand_over_if_unreachable()
-        self._window.forget_expired(self._follower.lag.applied_ms, now=self._clock())
+        self._window.forget_expired(self._state.lag.applied_ms, now=self._clock())
         self._dispatch(events.Tick())
 
     def _hand_over_if_unreachable(self) -> None:
@@ -287,7 +303,7 @@ class ElectionDriver:
         # A leader stays while it can't reach the log, because the other replicas may not reach it either. If they do,
         # one of them claims the leadership. And the leader steps down if no batch is acknowledged for two leases.
         is_current = self._committer.term is not None or self._staleness_seconds() <= self._max_staleness_seconds()
-        may_lead = self._follower.has_map and self._follower.ownership.may_write
+        may_lead = self._state.has_map and self._state.ownership.may_write
         is_eligible = is_current and may_lead and not self._is_stopping
         if is_eligible != self.is_eligible:
             self.is_eligible = is_eligible
@@ -343,7 +359,7 @@ class ElectionDriver:
 
     def _find_view(self) -> LeaderView:
         """Return the current leader. Report no leader if the log has another owner, whose leader would refuse us."""
-        ownership = self._follower.ownership
+        ownership = self._state.ownership
         return self._election.view if ownership.may_write else LeaderView(Role.FOLLOWER, refusal=ownership.refusal)
 
     def _on_timer(self) -> None:
@@ -408,7 +424,7 @@ class ElectionDriver:
 
     async def _catch_up(self, timeout_seconds: float) -> bool:
         """Wait until the map has reached the log's end. Return whether it has, in time."""
-        waiters = self._follower.offset_waiters
+        waiters = self._state.offset_waiters
         try:
             async with asyncio.timeout(timeout_seconds):
                 await waiters.wait(await self._follower.ask_end() - 1, timeout_seconds=timeout_seconds)

@@ -1,4 +1,4 @@
-"""Batches that the follower has read, but must not show yet (`core/completeness.py` says when it may)."""
+"""Batches that the follower has read, but must not show yet (`core/reads/completeness.py` says when it may)."""
 
 from typing import Final
 

@@ -1,4 +1,4 @@
-"""Keeps the history in step with the map, and tells the watches. `core/history.py` has the rules.
+"""Keeps the history in step with the map, and tells the watches. `core/changes/history.py` has the rules.
 
 The follower makes these calls for each batch:
 
@@ -11,7 +11,8 @@ The follower makes these calls for each batch:
 
 from collections.abc import Sequence
 
-from sharedlogkv_replica.core.completeness import Completeness
+from sharedlogkv_replica.core.changes.history import History, MergedRevisions
+from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     BatchHeader,
@@ -19,11 +20,10 @@ from sharedlogkv_replica.core.control_records import (
     OffsetNumbering,
     Ownership,
 )
-from sharedlogkv_replica.core.history import History, MergedRevisions
-from sharedlogkv_replica.core.past_view import PastViews
+from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
-from sharedlogkv_replica.core.store import Event, Store
+from sharedlogkv_replica.core.storage.store import Event, Store
 from sharedlogkv_replica.replication.watches import Watches
 
 

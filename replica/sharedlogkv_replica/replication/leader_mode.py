@@ -14,12 +14,14 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.election import Election
-from sharedlogkv_replica.core.election_events import ElectionConfig
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.leader_view import LeaderView
+from sharedlogkv_replica.core.control_records import LEADER_VERSION, Term
+from sharedlogkv_replica.core.leadership.election import Election
+from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
+from sharedlogkv_replica.core.leadership.leader_version import find_missing_feature
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView
 from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.replication.committer import Committer
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
@@ -76,6 +78,7 @@ class LeaderMode:
         *,
         barrier_committer: Committer,
         connect: ConnectLeader | None,
+        value_limit_bytes: int,
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the parts. They claim nothing and open no connection before `run`.
@@ -87,8 +90,11 @@ class LeaderMode:
             settings: settings of this replica for the election.
             barrier_committer: appends the reports about an unreachable leader.
             connect: connects to a leader on another replica; None if there are no peers.
+            value_limit_bytes: size of the largest value that the HTTP API accepts.
             clock: monotonic clock in seconds; see `Committer`.
         """
+        self._state = follower.state
+        self._value_limit_bytes = value_limit_bytes
         self.election_driver = ElectionDriver(
             Election(
                 ElectionConfig(settings.name, settings.address, settings.jitter, lease_seconds=settings.lease_seconds)
@@ -104,11 +110,11 @@ class LeaderMode:
             on_view=self._on_view,
             clock=clock,
         )
-        self._expire_leases = functools.partial(expire_leases, follower.store.leases, committer, clock=clock)
-        self.local_leader = LocalLeader(committer, self.election_driver, follower)
+        self._expire_leases = functools.partial(expire_leases, self._state.store.leases, committer, clock=clock)
+        self.local_leader = LocalLeader(committer, self.election_driver, self._state)
         limits = WriteRouterLimits(settings.write_timeout_seconds, waiting_bytes=committer.queue.limits.size_bytes)
         self.write_router = WriteRouter(
-            self.local_leader, limits, connect=connect, find_problem=follower.find_leader_problem
+            self.local_leader, limits, connect=connect, find_missing_feature=self._find_missing_feature
         )
 
     @property
@@ -152,6 +158,14 @@ class LeaderMode:
                 return await leader.read_index()
         except TimeoutError:
             return None
+
+    def _find_missing_feature(self, transaction: Transaction) -> str | None:
+        version = self._state.leader_version
+        if version >= LEADER_VERSION:  # this runs for each write
+            return None
+        return find_missing_feature(
+            transaction, self._state.store, version=version, value_limit_bytes=self._value_limit_bytes
+        )
 
     def _on_view(self, view: LeaderView) -> None:
         self.write_router.set_leader(view)

@@ -1,4 +1,4 @@
-"""The leader ends the leases whose deadline has passed, and writes the checkpoints of the others (`core/leases.py`).
+"""The leader ends the leases whose deadline has passed, and writes the checkpoints of the others (`core/lease/`).
 
 An expiry is a transaction in the leader's write queue. So a keepalive that has arrived before it still saves the lease,
 and a keepalive behind it learns that the lease has ended.
@@ -11,8 +11,8 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.leases import Leases
-from sharedlogkv_replica.core.transactions import CheckpointLease, ExpireLease, Transaction
+from sharedlogkv_replica.core.lease.leases import Leases
+from sharedlogkv_replica.core.writes.transactions import CheckpointLease, ExpireLease, Transaction
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
 from sharedlogkv_replica.replication.committer import APPEND_TIMEOUT_SECONDS, Committer
 from sharedlogkv_replica.replication.pending_write import PendingWrite

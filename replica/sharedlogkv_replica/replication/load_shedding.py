@@ -1,8 +1,8 @@
 """Load shedding: while the map is behind, a share of the reads is refused, so that the map can catch up.
 
-The share is computed several times a second (`core/overload.py`). Shedding begins only after the map has been close to
-the log's end. Right after a replay the map is behind by the duration of the replay. It would not help to refuse the
-first reads then.
+The share is computed several times a second (`core/health/overload.py`). Shedding begins only after the map has been
+close to the log's end. Right after a replay the map is behind by the duration of the replay. It would not help to
+refuse the first reads then.
 """
 
 import asyncio
@@ -10,7 +10,7 @@ import logging
 import time
 from typing import Final
 
-from sharedlogkv_replica.core.overload import SHEDDING_BEGINS_AT, is_urgent, share_to_shed
+from sharedlogkv_replica.core.health.overload import SHEDDING_BEGINS_AT, is_urgent, share_to_shed
 from sharedlogkv_replica.replication.follower import Follower
 
 logger = logging.getLogger(__name__)
@@ -48,7 +48,7 @@ class LoadShedder:
 
     async def run(self) -> None:
         """Check the lag at regular intervals, until cancelled."""
-        load, checked_at, waited = self._follower.load, time.monotonic(), 0.0
+        load, checked_at, waited = self._follower.state.load, time.monotonic(), 0.0
         while self._limit_seconds > 0:
             await asyncio.sleep(CHECK_SECONDS)
             now, waited_before, waited = time.monotonic(), waited, load.fetch_wait_seconds
@@ -63,7 +63,7 @@ class LoadShedder:
         """
         follower, limit = self._follower, self._limit_seconds
         lag_seconds = follower.lag_seconds(time.time_ns() // 1_000_000)
-        if not follower.readiness.ready:
+        if not follower.state.readiness.ready:
             self._has_been_current = False
         elif lag_seconds < limit * SHEDDING_BEGINS_AT:
             self._has_been_current = True

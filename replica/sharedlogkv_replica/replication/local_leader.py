@@ -6,9 +6,9 @@ from typing import Final
 
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.replication.applied_state import AppliedState
 from sharedlogkv_replica.replication.committer import Committer
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 
 
@@ -19,10 +19,10 @@ class LocalLeader:
     open_writes: Final = 0
     connection_failure: Final = None
 
-    def __init__(self, committer: Committer, election_driver: ElectionDriver, follower: Follower) -> None:
+    def __init__(self, committer: Committer, election_driver: ElectionDriver, state: AppliedState) -> None:
         self._committer = committer
         self._election_driver = election_driver
-        self._follower = follower
+        self._state = state
 
     def write(self, pending: PendingWrite) -> None:
         """See `Leader`."""
@@ -43,12 +43,12 @@ class LocalLeader:
         if self._committer.in_flight is not None:
             return False
         read_index = self._find_read_index()
-        return read_index is not None and read_index < self._follower.position
+        return read_index is not None and read_index < self._state.position
 
     def _find_read_index(self) -> Offset | None:
         if not self._election_driver.lease_holds():
             return None
-        return max(Offset(self._follower.position - 1), self._committer.committed_offset)
+        return max(Offset(self._state.position - 1), self._committer.committed_offset)
 
     async def holds_term(self, term: Term) -> bool:
         """See `Leader`."""

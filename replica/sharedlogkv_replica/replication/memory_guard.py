@@ -3,7 +3,7 @@
 | event | next |
 |---|---|
 | memory gets short in a replay, or while a large map grows | the map is dropped; later replays keep only live records |
-| the live records do not fit either (`core/live_records.py`) | NotReady with `MemoryTooLow`; rare further attempts |
+| the live records do not fit either (`live_records.py`) | NotReady with `MemoryTooLow`; rare further attempts |
 """
 
 import asyncio
@@ -12,9 +12,9 @@ import logging
 from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
-from sharedlogkv_replica.core.live_records import LiveRecords, LiveRecordScan
-from sharedlogkv_replica.core.memory_budget import Shortage
+from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.core.records import START, Batch, Position
+from sharedlogkv_replica.core.storage.live_records import LiveRecords, LiveRecordScan
 from sharedlogkv_replica.errors import LogUnavailable, NotReady
 from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 
@@ -39,7 +39,7 @@ class MemoryTooLow(NotReady):
 
 
 class MemoryGuard:
-    """Checks the map of one follower against the memory budget (`core/memory_budget.py`).
+    """Checks the map of one follower against the memory budget (`core/health/memory_budget.py`).
 
     A batch can take much of the reserve, so the guard does not wait for the next regular measurement.
 

@@ -1,4 +1,7 @@
-"""Follows the memory budget: gives freed memory back, and limits what the map keeps. See `core/memory_budget.py`."""
+"""Follows the memory budget: gives freed memory back, and limits what the map keeps.
+
+See `core/health/memory_budget.py`.
+"""
 
 import asyncio
 import ctypes
@@ -8,10 +11,10 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from sharedlogkv_replica.core.history import History
-from sharedlogkv_replica.core.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.core.memory_budget import Shortage
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.health.memory_budget import Shortage
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
 from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 
 logger = logging.getLogger(__name__)

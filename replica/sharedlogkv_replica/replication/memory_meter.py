@@ -1,9 +1,9 @@
-"""Measures the memory of the replica for its budget (`core/memory_budget.py`)."""
+"""Measures the memory of the replica for its budget (`core/health/memory_budget.py`)."""
 
 from collections.abc import Callable
 from typing import Final
 
-from sharedlogkv_replica.core.memory_budget import MAX_TRANSFER_BYTES, MemoryBudget, Shortage
+from sharedlogkv_replica.core.health.memory_budget import MAX_TRANSFER_BYTES, MemoryBudget, Shortage
 from sharedlogkv_replica.replication.cgroup import SocketMemory, read_memory_limit_bytes, read_used_memory_bytes
 
 

@@ -10,7 +10,17 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
-from sharedlogkv_replica.core.transactions import Delete, Get, Operation, Put, Transaction, WriteResult, is_read_only
+from sharedlogkv_replica.core.writes.branch_rules import branch_bound_bytes
+from sharedlogkv_replica.core.writes.branches import Branch
+from sharedlogkv_replica.core.writes.transactions import (
+    Delete,
+    Get,
+    Operation,
+    Put,
+    Transaction,
+    WriteResult,
+    is_read_only,
+)
 from sharedlogkv_replica.errors import ReplicaError
 
 _PART_BYTES: Final = 64
@@ -36,6 +46,8 @@ def _branch_bound_bytes(branch: tuple[Operation, ...]) -> int:
             size_bytes += len(operation.key) + len(operation.value)
         elif isinstance(operation, (Delete, Get)):
             size_bytes += len(operation.key)
+        elif isinstance(operation, Branch):
+            size_bytes += branch_bound_bytes(operation)
     return size_bytes
 
 

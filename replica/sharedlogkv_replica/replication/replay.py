@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
-from sharedlogkv_replica.core.completeness import YOUNG_SECONDS
-from sharedlogkv_replica.core.garbage import Garbage
+from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS
 from sharedlogkv_replica.core.records import START, Position
+from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.errors import LogTruncated
 
 logger = logging.getLogger(__name__)

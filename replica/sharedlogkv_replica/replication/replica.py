@@ -11,18 +11,18 @@ from typing import Any, Final
 from sharedlogkv import __version__
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
-from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS, Moment
+from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.control_records import Ownership
-from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView
-from sharedlogkv_replica.core.ownership import OwnershipTracker
-from sharedlogkv_replica.core.readiness import Readiness, Reason
+from sharedlogkv_replica.core.health.readiness import Readiness, Reason
+from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView
+from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
+from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Moment
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, START, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
-from sharedlogkv_replica.core.store import NO_LIMIT, Store
-from sharedlogkv_replica.core.transactions import Transaction
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.storage.store import NO_LIMIT, Store
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import Transaction
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogUnavailable,
@@ -86,6 +86,7 @@ class Replica:
         write_mode: how writes are handled.
         value_limit_bytes: size of the largest accepted value: the configured limit, or less if the log accepts less.
         ownership: owner of the log, and whether this replica may write to it.
+        state: the map with its position, revision and readiness, and the reads that wait for it.
         follower: keeps the map up to date with the log.
         log_monitor: notices deleted records, new partitions and new settings of the log.
         load_shedder: refuses reads while the map is too far behind.
@@ -155,13 +156,14 @@ class Replica:
             memory=memory,
             now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
         )
+        self.state = self.follower.state
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
-        self.store: Store = self.follower.store
+        self.store: Store = self.state.store
         self.store.max_bytes = max_bytes
-        self.history = self.follower.recorder.history
+        self.history = self.state.recorder.history
         self.history.limit_bytes = history_bytes
-        self.past_views = self.follower.recorder.past_views
-        self.watches = self.follower.recorder.watches
+        self.past_views = self.state.recorder.past_views
+        self.watches = self.state.recorder.watches
         self.window = IdempotencyWindow()
         self.committer: Committer | None = None
         self.barrier_committer: Committer | None = None
@@ -170,7 +172,7 @@ class Replica:
             create_committer = functools.partial(
                 Committer,
                 log,
-                self.follower,
+                self.state,
                 self.window,
                 batch_limit_bytes=value_limit_bytes + _VALUE_OVERHEAD_BYTES,
                 limits=queue_limits,
@@ -187,6 +189,7 @@ class Replica:
                     leader,
                     barrier_committer=self.barrier_committer,
                     connect=connect,
+                    value_limit_bytes=value_limit_bytes,
                     clock=clock,
                 )
 
@@ -202,9 +205,9 @@ class Replica:
         if self.committer is not None:
             self.committer.queue.batch_limit_bytes = description.batch_limit_bytes
         keeps_every_change = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
-        if keeps_every_change and not self.history.has_every_change and self.follower.has_map:
-            if self.follower.completeness.gapless_from > START:  # the history may have merged revisions
-                self.follower.recorder.restart(self.revision)
+        if keeps_every_change and not self.history.has_every_change and self.state.has_map:
+            if self.state.completeness.gapless_from > START:  # the history may have merged revisions
+                self.state.recorder.restart(self.revision)
             self.history.has_every_change = True
 
     @property
@@ -214,14 +217,14 @@ class Replica:
     @property
     def readiness(self) -> Readiness:
         """The readiness for data requests, with the reason."""
-        readiness, reason = self.follower.readiness, self.follower.open_transaction.reason
+        readiness, reason = self.state.readiness, self.follower.open_transaction.reason
         if self._is_stopping and readiness.ready:
             return _STOPPING
         return replace(readiness, message=f"{readiness.message}; {reason}") if reason else readiness
 
     def require_ready(self) -> None:
         """Raise NotReady unless this replica answers data requests."""
-        if not self.follower.readiness.ready:
+        if not self.state.readiness.ready:
             readiness = self.readiness
             raise NotReady(f"{readiness.reason.value}: {readiness.message}")
 
@@ -241,18 +244,18 @@ class Replica:
     @property
     def position(self) -> Position:
         """Position of the map, which has applied everything below it."""
-        return self.follower.lag.position
+        return self.state.lag.position
 
     @property
     def revision(self) -> Revision:
         """Revision of the map."""
-        return self.follower.revisions.revision
+        return self.state.revisions.revision
 
     @property
     def log_id(self) -> str:
         """Id of the log that is followed. It is known while the replica is Ready."""
-        assert self.follower.log_id is not None, "asked for before the log was open"
-        return self.follower.log_id
+        assert self.state.log_id is not None, "asked for before the log was open"
+        return self.state.log_id
 
     async def run(self) -> None:
         """Run all parts until cancelled. An exception is a bug, and must end the process."""
@@ -270,7 +273,7 @@ class Replica:
     async def _name_owner(self, committer: Committer) -> None:
         """Without a leader: have the committer name the log's owner, even if there are no writes."""
         while True:
-            if self.follower.has_map and self.ownership.missing_record() is not None:
+            if self.state.has_map and self.ownership.missing_record() is not None:
                 with contextlib.suppress(ReplicaError):
                     await committer.barrier()
             await asyncio.sleep(OWNER_CHECK_SECONDS)
@@ -299,6 +302,10 @@ class Replica:
         """The current leader, as far as this replica knows."""
         return NO_LEADER if self.leader_mode is None else self.leader_mode.view
 
+    def has_leader(self) -> bool:
+        """Return whether a leader was heard recently. Unlike `leader_view`, a normal failover does not change this."""
+        return self.leader_mode is not None and self.leader_mode.election_driver.has_leader()
+
     def transfer(self, successor: str) -> "asyncio.Future[None]":
         """Transfer the leadership to `successor`; an empty name means the best standby.
 
@@ -311,7 +318,7 @@ class Replica:
         return self.leader_mode.election_driver.transfer(successor)
 
     def take_over(self, store_id: str) -> None:
-        """Take over the store `store_id` from its owner as soon as possible. `core/ownership.py` explains take-overs.
+        """Take over the store `store_id` from its owner as soon as possible (`core/leadership/ownership.py`).
 
         The request ends after `TAKE_OVER_SECONDS`, unless it is repeated.
 
@@ -321,7 +328,7 @@ class Replica:
         """
         if self.follower.copy_problem:
             raise TakeOverRefused(self.follower.copy_problem)
-        if not self.follower.has_map:
+        if not self.state.has_map:
             self.require_ready()
         current = self.ownership.current
         if self.write_mode is WriteMode.READ_ONLY:
@@ -371,7 +378,11 @@ class Replica:
 
     def wait_revision(self, revision: Revision, *, timeout_seconds: float) -> "asyncio.Future[None]":
         """Wait until the map has `revision`. For the future's errors see `Waiters.begin`."""
-        return self.follower.revision_waiters.wait(revision, timeout_seconds=timeout_seconds)
+        return self.state.revision_waiters.wait(revision, timeout_seconds=timeout_seconds)
+
+    def wait_compaction(self, revision: int, *, timeout_seconds: float) -> "asyncio.Future[None]":
+        """Wait until the map has applied a `Compact` at `revision` or above. For the errors see `Waiters.begin`."""
+        return self.state.compaction_waiters.wait(revision, timeout_seconds=timeout_seconds)
 
     def is_latest(self) -> bool:
         """Return whether the map certainly has every write that any client may have seen.
@@ -442,22 +453,23 @@ class Replica:
     def status(self) -> dict[str, object]:
         """Return the `/status` document. Its fields are a contract with the operator."""
         now, now_ms = time.monotonic(), time.time_ns() // 1_000_000
-        follower, replay = self.follower, self.follower.replay
+        state, follower, replay = self.state, self.follower, self.follower.replay
         readiness, warnings = self.readiness, self.warnings()
         driver = None if self.leader_mode is None else self.leader_mode.election_driver
         return {
             "name": self.name,
             "version": VERSION,
+            "apis": ["http", "etcd"],  # the operator recognizes an older image by this list
             "writeMode": self.write_mode.value,
             "ready": readiness.ready,
             "reason": readiness.reason.value,
             "message": readiness.message,
             "log": {
-                "id": follower.log_id,
+                "id": state.log_id,
                 "partition": 0,
-                "position": follower.lag.position,
-                "end": follower.lag.end,
-                "lagRecords": follower.lag.lag_records,
+                "position": state.lag.position,
+                "end": state.lag.end,
+                "lagRecords": state.lag.lag_records,
                 "lagSeconds": follower.lag_seconds(now_ms),
                 "unavailableSeconds": follower.log_unavailable_seconds,
             },
@@ -475,10 +487,10 @@ class Replica:
                 lease_holds=driver is not None and driver.lease_holds(),
                 claim_failure=None if driver is None else driver.claim_failure,
             ),
-            "ownership": describe_ownership(self.ownership.current) if follower.has_map else None,
-            "foreignRecords": follower.foreign_records,
+            "ownership": describe_ownership(self.ownership.current) if state.has_map else None,
+            "foreignRecords": state.foreign_records,
             "warnings": [{"reason": reason, "message": message} for reason, message in warnings.items()],
-            "load": follower.load.status(applied_records=follower.records),
+            "load": state.load.status(applied_records=state.records),
             "store": {
                 "revision": self.revision,
                 "keys": len(self.store),

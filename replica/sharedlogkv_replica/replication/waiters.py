@@ -22,6 +22,7 @@ _REBUILD_FROM: Final = 1024  # a smaller heap is not worth a rebuild
 _ADVICE: Final = {
     "offset": "retry, or read with consistency=eventual",
     "revision": "the store may not have reached the requested revision yet; check the revision or the token, or retry",
+    "compact revision": "the compaction is in the log, and takes effect at this replica later",
 }
 
 
@@ -29,7 +30,7 @@ class Waiters:
     """Waiting reads as futures; for use on one event loop. A caller that gives up cancels its future.
 
     Args:
-        unit: `offset` or `revision`, for messages.
+        unit: a key of `_ADVICE`, for messages.
         reached: returns the highest target that the map has reached.
 
     Attributes:

@@ -1,4 +1,4 @@
-"""The open watches of a replica. Tells each one when it has something to read (`core/feeds.py`).
+"""The open watches of a replica. Tells each one when it has something to read (`core/changes/feeds.py`).
 
 Watches are served in *rounds*. A round calls every watch that has something to read, as long work (`aio/long_work.py`).
 After a long round there is a pause of the same length. So watches take at most about half of the processor: under load,
@@ -11,10 +11,11 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
-from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES, Changes, Feed, Feeds, Ranges, Watch
-from sharedlogkv_replica.core.history import History
+from sharedlogkv_replica.core.changes.feeds import INDEX_ENTRY_BYTES, Changes, Feed, Feeds, Ranges, Watch
+from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.store import Event
+from sharedlogkv_replica.core.storage.store import Event
 from sharedlogkv_replica.errors import NotReady
 
 MIN_PAUSE_SECONDS: Final = 0.001
@@ -22,9 +23,14 @@ MIN_PAUSE_SECONDS: Final = 0.001
 
 
 class Watches:
-    """The open watches on one history; for use on one event loop."""
+    """The open watches on one history; for use on one event loop.
+
+    Attributes:
+        budget: the memory of the replica.
+    """
 
     def __init__(self, history: History) -> None:
+        self.budget = MemoryBudget()
         self._history = history
         self._feeds = Feeds(history)
         self._watches: set[Watch] = set()
@@ -37,6 +43,11 @@ class Watches:
 
     def __len__(self) -> int:
         return len(self._watches)
+
+    def follow_budget(self, budget: MemoryBudget) -> None:
+        """Keep the watches within `budget`."""
+        self.budget = budget
+        self.limit_index(budget.limit_bytes // 16)  # it can fill up between two measurements
 
     def limit_index(self, size_bytes: int) -> None:
         """Lower the memory that the index of the watched ranges may take."""
@@ -135,12 +146,13 @@ class Watches:
             self._continue_round()
 
     def _continue_round(self) -> None:
-        began = time.perf_counter()
-        while self._round and time.perf_counter() - began < SLICE_SECONDS:
+        read_clock = time.perf_counter
+        began = read_clock()
+        while self._round and read_clock() - began < SLICE_SECONDS:
             watch = self._round.pop()
             if watch in self._watches:
                 watch.on_ready()
-        self._round_seconds += time.perf_counter() - began
+        self._round_seconds += read_clock() - began
         if self._round:
             self._work.add(self._continue_round)
         else:

@@ -31,9 +31,9 @@ from typing import Final, TypeAlias
 import msgspec
 
 from sharedlogkv_replica.aio.deadlines import Deadlines
-from sharedlogkv_replica.core.batch_planner import REQUEST_BYTES, BatchPlanner
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.writes.batch_planner import REQUEST_BYTES, BatchPlanner
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import (
     REQUEST_ID_LIMIT_BYTES,
     CheckpointLease,
     ExpireLease,
@@ -44,12 +44,12 @@ from sharedlogkv_replica.core.transactions import (
 )
 from sharedlogkv_replica.errors import (
     InvalidTransaction,
-    LeaseNotFound,
     LogUnavailable,
     NoLeader,
     OutcomeUnknown,
     RecordTooLarge,
     ReplicaError,
+    StateConflict,
     StoreFull,
     TransactionTooLarge,
 )
@@ -82,7 +82,7 @@ rest."""
 QUOTA_WARNING_SECONDS: Final = 60.0
 """Time after the end of a quota's pause for which the replica warns."""
 
-PlannedWrite: TypeAlias = tuple[PendingWrite, WriteResult | LeaseNotFound]
+PlannedWrite: TypeAlias = tuple[PendingWrite, WriteResult | StateConflict]
 
 
 @dataclass(slots=True)
@@ -98,7 +98,7 @@ class WriteCounters:
         mismatches: writes whose idempotency key belongs to another write.
         unavailable: failed with `LogUnavailable`.
         too_large: failed with `RecordTooLarge` or `TransactionTooLarge`.
-        invalid: failed with `InvalidTransaction` or `LeaseNotFound`.
+        invalid: failed with `InvalidTransaction` or `StateConflict`.
         store_full: failed with `StoreFull`.
         refused: failed with `LogRefused`.
         unknown: failed with `OutcomeUnknown`.
@@ -132,7 +132,7 @@ class WriteCounters:
             self.unavailable += 1
         elif isinstance(error, (RecordTooLarge, TransactionTooLarge)):
             self.too_large += 1
-        elif isinstance(error, (InvalidTransaction, LeaseNotFound)):
+        elif isinstance(error, (InvalidTransaction, StateConflict)):
             self.invalid += 1
         elif isinstance(error, StoreFull):
             self.store_full += 1
@@ -329,10 +329,10 @@ class WriteQueue:
         if earlier is not None:
             self._answer(pending, earlier)
             return True
-        result: WriteResult | LeaseNotFound | None
+        result: WriteResult | StateConflict | None
         try:
             result = planner.add(pending.transaction)
-        except LeaseNotFound as error:  # like a read, this answer states a fact about the store
+        except StateConflict as error:  # like a read, this answer states a fact about the store
             result = error
         except ReplicaError as error:
             self._fail(pending, error)
@@ -386,8 +386,8 @@ class WriteQueue:
         for pending in waiting:
             self._fail(pending, type(error)(*error.args))
 
-    def _answer(self, pending: PendingWrite, result: WriteResult | LeaseNotFound) -> None:
-        if isinstance(result, LeaseNotFound):
+    def _answer(self, pending: PendingWrite, result: WriteResult | StateConflict) -> None:
+        if isinstance(result, StateConflict):
             self._fail(pending, result)
             return
         if not self._unanswered.discard(pending) or pending.done():

@@ -20,9 +20,12 @@ for the answers of the old leader.
 router sends a single write, the probe. The other writes follow after the first result or final error from the leader.
 Otherwise thousands of writes would be refused one by one.
 
+**The leader is too old for a write** (`core/leadership/leader_version.py`): the write is held until another replica
+leads, or until its deadline. Later writes do not wait for it.
+
 Invariants:
-    1. A write is either in `_waiting` or with one leader, never both. So the router never sends a write twice at the
-       same time. The router watches the deadlines of the writes in `_waiting`. A leader watches those that it has.
+    1. A write is in `_waiting`, in `_held` or with one leader, never in two places. So the router never sends a write
+       twice at the same time. The router watches the deadlines of the writes that it has, and a leader watches its own.
     2. If `has_unknown_attempt` is set, the client gets no error except `OutcomeUnknown`, because an earlier attempt may
        have succeeded.
 """
@@ -34,8 +37,8 @@ from dataclasses import dataclass
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.aio.deadlines import Deadlines
-from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView, Role
-from sharedlogkv_replica.core.transactions import Transaction
+from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
+from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.replication.leader import ConnectLeader, Leader
 from sharedlogkv_replica.replication.pending_write import PendingWrite
@@ -91,7 +94,7 @@ class WriteRouter:
         limits: WriteRouterLimits,
         *,
         connect: ConnectLeader | None,
-        find_problem: Callable[[Transaction], ReplicaError | None] = lambda _: None,
+        find_missing_feature: Callable[[Transaction], str | None] = lambda _: None,
     ) -> None:
         """Create a router that knows no leader yet.
 
@@ -99,20 +102,22 @@ class WriteRouter:
             local_leader: this replica, for the time when it leads.
             limits: limits of the router.
             connect: returns a leader on another replica; None if there are no peers.
-            find_problem: returns why the current leader must not get a transaction; None if it may.
+            find_missing_feature: returns what the current leader lacks for a transaction; None if it lacks nothing.
         """
         self._local_leader = local_leader
         self._limits = limits
         self._connect = connect
-        self._find_problem = find_problem
+        self._find_missing_feature = find_missing_feature
         self._view = NO_LEADER
         self._address: str | None = None  # of `leader`, if it is on another replica
         self.leader: Leader | None = None
         self._earlier_leaders: list[Leader] = []  # with writes that they have not answered yet
         self._waiting: OrderedDict[PendingWrite, None] = OrderedDict()
         self._waiting_bytes = 0
+        self._held: dict[PendingWrite, str] = {}  # with the feature that the leader lacks
+        self._held_bytes = 0
         self._returned: list[PendingWrite] = []  # waiting writes after a failed attempt, which go first
-        self._deadlines: Deadlines[PendingWrite] = Deadlines(self._expire)  # of the waiting writes
+        self._deadlines: Deadlines[PendingWrite] = Deadlines(self._expire)  # of the waiting and the held writes
         self._retry_timer: asyncio.TimerHandle | None = None
         self._is_probing = False  # the leader's last answer was `NoLeader`
         self._probe: PendingWrite | None = None  # the only write that is sent while probing
@@ -124,7 +129,7 @@ class WriteRouter:
     @property
     def waiting_writes(self) -> int:
         """Number of writes that wait for a leader, or for room on the connection to it."""
-        return len(self._waiting)
+        return len(self._waiting) + len(self._held)
 
     @property
     def in_flight_writes(self) -> int:
@@ -152,6 +157,7 @@ class WriteRouter:
         elif address != self._address:  # else the connection is kept
             self.leader = self._connect(address, self._send_waiting)
         self._address = address
+        self._release_held()
         if before is not None and before is not self.leader:
             self._retire(before)
         self._send_waiting()
@@ -195,13 +201,32 @@ class WriteRouter:
         return pending
 
     def _send(self, pending: PendingWrite, leader: Leader) -> None:
-        problem = self._find_problem(pending.transaction)
-        if problem is not None:
-            self._give_up(pending, problem)
+        missing_feature = self._find_missing_feature(pending.transaction)
+        if missing_feature is not None:
+            self._hold(pending, missing_feature)
             return
         self.counters.retries += pending.last_leader is not None
         pending.last_leader = leader
         leader.write(pending)
+
+    def _hold(self, pending: PendingWrite, missing_feature: str) -> None:
+        """Keep a write for the next leader, or refuse it if too many are held."""
+        if pending is self._probe:
+            self._probe = pending.on_success = None
+        limits, held = self._limits, len(self._held)
+        if held >= limits.waiting_writes or (held and self._held_bytes + pending.size_bytes > limits.waiting_bytes):
+            self._give_up(pending, _build_old_leader_error(missing_feature))
+            return
+        self._held[pending] = missing_feature
+        self._held_bytes += pending.size_bytes
+        self._deadlines.add(pending)
+
+    def _release_held(self) -> None:
+        for pending in self._held:
+            self._deadlines.discard(pending)
+            self._put_back(pending)
+        self._held.clear()
+        self._held_bytes = 0
 
     def _find_refusal(self, pending: PendingWrite) -> ReplicaError | None:
         """Return why `pending` may not even wait; None if it may."""
@@ -297,7 +322,11 @@ class WriteRouter:
         pending.set_exception(error)
 
     def _expire(self, pending: PendingWrite) -> None:
-        """End a waiting write whose deadline has come."""
+        """End a waiting or held write whose deadline has come."""
+        if pending in self._held:
+            self._held_bytes -= pending.size_bytes
+            self._give_up(pending, _build_old_leader_error(self._held.pop(pending)))
+            return
         del self._waiting[pending]
         self._waiting_bytes -= pending.size_bytes
         seconds = self._limits.timeout_seconds
@@ -306,6 +335,7 @@ class WriteRouter:
     def close(self) -> None:
         """End all waiting writes, and accept no more. Writes that a leader has end with their connection."""
         self._closed = True
+        self._release_held()
         self._deadlines.stop()
         if self._retry_timer is not None:
             self._retry_timer.cancel()
@@ -313,3 +343,9 @@ class WriteRouter:
             pending, _ = self._waiting.popitem(last=False)
             self._give_up(pending, NoLeader("the replica stops; nothing was written"))
         self.leader = None
+
+
+def _build_old_leader_error(missing_feature: str) -> NoLeader:
+    return NoLeader(
+        f"the leader runs an earlier release without {missing_feature}; nothing was written; retry after the rollout"
+    )

@@ -1,10 +1,9 @@
 """`slkv serve`, the default address of `slkv`, and the completion."""
 
-import re
 import signal
 import socket
 import subprocess
-from contextlib import contextmanager
+import sys
 
 import pytest
 
@@ -12,24 +11,11 @@ from sharedlogkv.cli import serve
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
 from tests.support.replica.cli import build_environ, run_in_one_shell
-
-
-@contextmanager
-def serving(folder, *options):
-    """Yield the process and the address of `slkv serve`, as soon as it has printed its URL."""
-    command = ["slkv", "serve", "--port=0", *options]
-    pipe, environ = subprocess.PIPE, build_environ(SLKV_REPLICA_WRITE_MODE="ReadOnly")
-    with subprocess.Popen(command, cwd=folder, env=environ, stdout=pipe, stderr=pipe, text=True) as process:
-        try:
-            line = process.stdout.readline()
-            assert line, process.stderr.read()
-            yield process, re.search(r"http://(127.0.0.1:\d+),", line)[1]
-        finally:
-            process.kill()
+from tests.support.replica.serve import serving
 
 
 def fail_to_serve(folder, *options):
-    command = ["slkv", "serve", "--port=0", *options]
+    command = ["slkv", "serve", "--port=0", "--etcd-port=0", *options]
     done = subprocess.run(
         command, cwd=folder, env=build_environ(), capture_output=True, text=True, timeout=60, check=False
     )
@@ -64,6 +50,7 @@ def test_a_second_store_on_the_same_port_or_file_says_so_and_disturbs_nothing(tm
     with serving(tmp_path, "--log", "./my data") as (_, address):
         port = address.partition(":")[2]
         assert f"can't listen on {address}: it is in use" in fail_to_serve(tmp_path, f"--port={port}")
+        assert fail_to_serve(tmp_path, f"--etcd-port={port}").endswith("choose another --etcd-port")
         for _ in range(2):
             assert f"already serves {tmp_path}/my data at http://{address}" in fail_to_serve(tmp_path, "--log=link")
         assert run(["put", "a", "1"], {"SLKV_URL": address}) is ExitStatus.OK
@@ -85,10 +72,36 @@ def test_an_unusable_log_ends_it_with_one_line(tmp_path, log, message):
     assert {path.name: path.read_text() for path in tmp_path.iterdir()} == {"notes.txt": "my notes"}
 
 
+@pytest.mark.parametrize(
+    ("is_free", "options", "line"),
+    [
+        (True, [], "With etcd's API: etcdctl --endpoints=http://127.0.0.1:{port} get greeting"),
+        (False, [], "etcd's API is off: can't listen on 127.0.0.1:{port}: it is in use"),
+        (True, ["--etcd-port=none"], "etcd's API is off."),
+    ],
+)
+def test_the_default_port_of_etcd_is_opened_only_if_it_is_free(is_free, options, line):
+    # Other tests and a real etcd may use port 2379, so the program gets another default.
+    with socket.socket() as reserved:
+        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)  # until it listens, the store can share it
+        reserved.bind(("127.0.0.1", 0))
+        if not is_free:
+            reserved.listen()
+        port = reserved.getsockname()[1]
+        script = f"from sharedlogkv.cli import __main__, serve; serve.DEFAULT_ETCD_PORT = {port}; __main__.main()"
+        command = [sys.executable, "-c", script, "serve", "--port=0", "--log=memory:", *options]
+        with subprocess.Popen(command, env=build_environ(), stdout=subprocess.PIPE, text=True) as process:
+            try:
+                lines = [process.stdout.readline() for _ in range(3)]
+            finally:
+                process.kill()
+    assert lines[2].startswith(line.format(port=port))
+
+
 def test_it_refuses_the_url_of_another_store(capfd):
     with pytest.raises(SystemExit, match="2"):
         run(["--url=127.0.0.1:9000", "serve"], {})
-    assert "`serve` takes only --port and --log" in capfd.readouterr().err
+    assert "`serve` takes only --port, --etcd-port and --log" in capfd.readouterr().err
 
 
 def test_without_a_url_slkv_uses_the_local_store_or_fails_without_a_retry(tmp_path, monkeypatch, capfd):

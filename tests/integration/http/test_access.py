@@ -7,11 +7,11 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import DenialReason
-from sharedlogkv_replica.http_api.audit import LINES_PER_SECOND
-from sharedlogkv_replica.http_api.guard import MAX_CACHED_CREDENTIALS
-from sharedlogkv_replica.http_api.limits import Limits
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.service.audit import LINES_PER_SECOND
+from sharedlogkv_replica.service.guard import MAX_CACHED_CREDENTIALS
 from tests.support.eventually import eventually
 from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
 from tests.support.replica.http import Client, Service, request, serving

@@ -1,7 +1,8 @@
-"""Every endpoint, for every role and every kind of credentials, with and without TLS.
+"""Every endpoint of HTTP, gRPC and the JSON gateway, for every role and kind of credentials, with and without TLS.
 
-The endpoints come from the routers. The expected results are written down here, so a new endpoint fails the tests
-until it has a row in `EXPECTED`. test_hidden_keys.py has the rules within transactions, watches and leases.
+The endpoints come from the routers and the method table. The expected results are written down here, so a new endpoint
+fails the tests until it has a row in `EXPECTED` or `EXPECTED_CALLS`. test_hidden_keys.py and ../etcd_api/test_access.py
+have the rules within transactions, watches and leases.
 """
 
 import base64
@@ -12,10 +13,13 @@ from pathlib import Path
 
 import pytest
 
+from sharedlogkv_replica.etcd_api.unsupported import list_unsupported_methods
+from sharedlogkv_replica.grpc_server.status import StatusError
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_api.routes import DataHandler
 from tests.support.certificates import issue
 from tests.support.eventually import eventually
+from tests.support.replica import etcd
 from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
 from tests.support.replica.http import Service, serving
 from tests.support.replica.tls_port import TlsPort
@@ -64,6 +68,45 @@ EXPECTED = {
 }
 """The roles that may use each endpoint, and the status that they get."""
 
+OWNERS = WRITERS | {"blog-admin"}  # of leases
+LEASE = object()  # stands for the id of the role's lease
+LEADER = {"key": b"shop/former-leader", "rev": 0}
+EXPECTED_CALLS = {
+    "LeaseGrant": (OWNERS, {"ID": LEASE, "TTL": 600}),
+    "LeaseKeepAlive": (OWNERS, {"ID": LEASE}),
+    "LeaseTimeToLive": (OWNERS | READERS, {"ID": LEASE}),
+    "LeaseLeases": (OWNERS, {}),
+    "Range": (READERS, {"key": KEY.encode()}),
+    "Put": (WRITERS, {"key": b"shop/b", "lease": LEASE}),
+    "DeleteRange": (WRITERS, {"key": b"shop/b", "range_end": b"shop/c"}),
+    "Txn": (READERS & WRITERS, {"compare": [{"key": KEY.encode()}], "failure": [etcd.put(b"shop/b")]}),
+    "Watch": (READERS, {"create_request": {"key": b"shop/", "range_end": b"shop0"}}),
+    "Lock": (READERS & WRITERS, {"name": b"shop/lock", "lease": LEASE}),
+    "Unlock": (WRITERS, {"key": b"shop/lock/0"}),
+    "Campaign": (READERS & WRITERS, {"name": b"shop/election", "lease": LEASE}),
+    "Resign": (READERS & WRITERS, {"leader": LEADER}),
+    "Proclaim": (READERS & WRITERS, {"leader": LEADER | {"lease": LEASE}}),
+    "Leader": (READERS, {"name": b"shop"}),
+    "Observe": (READERS, {"name": b"shop"}),
+    "LeaseRevoke": (OWNERS, {"ID": LEASE}),
+    "Compact": ({"all-keys", "admin"}, {"revision": LEASE}),  # any rising number
+    "Defragment": ({"all-keys", "admin"}, {}),
+    "Hash": ({"all-keys", "admin"}, {}),
+    "HashKV": ({"all-keys", "admin"}, {}),
+    "Status": (EVERYONE - {STRANGER}, {}),
+    "Alarm": (EVERYONE - {STRANGER}, {}),
+    "MemberList": (EVERYONE, {}),
+    "AuthStatus": (EVERYONE, {}),
+    "Authenticate": (EVERYONE, {"password": token_of("no-rules")}),
+    "Health/Check": (EVERYONE, {}),
+    "Health/Watch": (EVERYONE, {}),
+}
+"""The roles that may use each method of etcd's API, and its request. Each role makes the calls in this order."""
+
+NO_CREDENTIALS = 3, "etcdserver: user name is empty"
+INVALID_TOKEN = 16, "etcdserver: invalid auth token"
+PERMISSION_DENIED = 7, "etcdserver: permission denied"
+
 AUTHORIZATIONS: dict[str, Callable[[str], str]] = {
     "bearer": bearer,
     "basic": lambda role: "Basic " + base64.b64encode(f"admin:{token_of(role)}".encode()).decode(),
@@ -103,6 +146,66 @@ async def check(service: Service, endpoint: tuple[str, str, str], role: str, kin
     await client.close()
     assert (service.broker.end > end) == (status == 204), (endpoint, role)
     await eventually(lambda: service.replica.position == service.broker.end)
+
+
+def list_methods(service: Service, protocol: str) -> list[str]:
+    """Return the names of all methods of a protocol of the etcd port, without those that always refuse."""
+    served = {path.decode() for path in service.etcd.api.methods} - {each.path for each in list_unsupported_methods()}
+    assert served == {etcd.METHODS[name].path for name in EXPECTED_CALLS}
+    return [name for name in EXPECTED_CALLS if protocol == "grpc" or etcd.METHODS[name].gateway_path]
+
+
+def fill_in(value, lease: int):
+    if isinstance(value, dict):
+        return {name: fill_in(each, lease) for name, each in value.items()}
+    return lease if value is LEASE else value
+
+
+async def check_call(service: Service, client, method: str, lease: int, refusal: tuple[int, str] | None) -> None:
+    """Make a call, and check that it succeeds, or that it is refused without an effect."""
+    end, answer = service.broker.end, client.call(method, **fill_in(EXPECTED_CALLS[method][1], lease))
+    try:
+        response = await answer
+    except StatusError as error:
+        outcome = error.code, error.message
+    else:
+        reason = getattr(response, "cancel_reason", "")
+        outcome = None if not reason else PERMISSION_DENIED if reason.endswith(PERMISSION_DENIED[1]) else reason
+    assert outcome == refusal, (method, client.metadata)
+    assert refusal is None or service.broker.end == end, method
+
+
+@pytest.mark.parametrize("protocol", etcd.CLIENTS)
+@pytest.mark.parametrize(
+    ("kind", "tls"), [("token", False), ("bearer", True), ("service-account", False), ("certificate", True)]
+)
+async def test_each_method_of_etcd_serves_exactly_its_roles(protocol, kind, tls, tmp_path: Path) -> None:
+    async with etcd.serving_etcd(policy=POLICY, tls=TlsPort(tmp_path) if tls else None) as service:
+        await service.ask("PUT", f"/v1/kv/{KEY}", body=b"stored-value", authorization=bearer("admin"))
+        for lease, role in enumerate(sorted(EVERYONE), start=1):
+            metadata = {"authorization": AUTHORIZATIONS[kind](role)} if kind in AUTHORIZATIONS else {}
+            if kind == "token":  # as etcd's own clients send the result of `Authenticate`
+                metadata = {"token" if protocol == "grpc" else "authorization": token_of(role)}
+            certificate = issue(service.tls.ca, role) if kind == "certificate" else None
+            client = await etcd.connect(service, protocol, metadata=metadata, certificate=certificate)
+            refusal = INVALID_TOKEN if role == STRANGER and kind in ("token", "bearer") else PERMISSION_DENIED
+            for method in list_methods(service, protocol):
+                await check_call(service, client, method, lease, None if role in EXPECTED_CALLS[method][0] else refusal)
+
+
+@pytest.mark.parametrize("protocol", etcd.CLIENTS)
+@pytest.mark.parametrize("mode", ["authenticated", "open", "no file"])
+async def test_the_mode_decides_which_method_of_etcd_needs_no_credentials(protocol: str, mode: str) -> None:
+    policy = None if mode == "no file" else build_policy(*USERS, open=mode == "open")
+    async with etcd.serving_etcd(policy=policy) as service:
+        await service.ask("PUT", f"/v1/kv/{KEY}", body=b"stored-value", authorization=bearer("admin"))
+        client = await etcd.connect(service, protocol)
+        for method in list_methods(service, protocol):
+            if mode == "authenticated":
+                refusal = None if STRANGER in EXPECTED_CALLS[method][0] else NO_CREDENTIALS
+            else:
+                refusal = (9, "etcdserver: authentication is not enabled") if method == "Authenticate" else None
+            await check_call(service, client, method, 1, refusal)
 
 
 @pytest.mark.parametrize(("kind", "tls"), [*itertools.product(AUTHORIZATIONS, (False, True)), ("certificate", True)])

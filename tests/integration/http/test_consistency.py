@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Entry, Position
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 from tests.support.replica.http import Service, serving
@@ -18,7 +18,7 @@ BOUNDED = "?consistency=bounded"
 
 async def measured(service: Service) -> None:
     """Returns once the replica knows as of when its map is complete."""
-    await eventually(lambda: service.replica.follower.staleness_ms() is not None)
+    await eventually(lambda: service.replica.state.staleness_ms() is not None)
 
 
 # --- bounded ---
@@ -29,7 +29,7 @@ async def test_a_bounded_read_of_a_map_that_is_fresh_enough_is_answered_at_once(
         await service.put("a", b"1")
         await measured(service)
         assert (await service.ask("GET", f"/v1/kv/a{BOUNDED}&max_lag_ms=3600000")).body == b"1"
-        assert service.counters.read_waits == 0
+        assert service.rules.counters.read_waits == 0
 
 
 async def test_a_bounded_read_sees_what_was_acknowledged_before_its_bound_and_writes_nothing() -> None:
@@ -59,7 +59,7 @@ async def test_a_bounded_read_waits_for_its_token_too() -> None:
     async with serving() as service:
         await measured(service)
         for max_lag_ms in (0, 3_600_000):
-            token, waits = service.next_token(), service.counters.read_waits
+            token, waits = service.next_token(), service.rules.counters.read_waits
             target = f"/v1/kv/a{BOUNDED}&max_lag_ms={max_lag_ms}"
             asking = asyncio.create_task(service.ask("GET", target, slkv_token=token))
             await service.await_read_waits(waits + 1)
@@ -84,9 +84,9 @@ async def test_the_default_level_applies_to_reads_without_a_level() -> None:
         for number in range(20):
             assert (await client.ask("PUT", "/v1/kv/a", body=b"%d" % number)).status == 204
             assert (await client.ask("GET", "/v1/kv/a")).body == b"%d" % number
-        waits = service.counters.read_waits
+        waits = service.rules.counters.read_waits
         assert (await client.ask("GET", "/v1/kv/a?consistency=eventual")).status == 200
-        assert service.counters.read_waits == waits
+        assert service.rules.counters.read_waits == waits
 
 
 async def test_the_default_bound_applies_to_bounded_reads_without_a_bound() -> None:
@@ -96,9 +96,9 @@ async def test_the_default_bound_applies_to_bounded_reads_without_a_bound() -> N
             service.broker.append([Entry(b"a", b"%d" % number)])
             assert (await client.ask("GET", "/v1/kv/a")).body == b"%d" % number
         await measured(service)
-        waits = service.counters.read_waits
+        waits = service.rules.counters.read_waits
         assert (await client.ask("GET", "/v1/kv/a?max_lag_ms=3600000")).body == b"19"
-        assert service.counters.read_waits == waits
+        assert service.rules.counters.read_waits == waits
 
 
 # --- many at once ---
@@ -111,11 +111,11 @@ async def test_while_many_reads_wait_others_are_answered(query: str) -> None:
         token = service.next_token(ahead=100)
         waiting = [await service.connect() for _ in range(200)]
         asking = [asyncio.create_task(client.ask("GET", f"/v1/kv/a{query}", slkv_token=token)) for client in waiting]
-        await eventually(lambda: len(service.replica.follower.revision_waiters) == 200)
+        await eventually(lambda: len(service.replica.state.revision_waiters) == 200)
         assert (await service.ask("GET", "/v1/kv/a")).body == b"1"
         service.broker.append([Entry(b"a", b"2")] * 101)
         assert {reply.body for reply in await asyncio.gather(*asking)} == {b"2"}
-        await eventually(lambda: len(service.replica.follower.revision_waiters) == 0)
+        await eventually(lambda: len(service.replica.state.revision_waiters) == 0)
 
 
 # --- the lag ---
@@ -138,7 +138,7 @@ async def test_the_lag_of_a_replica_that_is_behind_is_positive() -> None:
     async with serving() as service:
         await service.put("a", b"1")
         service.broker.fault = Fault.UNREACHABLE
-        service.replica.follower.lag.observe_end(Position(100), asked_at_ms=0)
+        service.replica.state.lag.observe_end(Position(100), asked_at_ms=0)
         await eventually(lambda: service.replica.lag_ms() > 0)
         client = await service.connect()
         for target in ("/v1/kv/a", "/v1/kv/a?consistency=eventual"):

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.problems import PROBLEMS
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.problems import PROBLEMS
 from tests.support.replica import examples
 from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 

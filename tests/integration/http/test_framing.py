@@ -7,7 +7,7 @@ import time
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.replica.http import request, serving
 
@@ -49,7 +49,7 @@ async def test_requests_behind_one_that_waits_are_answered_after_it() -> None:
         await service.put("a", b"1")
         client = await service.connect()
         await client.send(request("GET", "/v1/kv/late", slkv_token=service.next_token()) + request("GET", "/v1/kv/a"))
-        await eventually(lambda: service.counters.read_waits == 1)
+        await eventually(lambda: service.rules.counters.read_waits == 1)
         assert service.counters.sent_bytes == 0
         service.broker.append([Entry(b"late", b"2")])
         assert [(await client.reply()).body, (await client.reply()).body] == [b"2", b"1"]
@@ -81,7 +81,7 @@ async def test_every_put_gets_the_same_header_fields_and_is_counted(mode: WriteM
             assert reply.header("slkv-token") == f"{service.log_id}:" + (reply.header("etag") or "").strip('"')
             assert [name for name, _ in reply.headers] == [name for name, _ in full.headers]
         assert list(service.counters.requests()) == [("PUT", "2xx", 4)]
-        assert sum(service.counters.write_seconds.counts) == 4
+        assert sum(service.rules.counters.write_seconds.counts) == 4
         assert (await client.ask("GET", "/v1/kv/a", slkv_token=full.header("slkv-token") or "")).body == b"3"
 
 
@@ -294,7 +294,7 @@ async def test_a_client_that_sends_no_more_still_gets_its_answer() -> None:
         client = await service.connect()
         await client.send(request("GET", "/v1/kv/late", slkv_token=service.next_token()) + request("GET", "/v1/kv/b"))
         client.writer.write_eof()
-        await eventually(lambda: service.counters.read_waits == 1)
+        await eventually(lambda: service.rules.counters.read_waits == 1)
         service.broker.append([Entry(b"late", b"2")])
         assert (await client.reply()).body == b"2"
         last = await client.reply()
@@ -307,9 +307,9 @@ async def test_a_read_is_cancelled_when_its_client_is_gone() -> None:
     async with serving() as service:
         client = await service.connect()
         await client.send(request("GET", "/v1/kv/late", slkv_token=service.next_token()))
-        await eventually(lambda: len(service.replica.follower.revision_waiters) == 1)
+        await eventually(lambda: len(service.replica.state.revision_waiters) == 1)
         client.cut()
-        await eventually(lambda: len(service.replica.follower.revision_waiters) == 0)
+        await eventually(lambda: len(service.replica.state.revision_waiters) == 0)
         assert service.counters.open_connections == 0
         assert list(service.counters.requests()) == []
 

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.http_api.limits import Limits
+from sharedlogkv_replica.http_server.limits import Limits
 from tests.support.eventually import eventually
 from tests.support.replica.http import Client, read_reply, request, serving
 from tests.support.replica.transport import RecordingTransport
@@ -271,7 +271,7 @@ async def test_requests_are_not_read_faster_than_they_are_answered() -> None:
         client, other = await service.connect(), await service.connect()
         client.writer.write(request("GET", "/v1/kv/late", slkv_token=service.next_token()))
         client.writer.write(request("GET", "/v1/kv/missing") * 20_000)
-        await eventually(lambda: service.counters.read_waits == 1)
+        await eventually(lambda: service.rules.counters.read_waits == 1)
         for _ in range(50):
             assert (await other.ask("GET", "/v1/kv/missing")).status == 404
         assert service.counters.received_bytes < 600_000  # of 900,000: two reads from the socket

@@ -98,7 +98,7 @@ async def test_a_listing_waits_for_its_token_as_a_read_does() -> None:
     async with serving() as service:
         client = await service.connect()
         asking = asyncio.create_task(client.ask("GET", "/v1/kv", slkv_token=service.next_token()))
-        await eventually(lambda: service.counters.read_waits == 1)
+        await eventually(lambda: service.rules.counters.read_waits == 1)
         service.broker.append([Entry(b"a", b"1")])
         assert [item["key"] for item in items([await asking])] == ["a"]
         put = await client.ask("PUT", "/v1/kv/b", body=b"2")

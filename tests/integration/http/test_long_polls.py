@@ -5,7 +5,7 @@ import time
 
 import pytest
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.replica.http import Client, Service, request, serving
 

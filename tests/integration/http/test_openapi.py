@@ -20,9 +20,9 @@ from schemathesis.specs.openapi.checks import (
     unsupported_method,
 )
 
-from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.http_api.problems import PROBLEMS, TYPE_PREFIX
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.routes import DataHandler
+from sharedlogkv_replica.http_server.problems import PROBLEMS, TYPE_PREFIX
 from tests.support.replica.http import LOOPBACK, Service, serving_in_a_thread
 
 DOCUMENT = files("sharedlogkv_replica").joinpath("openapi.yaml").read_text()

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.http import Client, serving
 
 pytestmark = pytest.mark.asyncio

@@ -44,7 +44,7 @@ async def test_a_stopping_server_answers_the_requests_in_progress() -> None:
         )
         await writing.send(b"PUT /v1/kv/a HTTP/1.1\r\nHost: t\r\nContent-Length: 4\r\n\r\nab")
         await halfway.send(b"GET /v1/kv/")
-        await eventually(lambda: service.counters.read_waits == 1 and service.counters.held_body_bytes == 2)
+        await eventually(lambda: service.rules.counters.read_waits == 1 and service.counters.held_body_bytes == 2)
         stop = asyncio.create_task(service.server.stop(timeout_seconds=5))
         await eventually(lambda: service.server.state.draining)
 
@@ -71,7 +71,7 @@ async def test_connections_are_cut_at_the_deadline_of_the_stop() -> None:
     async with serving(read_timeout_seconds=30) as service:
         client = await service.connect()
         await client.send(request("GET", "/v1/kv/late", slkv_token=service.next_token()))
-        await eventually(lambda: service.counters.read_waits == 1)
+        await eventually(lambda: service.rules.counters.read_waits == 1)
         began = time.monotonic()
         await service.server.stop(timeout_seconds=0.2)
         assert 0.15 < time.monotonic() - began < 2

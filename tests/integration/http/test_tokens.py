@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.replica.http import serving
 
@@ -25,7 +25,7 @@ async def test_a_read_with_a_token_waits_until_it_is_applied() -> None:
         client = await service.connect()
         for level in ("", "?consistency=eventual"):
             token = service.next_token()
-            waits = service.counters.read_waits
+            waits = service.rules.counters.read_waits
             asking = asyncio.create_task(client.ask("GET", f"/v1/kv/a{level}", slkv_token=token))
             await service.await_read_waits(waits + 1)
             service.broker.append([Entry(b"a", level.encode())])
@@ -47,7 +47,7 @@ async def test_a_read_times_out_if_its_token_is_not_reached() -> None:
         reply = await client.ask("GET", "/v1/kv/a", slkv_token=f"{service.log_id}:{10**18}")
         assert (reply.problem, reply.header("retry-after")) == ("read-timeout", "1")
         assert (await client.ask("GET", "/v1/kv/a")).problem == "key-not-found"
-        assert service.counters.read_timeouts == 1
+        assert service.rules.counters.read_timeouts == 1
 
 
 async def test_a_client_can_shorten_the_read_timeout_but_not_extend_it() -> None:

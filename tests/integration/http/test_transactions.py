@@ -6,7 +6,7 @@ from typing import Any
 import orjson
 import pytest
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.log.memory import Fault
 from tests.support.replica.http import Client, Service, request, serving
 

@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.readiness import Readiness, Reason
+from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication import open_transaction
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
@@ -31,7 +31,7 @@ async def test_a_map_that_is_not_complete_is_not_read() -> None:
         await service.put("a", b"1")
         client = await service.connect()
         assert (await client.ask("GET", "/v1/kv/a")).status == 200
-        service.replica.follower.readiness = Readiness(False, Reason.REPLAYING, "as in a replay")
+        service.replica.state.readiness = Readiness(False, Reason.REPLAYING, "as in a replay")
         assert (await client.ask("GET", "/v1/kv/a")).problem == "not-ready"
 
 
@@ -40,7 +40,7 @@ async def test_waiting_reads_get_not_ready_when_the_log_is_replaced() -> None:
         await service.put("a", b"1")
         client = await service.connect()
         asking = asyncio.create_task(client.ask("GET", "/v1/kv/a", slkv_token=service.next_token(ahead=5)))
-        await eventually(lambda: service.counters.read_waits == 1)
+        await eventually(lambda: service.rules.counters.read_waits == 1)
         service.broker.recreate()
         assert (await asking).problem == "not-ready"
         assert (await client.ask("GET", "/v1/kv/a")).problem == "not-ready"

@@ -6,13 +6,13 @@ import socket
 import orjson
 import pytest
 
-from sharedlogkv_replica.core.feeds import SEARCH_NEW_BLOCKS
-from sharedlogkv_replica.core.history_index import BLOCK_EVENTS
+from sharedlogkv_replica.core.changes.feeds import SEARCH_NEW_BLOCKS
+from sharedlogkv_replica.core.changes.history_index import BLOCK_EVENTS
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.transactions import Put, Transaction
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.transactions import Put, Transaction
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api import watch as watch_module
-from sharedlogkv_replica.http_api.limits import Limits
+from sharedlogkv_replica.http_server.limits import Limits
 from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
@@ -346,7 +346,7 @@ async def test_watches_of_different_ranges_share_a_large_event_and_complete_its_
         clients = [await service.connect(read_limit_bytes=1 << 10) for _ in range(10)]
         watches = [await open_watch(client, f"end=z{number}") for number, client in enumerate(clients)]
         await (await service.connect()).transact({"then": [{"put": "a", "value": value}, {"put": "b", "value": ""}]})
-        await eventually(lambda: service.counters.watch_deliveries == len(watches))
+        await eventually(lambda: service.rules.counters.watch_deliveries == len(watches))
         assert len(value) < service.server.state.transfers.budget.transfer_bytes < 2 * len(value)
         stop = asyncio.create_task(service.server.stop(timeout_seconds=60))
         for watch in watches:

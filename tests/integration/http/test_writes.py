@@ -4,11 +4,11 @@ from collections.abc import Sequence
 
 import pytest
 
-from sharedlogkv_replica.core.access_policy import AccessPolicy
+from sharedlogkv_replica.core.access.access_policy import AccessPolicy
 from sharedlogkv_replica.core.control_records import Resignation, decode_control_record
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.records import START, Entry, LogRecord, Position
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.values import weak_version
 from sharedlogkv_replica.replication.leader import PeerReport
 from tests.support.eventually import eventually
@@ -200,7 +200,7 @@ async def test_a_leader_with_a_lease_answers_linearizable_reads_immediately() ->
         await service.put("a", b"1")
         client = await service.connect()
         assert (await client.ask("GET", "/v1/kv/a" + LINEARIZABLE)).body == b"1"
-        assert service.counters.read_waits == 0
+        assert service.rules.counters.read_waits == 0
 
 
 # --- handing over ---

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv_replica.core.records import Position
-from sharedlogkv_replica.core.transactions import RequestId, Transaction
+from sharedlogkv_replica.core.writes.transactions import RequestId, Transaction
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.handshake import IdentityProvider

@@ -5,9 +5,9 @@ import secrets
 
 import pytest
 
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.errors import LogRefused
-from sharedlogkv_replica.http_api.problems import report_error
+from sharedlogkv_replica.http_server.problems import report_error
 from sharedlogkv_replica.log.open import open_log
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
@@ -21,7 +21,7 @@ async def test_without_its_topic_a_replica_keeps_running_and_answers_503(kafka_c
     try:
         async with asyncio.TaskGroup() as tasks:
             run = tasks.create_task(follower.run())
-            await eventually(lambda: follower.readiness.reason is Reason.LOG_REFUSED, timeout_seconds=60)
+            await eventually(lambda: follower.state.readiness.reason is Reason.LOG_REFUSED, timeout_seconds=60)
             run.cancel()
         with pytest.raises(LogRefused, match="there is no topic") as refusal:
             await log.open()

@@ -11,8 +11,8 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
+from sharedlogkv_replica.core.reads.token import Token, parse_token
 from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Position, Revision
-from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogReplaced,

@@ -9,10 +9,10 @@ from typing import Any, Final
 import jwt
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from sharedlogkv_replica.core.access_policy import OPEN_POLICY, AccessPolicy, parse_access_policy
-from sharedlogkv_replica.http_api.audit import AuditLog
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.guard import Guard
+from sharedlogkv_replica.core.access.access_policy import OPEN_POLICY, AccessPolicy, parse_access_policy
+from sharedlogkv_replica.service.audit import AuditLog
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.guard import Guard
 from tests.support.certificates import PrivateKey
 from tests.support.credentials import Credentials
 

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from random import Random
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Term
-from sharedlogkv_replica.core.election_events import ElectionConfig
+from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
 from tests.support.replica.election_network import Network
 from tests.support.replica.election_replica import SimulatedReplica
 from tests.support.replica.fenced_partition import FencedPartition

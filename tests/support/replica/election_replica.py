@@ -20,8 +20,8 @@ from sharedlogkv_replica.core.control_records import (
     records_of_claim,
     rules_out_batches,
 )
-from sharedlogkv_replica.core.election import Election
-from sharedlogkv_replica.core.election_events import (
+from sharedlogkv_replica.core.leadership.election import Election
+from sharedlogkv_replica.core.leadership.election_events import (
     BecomeLeader,
     CheckLeader,
     ClaimAcknowledged,

@@ -10,8 +10,8 @@ import pathlib
 from collections.abc import Iterator
 from random import Random
 
-from sharedlogkv_replica.core.election_events import ElectionConfig
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from tests.support.replica.election_cluster import Cluster
 from tests.support.replica.election_network import RequestFate, ScriptedNetwork
 

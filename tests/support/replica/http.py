@@ -15,24 +15,27 @@ from typing import Any
 import orjson
 import uvloop
 
-from sharedlogkv_replica.core.access_policy import AccessPolicy
-from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES
-from sharedlogkv_replica.core.memory_budget import MAX_TRANSFER_BYTES, MemoryBudget
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.access.access_policy import AccessPolicy
+from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
+from sharedlogkv_replica.core.health.memory_budget import MAX_TRANSFER_BYTES, MemoryBudget
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.etcd_api.api import EtcdApi
+from sharedlogkv_replica.etcd_api.port import ALPN, EtcdPort
 from sharedlogkv_replica.http_api.admin import AdminHandler
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.handler import Handler
-from sharedlogkv_replica.http_api.limits import Limits
 from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_api.server import HttpServer
-from sharedlogkv_replica.http_api.server_state import ServerState
-from sharedlogkv_replica.http_api.transfers import Transfers
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.handler import Handler
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.server import HttpServer
+from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.replication.leader_mode import LeaderSettings
-from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.read_waits import ReadOptions
+from sharedlogkv_replica.service.service import Service as ReplicaService
+from sharedlogkv_replica.service.transfers import Transfers
 from tests.support.certificates import Certificate, client_context
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
@@ -190,18 +193,22 @@ class Service:
     Attributes:
         broker: the log; may be given records and faults.
         replica: what is served.
+        rules: the service below the protocols.
         server: the data port's server.
         admin: the admin port's server.
         work: the replica's own task.
-        tls: TLS of both ports, if any.
+        tls: TLS of all ports, if any.
+        etcd: the server of etcd's API, if any.
     """
 
     broker: MemoryBroker
     replica: Replica
+    rules: ReplicaService
     server: HttpServer
     admin: HttpServer
     work: "asyncio.Task[None]"
     tls: TlsPort | None
+    etcd: EtcdPort | None
     clients: list[Client] = field(default_factory=list)
 
     @property
@@ -247,7 +254,7 @@ class Service:
 
     async def await_read_waits(self, count: int) -> None:
         """Returns once so many reads have had to wait since the start."""
-        await eventually(lambda: self.counters.read_waits == count)
+        await eventually(lambda: self.rules.counters.read_waits == count)
 
     def next_token(self, *, ahead: int = 0) -> str:
         """The token of the record that will be written next, or `ahead` records after that. Not for leaders."""
@@ -271,6 +278,8 @@ async def serving(
     ready: bool = True,
     tls: TlsPort | None = None,
     transfer_bytes: int = MAX_TRANSFER_BYTES,
+    lease_seconds: float = 60.0,
+    has_etcd_port: bool = False,
 ) -> AsyncIterator[Service]:
     """A service on free ports of loopback.
 
@@ -287,15 +296,17 @@ async def serving(
         handler: serve this on the data port instead of the replica.
         policy: content of the access file; None if there is no such file.
         ready: the log can be reached, and the replica is ready; False: neither.
-        tls: encrypts both ports.
+        tls: encrypts all ports.
         transfer_bytes: limit of the transfers of the data port.
+        lease_seconds: of a leader.
+        has_etcd_port: whether to serve etcd's API too.
     """
     broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
     if not ready:
         broker.fault = Fault.UNREACHABLE
     log = FaultyLog(broker)
     election = LeaderSettings(
-        "test-0", address="", lease_seconds=60.0, jitter=0.0, write_timeout_seconds=write_timeout_seconds
+        "test-0", address="", lease_seconds=lease_seconds, jitter=0.0, write_timeout_seconds=write_timeout_seconds
     )
     replica = Replica(
         log,
@@ -308,7 +319,8 @@ async def serving(
     )
     clock, counters = CoarseClock(), HttpCounters()
     read_defaults = ReadOptions(read_timeout_seconds, default_level, default_max_lag_ms)
-    data = DataHandler(replica, counters=counters, guard=open_guard(clock), read_defaults=read_defaults)
+    rules = ReplicaService(replica, guard=open_guard(clock), read_defaults=read_defaults)
+    data = DataHandler(rules, counters=counters)
     transfers = Transfers(MemoryBudget(max_transfer_bytes=transfer_bytes))
     server = HttpServer(ServerState(handler or data, limits or Limits(), clock, counters, transfers=transfers))
     metrics = b"# TYPE slkv_replica_up gauge\nslkv_replica_up 1.0\n"
@@ -316,22 +328,39 @@ async def serving(
     admin = HttpServer(ServerState(admin_handler, Limits(), admin_handler.guard.clock, HttpCounters()))
     await server.listen(LOOPBACK, 0, tls.tls if tls else None)
     await admin.listen(LOOPBACK, 0, tls.tls if tls else None)
-    service = Service(broker, replica, server, admin, asyncio.create_task(replica.run()), tls)
+    etcd = await _open_etcd_port(rules, server.state, tls, value_limit_bytes) if has_etcd_port else None
+    service = Service(broker, replica, rules, server, admin, asyncio.create_task(replica.run()), tls, etcd)
     if policy is not None:
         service.set_policy(policy)
     try:
         if ready:
             await eventually(lambda: replica.readiness.ready)
-        if write_mode is WriteMode.LEADER:
+        if ready and write_mode is WriteMode.LEADER:
             await eventually(replica.is_latest)
         yield service
     finally:
         for client in service.clients:
             await client.close()
+        if etcd is not None:
+            await etcd.stop(timeout_seconds=1)
         await server.stop(timeout_seconds=1)
         await admin.stop(timeout_seconds=1)
         service.work.cancel()
         await asyncio.wait([service.work])
+
+
+async def _open_etcd_port(
+    rules: ReplicaService, shared: ServerState, tls: TlsPort | None, value_limit_bytes: int
+) -> EtcdPort:
+    api = EtcdApi(
+        rules, advertise_urls=(), progress_seconds=5.0, has_tls=tls is not None, value_limit_bytes=value_limit_bytes
+    )
+    health = rules.state.find_health_problem
+    port = EtcdPort(
+        api, counters=shared.counters, limits=shared.limits, transfers=shared.transfers, find_health_problem=health
+    )
+    await port.listen(LOOPBACK, 0, tls.build_server("etcd", alpn=ALPN) if tls else None)
+    return port
 
 
 @contextlib.contextmanager

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 from sharedlogkv_replica.core.control_records import Ownership, decode_control_record
 from sharedlogkv_replica.core.records import START, Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.eventually import eventually
@@ -46,7 +46,7 @@ async def owned_replica(
     )
     run = asyncio.create_task(replica.run())
     try:
-        await eventually(lambda: replica.follower.has_map)
+        await eventually(lambda: replica.state.has_map)
         yield replica
     finally:
         run.cancel()

@@ -4,9 +4,9 @@ import asyncio
 from dataclasses import dataclass, field
 
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Position, Revision
-from sharedlogkv_replica.core.transactions import Transaction, TransactionResult
+from sharedlogkv_replica.core.writes.transactions import Transaction, TransactionResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.handshake import PeerIdentity

@@ -4,14 +4,14 @@ import asyncio
 import functools
 from collections.abc import Callable
 
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.connection import HttpConnection
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.messages import Answer, Deferred, PendingResponse, Request, Response
-from sharedlogkv_replica.http_api.problems import problem
-from sharedlogkv_replica.http_api.server import HttpServer
-from sharedlogkv_replica.http_api.server_state import ServerState
+from sharedlogkv_replica.http_server.connection import HttpConnection
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.messages import Answer, Deferred, PendingResponse, Request, Response
+from sharedlogkv_replica.http_server.problems import problem
+from sharedlogkv_replica.http_server.server import HttpServer
+from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.replica.access import open_guard
 from tests.support.replica.http import request
 from tests.support.replica.transport import RecordingTransport

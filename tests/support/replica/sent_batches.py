@@ -5,12 +5,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.control_records import BatchHeader, Term
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.core.transactions import WriteResult
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
-from typing import Self, cast
+from typing import Any, Self, cast
 
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.listener import Listener
@@ -67,21 +67,23 @@ class TlsPort:
         self._entries = {**issue(self.ca).entries, "ca.crt": self.ca.pem}
         mount_secret(folder, self._entries)
         self.reloader = FileReloader()
-        self.tls = TlsServer(
-            "data",
-            self.reloader,
-            certificate_file=folder / "tls.crt",
-            key_file=folder / "tls.key",
-            client_ca_file=folder / "ca.crt",
-            handshake_seconds=handshake_seconds,
-            max_handshakes=max_handshakes,
-        )
+        self.tls = self.build_server("data", handshake_seconds=handshake_seconds, max_handshakes=max_handshakes)
         self.listener: Listener[Recorder] = Listener()
         self.accepted: list[Recorder] = []
 
     @property
     def address(self) -> tuple[str, int]:
         return "127.0.0.1", self.listener.port
+
+    def build_server(self, port_name: str, **options: Any) -> TlsServer:
+        return TlsServer(
+            port_name,
+            self.reloader,
+            certificate_file=self._folder / "tls.crt",
+            key_file=self._folder / "tls.key",
+            client_ca_file=self._folder / "ca.crt",
+            **options,
+        )
 
     def build_client(self, server_name: str = "localhost") -> TlsClient:
         return TlsClient(self.reloader, ca_file=self._folder / "ca.crt", server_name=server_name)

@@ -3,7 +3,14 @@
 from typing import TypeGuard
 
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
-from sharedlogkv_replica.core.transactions import Condition, Delete, Put, RequestId, Transaction, TransactionResult
+from sharedlogkv_replica.core.writes.transactions import (
+    Condition,
+    Delete,
+    Put,
+    RequestId,
+    Transaction,
+    TransactionResult,
+)
 
 
 def put(

@@ -4,8 +4,8 @@ All replicas have a lease of 3 s, a heartbeat interval of 1 s, a grace time of 0
 """
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Claim, ProducerIdentity, Term
-from sharedlogkv_replica.core.election import Election
-from sharedlogkv_replica.core.election_events import (
+from sharedlogkv_replica.core.leadership.election import Election
+from sharedlogkv_replica.core.leadership.election_events import (
     BecomeLeader,
     CheckLeader,
     ClaimAcknowledged,

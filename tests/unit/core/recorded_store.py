@@ -2,11 +2,11 @@
 
 from collections.abc import Mapping
 
-from sharedlogkv_replica.core.feeds import Feeds
-from sharedlogkv_replica.core.history import DEFAULT_LIMIT_BYTES, History
+from sharedlogkv_replica.core.changes.feeds import Feeds
+from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES, History
 from sharedlogkv_replica.core.records import Entry, Offset, Revision, records_from
 from sharedlogkv_replica.core.revisions import build_rev
-from sharedlogkv_replica.core.store import Event, Store
+from sharedlogkv_replica.core.storage.store import Event, Store
 
 
 class RecordedStore:

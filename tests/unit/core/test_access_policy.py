@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.core.access_policy import CallerLimits, parse_access_policy
-from sharedlogkv_replica.core.authorization import Action, is_allowed
+from sharedlogkv_replica.core.access.access_policy import CallerLimits, parse_access_policy
+from sharedlogkv_replica.core.access.authorization import Action, is_allowed
 from sharedlogkv_replica.errors import DenialReason
 from tests.support.replica.access import Issuer, build_policy, build_user
 from tests.support.saved_forms import SAVED_FORMS

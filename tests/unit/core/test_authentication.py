@@ -7,7 +7,7 @@ import jwt
 import pytest
 from cryptography.hazmat.primitives.asymmetric import rsa
 
-from sharedlogkv_replica.core.authentication import LEEWAY_SECONDS, ClientCertificate, Credentials, authenticate
+from sharedlogkv_replica.core.access.authentication import LEEWAY_SECONDS, ClientCertificate, Credentials, authenticate
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
 

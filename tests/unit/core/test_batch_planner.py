@@ -2,11 +2,12 @@
 
 import pytest
 
-from sharedlogkv_replica.core.batch_planner import BATCH_SCAN_KEYS, SCAN_LIMIT_KEYS, BatchPlanner, holds
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
+from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.batch_planner import BATCH_SCAN_KEYS, BatchPlanner, holds
+from sharedlogkv_replica.core.writes.transactions import (
     Condition,
     Delete,
     Get,

@@ -7,10 +7,12 @@ import pytest
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     CLAIM_KEY,
+    COMPACTION_KEY,
     OWNERSHIP_KEY,
     PRODUCER_KEY_PREFIX,
     BatchHeader,
     Claim,
+    Compaction,
     ControlRecord,
     OffsetNumbering,
     Ownership,
@@ -40,6 +42,7 @@ CLAIM = Claim(ProducerIdentity(7, 3), "store-abc", "198.18.1.2:8081", 3000)
         ProducerOpened(4_000),
         ProducerFenced(4_000),
         OffsetNumbering(),
+        Compaction(Revision(812)),
         Ownership("prod/team/store", "31p46z8rQ1CUmOLGhmY2OQ", "9f86d081884c7d65"),
         UnreachableReport(Term(7), "replica-1", is_candidate=False),
         BatchHeader(Term(41), 1, 0, Revision(5)),
@@ -59,7 +62,7 @@ def test_a_record_comes_back_as_it_was_written(record: ControlRecord) -> None:
 
 
 def test_every_record_has_a_key_that_no_user_can_have() -> None:
-    assert all(map(is_reserved, (CLAIM_KEY, BATCH_HEADER_KEY, PRODUCER_KEY_PREFIX, OWNERSHIP_KEY)))
+    assert all(map(is_reserved, (CLAIM_KEY, BATCH_HEADER_KEY, PRODUCER_KEY_PREFIX, OWNERSHIP_KEY, COMPACTION_KEY)))
 
 
 def test_a_claim_can_be_read_by_any_tool() -> None:
@@ -70,7 +73,7 @@ def test_a_claim_can_be_read_by_any_tool() -> None:
         "replica": "store-abc",
         "address": "198.18.1.2:8081",
         "leaseMs": 3000,
-        "version": 2,
+        "version": 3,
     }
 
 
@@ -96,6 +99,8 @@ def test_a_claim_can_be_read_by_any_tool() -> None:
         ),
         (BATCH_HEADER_KEY, b'{"term": 1, "batch": 1, "records": 1, "revision": 9223372036854775808}'),
         (BATCH_HEADER_KEY, b'{"term": 1, "batch": 1, "records": 1, "revision": 1, "standbys": "store-def"}'),
+        (COMPACTION_KEY, b'{"revision": -1}'),
+        (COMPACTION_KEY, b"{}"),
         (b"\x00B", b"{}"),
         (b"\x00B", None),
         (PRODUCER_KEY_PREFIX, b"{}"),

@@ -1,4 +1,4 @@
-"""A replica claims the leadership, and waits for earlier leases to end. `core/election.py` lists the invariants."""
+"""A replica claims the leadership, and waits for earlier leases to end. `election.py` lists the invariants."""
 
 import dataclasses
 
@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.control_records import (
     Term,
     records_of_claim,
 )
-from sharedlogkv_replica.core.election_events import (
+from sharedlogkv_replica.core.leadership.election_events import (
     BecomeLeader,
     CheckLeader,
     ClaimAcknowledged,
@@ -28,7 +28,7 @@ from sharedlogkv_replica.core.election_events import (
     StepDown,
     StepDownReason,
 )
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Revision
 from tests.unit.core.manual_election import (
     CONFIG,

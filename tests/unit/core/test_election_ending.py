@@ -1,9 +1,9 @@
-"""A replica hands over, stops or loses its map. `core/election.py` lists the invariants."""
+"""A replica hands over, stops or loses its map. `core/leadership/election.py` lists the invariants."""
 
 import pytest
 
 from sharedlogkv_replica.core.control_records import BatchHeader, ProducerIdentity, Resignation, Term
-from sharedlogkv_replica.core.election_events import (
+from sharedlogkv_replica.core.leadership.election_events import (
     BecomeLeader,
     CheckLeader,
     ClaimLost,
@@ -22,7 +22,7 @@ from sharedlogkv_replica.core.election_events import (
     StopRequested,
     TransferRequested,
 )
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Revision
 from tests.unit.core.manual_election import (
     ELECTION_TIMEOUT,

@@ -1,6 +1,6 @@
 """A replica follows a leader, and detects its failure.
 
-The docstrings of the election's tests name an invariant of `core/election.py`, or the source of the rule.
+The docstrings of the election's tests name an invariant of `core/leadership/election.py`, or the source of the rule.
 """
 
 import dataclasses
@@ -8,7 +8,7 @@ import dataclasses
 import pytest
 
 from sharedlogkv_replica.core.control_records import BatchHeader, ProducerIdentity, Resignation, Term
-from sharedlogkv_replica.core.election_events import (
+from sharedlogkv_replica.core.leadership.election_events import (
     CHECK_TIMEOUT_SECONDS,
     BecomeLeader,
     CheckLeader,
@@ -20,7 +20,7 @@ from sharedlogkv_replica.core.election_events import (
     StartClaim,
     Tick,
 )
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset, Revision
 from tests.unit.core.manual_election import (
     CONFIG,

@@ -1,7 +1,7 @@
-"""A replica leads under a lease. `core/election.py` lists the invariants."""
+"""A replica leads under a lease. `core/leadership/election.py` lists the invariants."""
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity, Resignation, Term
-from sharedlogkv_replica.core.election_events import (
+from sharedlogkv_replica.core.leadership.election_events import (
     BecomeLeader,
     ClaimLost,
     ClaimSent,
@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.election_events import (
     StepDownReason,
     Tick,
 )
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset
 from tests.unit.core.manual_election import (
     MINE,

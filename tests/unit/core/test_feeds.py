@@ -5,7 +5,7 @@ from random import Random
 
 import pytest
 
-from sharedlogkv_replica.core.feeds import (
+from sharedlogkv_replica.core.changes.feeds import (
     FEED_EVENTS,
     READ_BYTES,
     SEARCH_NEW_BLOCKS,
@@ -15,8 +15,8 @@ from sharedlogkv_replica.core.feeds import (
     Ranges,
     Watch,
 )
-from sharedlogkv_replica.core.history import History, MergedRevisions
-from sharedlogkv_replica.core.history_index import BLOCK_EVENTS
+from sharedlogkv_replica.core.changes.history import History, MergedRevisions
+from sharedlogkv_replica.core.changes.history_index import BLOCK_EVENTS
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import HistoryGone
 from tests.unit.core.recorded_store import RecordedStore

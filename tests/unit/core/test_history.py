@@ -2,11 +2,11 @@
 
 import pytest
 
-from sharedlogkv_replica.core.feeds import Watch
-from sharedlogkv_replica.core.history import EVENT_OVERHEAD_BYTES, MergedRevisions, revision_of_event
-from sharedlogkv_replica.core.past_view import MAX_VIEWS, STEP_EVENTS, PastViews
+from sharedlogkv_replica.core.changes.feeds import Watch
+from sharedlogkv_replica.core.changes.history import EVENT_OVERHEAD_BYTES, MergedRevisions, revision_of_event
+from sharedlogkv_replica.core.changes.past_view import MAX_VIEWS, STEP_EVENTS, PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
-from sharedlogkv_replica.core.store import Event
+from sharedlogkv_replica.core.storage.store import Event
 from sharedlogkv_replica.errors import HistoryGone
 from tests.unit.core.recorded_store import RecordedStore
 

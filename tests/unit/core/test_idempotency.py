@@ -7,9 +7,9 @@ import sys
 import pytest
 
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
-from sharedlogkv_replica.core.idempotency import BUCKETS, MAX_REQUESTS, IdempotencyWindow
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.transactions import RequestId, RequestMismatch
+from sharedlogkv_replica.core.writes.idempotency import BUCKETS, MAX_REQUESTS, IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import RequestId, RequestMismatch
 from tests.support.replica.transactions import repeated
 
 MINUTE_MS = 60_000

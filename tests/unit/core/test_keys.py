@@ -4,9 +4,9 @@ import pytest
 
 from sharedlogkv_replica.core.control_records import ProducerFenced, ProducerOpened, encode_control_record
 from sharedlogkv_replica.core.keys import EXTENSION_PREFIX, is_reserved
-from sharedlogkv_replica.core.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import BARRIER, Entry, LeaseId, Offset, records_from
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.storage.store import Store
 
 OWN = [
     BARRIER,

@@ -1,7 +1,7 @@
 """Lag in records and in seconds, and freshness."""
 
-from sharedlogkv_replica.core.completeness import Moment
-from sharedlogkv_replica.core.lag import Freshness, LagMeter
+from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
+from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import Position
 
 

@@ -5,12 +5,13 @@ import json
 
 import pytest
 
-from sharedlogkv_replica.core.authorization import Action, Caller
-from sharedlogkv_replica.core.lease_records import Lease, encode_lease
-from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Offset, records_from
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.http_api.leases import LeasePageQuery, render_lease_page
-from sharedlogkv_replica.http_api.preconditions import digest
+from sharedlogkv_replica.core.access.authorization import Action, Caller
+from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Offset, lease_id_of, records_from
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.http_api.leases import render_lease_page
+from sharedlogkv_replica.service.pages import PAGE_SCAN_LEASES, LeasePageQuery, scan_leases
+from sharedlogkv_replica.service.request_ids import digest
 
 COUNT = 10_000
 IDS = [LeaseId(digest([b"%d" % number])[:16]) for number in range(COUNT)]
@@ -58,7 +59,17 @@ def test_a_cleared_map_is_freed_in_slices() -> None:
 def test_a_page_of_leases_passes_over_a_limited_number_of_other_users_leases(user: str, own: list[LeaseId]) -> None:
     leases, caller, pages = fill(Store()).leases, Caller(user, [(Action.WRITE, b"")]), [{"cursor": NO_LEASE}]
     while "cursor" in pages[-1]:
-        pages.append(json.loads(render_lease_page(leases, LeasePageQuery(pages[-1]["cursor"], 1000), caller)))
+        pages.append(
+            json.loads(render_lease_page(scan_leases(leases, LeasePageQuery(pages[-1]["cursor"], 1000), caller)))
+        )
     assert [lease["id"] for page in pages[1:] for lease in page["leases"]] == sorted(own)
     assert len(pages[1:]) >= 3
     assert not {page.get("cursor") for page in pages} & (set(IDS) - set(own))
+
+
+def test_a_page_of_leases_is_also_limited_if_clients_have_chosen_consecutive_ids() -> None:
+    store = Store()
+    lease = Lease(60, "bob", ends_when_empty=False)
+    store.apply(records_from(Offset(0), [encode_lease(lease_id_of(number), lease) for number in range(1, COUNT)]))
+    page = scan_leases(store.leases, LeasePageQuery(NO_LEASE, 1000), Caller("ada", [(Action.WRITE, b"")]))
+    assert (page.leases, page.last) == ([], lease_id_of(PAGE_SCAN_LEASES))

@@ -2,11 +2,11 @@
 
 import itertools
 
-from sharedlogkv_replica.core.garbage import Garbage
-from sharedlogkv_replica.core.lease_records import Lease, encode_lease
-from sharedlogkv_replica.core.lease_timers import EXPIRY_RETRY_SECONDS, MAX_CHECKPOINT_SECONDS, LeaseTimers
-from sharedlogkv_replica.core.leases import Leases
+from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.lease.lease_timers import EXPIRY_RETRY_SECONDS, MAX_CHECKPOINT_SECONDS, LeaseTimers
+from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.records import LeaseId
+from sharedlogkv_replica.core.storage.garbage import Garbage
 
 A, B, C = (LeaseId(digit * 16) for digit in "abc")
 EPOCH = 7

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.overload import MAX_SHED_SHARE, is_urgent, share_to_shed
+from sharedlogkv_replica.core.health.overload import MAX_SHED_SHARE, is_urgent, share_to_shed
 
 
 @pytest.mark.parametrize(

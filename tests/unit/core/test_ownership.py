@@ -3,7 +3,7 @@
 import pytest
 
 from sharedlogkv_replica.core.control_records import Ownership
-from sharedlogkv_replica.core.ownership import OwnershipTracker, first_revision_after_take_over
+from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker, first_revision_after_take_over
 from sharedlogkv_replica.core.records import Revision
 
 

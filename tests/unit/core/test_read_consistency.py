@@ -2,7 +2,7 @@
 
 import pytest
 
-from sharedlogkv_replica.core.read_consistency import (
+from sharedlogkv_replica.core.reads.read_consistency import (
     AnswerNow,
     AskLogEnd,
     AskReadIndex,
@@ -14,8 +14,8 @@ from sharedlogkv_replica.core.read_consistency import (
     WaitFor,
     decide,
 )
+from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.token import Token
 
 AT_7 = Token("here", Revision(7))
 

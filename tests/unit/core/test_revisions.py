@@ -17,7 +17,7 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES, RevisionTracker, build_rev, revision_of
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.storage.store import Store
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.transactions import put, written
 from tests.unit.replication.committer_bench import bench

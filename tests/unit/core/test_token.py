@@ -2,8 +2,8 @@
 
 import pytest
 
+from sharedlogkv_replica.core.reads.token import Token, parse_token
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import InvalidToken
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.writes.transactions import (
     MAX_OPERATIONS,
     Condition,
     Delete,

@@ -4,9 +4,9 @@ import logging
 
 import pytest
 
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.output import LARGE_BYTES
+from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.eventually import eventually
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import FAST, LARGE, LATER, NOW, bodies, connect, turn

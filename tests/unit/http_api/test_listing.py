@@ -3,20 +3,18 @@
 import orjson
 import pytest
 
-from sharedlogkv_replica.core.access_policy import ANONYMOUS
-from sharedlogkv_replica.core.past_view import PastViews
+from sharedlogkv_replica.core.access.access_policy import ANONYMOUS
+from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.http_api.listing import (
-    MAX_SKIPPED_KEYS,
-    PAGE_BYTES,
-    KeyPageQuery,
     decode_cursor,
     encode_cursor,
     parse_key_page_query,
-    render_page,
 )
-from sharedlogkv_replica.http_api.problems import RequestRefused
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.service.pages import MAX_SKIPPED_KEYS, PAGE_BYTES, KeyPageQuery
+from tests.support.replica.pages import render_page
 from tests.unit.core.recorded_store import RecordedStore
 
 

@@ -7,13 +7,14 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.messages import Deferred, PendingResponse, Request, Response
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.routes import DataHandler
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.messages import Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.reads import ReadOptions
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.read_waits import ReadOptions
+from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.access import open_guard
@@ -28,7 +29,8 @@ class Served:
     def __init__(self, replica: Replica) -> None:
         self.replica = replica
         self.counters = HttpCounters()
-        self.handler = DataHandler(replica, counters=self.counters, guard=open_guard(), read_defaults=ReadOptions(1.0))
+        self.service = Service(replica, guard=open_guard(), read_defaults=ReadOptions(1.0))
+        self.handler = DataHandler(self.service, counters=self.counters)
 
     def shed(self, share: float) -> None:
         """Refuse that share of the reads from now on."""
@@ -73,9 +75,9 @@ async def test_the_fast_path_refuses_reads_with_a_complete_response(served: Serv
     assert b"Retry-After: 1" in head
     assert b"Content-Length: %d" % len(body) in head
     assert b"problems/overloaded" in body
-    assert (served.counters.shed_reads, served.counters.fast_gets) == (5, 5)
+    assert (served.service.counters.shed_reads, served.counters.fast_gets) == (5, 5)
     assert sorted(served.counters.requests()) == [("GET", "2xx", 5), ("GET", "5xx", 5)]
-    assert served.counters.count_served() == 5
+    assert served.service.counters.count_served(served.counters.count_responses()) == 5
     served.shed(0.0)
     assert (served.handler.fast_get(b"/v1/kv/key", Request()) or b"").startswith(b"HTTP/1.1 200 ")
 
@@ -85,14 +87,14 @@ async def test_the_full_path_refuses_the_same_share(served: Served, target: byte
     served.shed(0.5)
     statuses = [served.read(target) for _ in range(10)]
     assert statuses.count(503) == 5
-    assert served.counters.shed_reads == 5
+    assert served.service.counters.shed_reads == 5
 
 
 async def test_the_fast_path_does_not_answer_a_target_that_may_be_malformed(served: Served) -> None:
     await served.replica.write(put(b"key HTTP/1.1\r\n", b"value"))
     served.shed(1.0)
     assert served.handler.fast_get(b"/v1/kv/key HTTP/1.1\r\n", Request()) is None
-    assert served.counters.shed_reads == 0
+    assert served.service.counters.shed_reads == 0
 
 
 async def test_writes_and_the_api_description_are_never_refused(served: Served) -> None:

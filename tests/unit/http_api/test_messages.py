@@ -4,11 +4,12 @@ from email.utils import parsedate_to_datetime
 
 import pytest
 
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import Histogram, HttpCounters
-from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.messages import Request, Response, render_head
-from sharedlogkv_replica.http_api.problems import PROBLEMS, problem
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.messages import Request, Response, render_head
+from sharedlogkv_replica.http_server.problems import PROBLEMS, problem
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.counters import Histogram
 
 DATE = b"Date: now\r\n"
 

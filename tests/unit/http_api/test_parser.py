@@ -2,12 +2,12 @@
 
 import pytest
 
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.messages import Request
-from sharedlogkv_replica.http_api.parser import CLOSED, IDLE, RequestParser
-from sharedlogkv_replica.http_api.server_state import ServerState
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.messages import Request
+from sharedlogkv_replica.http_server.parser import CLOSED, IDLE, RequestParser
+from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import NOW, ScriptedHandler
 

@@ -3,9 +3,10 @@
 import pytest
 
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.transactions import Condition
-from sharedlogkv_replica.http_api.preconditions import build_request_id, parse_condition, parse_idempotency_key
-from sharedlogkv_replica.http_api.problems import RequestRefused
+from sharedlogkv_replica.core.writes.transactions import Condition
+from sharedlogkv_replica.http_api.preconditions import parse_condition, parse_idempotency_key
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.service.request_ids import build_request_id
 from tests.support.replica.transactions import delete, put
 
 

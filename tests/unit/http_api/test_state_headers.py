@@ -8,18 +8,22 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
+from sharedlogkv_replica.core.access.access_policy import ANONYMOUS
 from sharedlogkv_replica.core.records import Entry, Position, Revision
-from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.messages import Request, Response
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.state_headers import lag_header, later, state_headers
-from sharedlogkv_replica.http_api.writes import Writes
+from sharedlogkv_replica.http_api.writes import WriteEndpoints
+from sharedlogkv_replica.http_server.messages import Request, Response
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.read_waits import ReadOptions
+from sharedlogkv_replica.service.service import Service
+from sharedlogkv_replica.service.state import StoreState
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
+from tests.support.replica.access import open_guard
 from tests.support.replica.transactions import put, written
 
 pytestmark = pytest.mark.asyncio
@@ -67,12 +71,12 @@ async def test_the_token_is_the_later_one_of_the_map_and_the_request(replica: Re
     await eventually(lambda: replica.position == 3)
     prefix = f"{broker.log_id}:"
     for sent, revision in ((None, 3), (f"{prefix}2", 3), (f"{prefix}7", 7), ("other:7", 3)):
-        lines = state_headers(replica, None if sent is None else sent.encode())
+        lines = state_headers(StoreState(replica), None if sent is None else sent.encode())
         assert lines == f"SLKV-Token: {prefix}{revision}\r\nSLKV-Lag-Ms: 0\r\n".encode()
 
 
 async def test_the_token_of_an_empty_log_has_revision_0(replica: Replica) -> None:
-    assert state_headers(replica) == f"SLKV-Token: {replica.log_id}:0\r\nSLKV-Lag-Ms: 0\r\n".encode()
+    assert state_headers(StoreState(replica)) == f"SLKV-Token: {replica.log_id}:0\r\nSLKV-Lag-Ms: 0\r\n".encode()
 
 
 async def test_a_replica_without_a_map_has_no_state(replica: Replica, broker: MemoryBroker) -> None:
@@ -80,7 +84,7 @@ async def test_a_replica_without_a_map_has_no_state(replica: Replica, broker: Me
     await eventually(lambda: replica.position == 1)
     broker.recreate()
     await eventually(lambda: not replica.readiness.ready)
-    assert state_headers(replica) == lag_header(replica) == b""
+    assert state_headers(StoreState(replica)) == lag_header(StoreState(replica)) == b""
 
 
 async def test_the_lag_in_the_response_to_a_write_is_at_most_one_tick_old(
@@ -89,12 +93,13 @@ async def test_the_lag_in_the_response_to_a_write_is_at_most_one_tick_old(
     done = PendingWrite(put(b"k", b""), 0.0, CompletionQueue())
     done.set_result(written(99))
     monkeypatch.setattr(replica, "write", lambda _: done)
-    replica.follower.lag.observe_end(Position(100), asked_at_ms=0)
+    replica.state.lag.observe_end(Position(100), asked_at_ms=0)
     clock = CoarseClock()
-    writes = Writes(replica, counters=HttpCounters(), clock=clock)
+    writes = WriteEndpoints(Service(replica, guard=open_guard(clock), read_defaults=ReadOptions(1.0)))
 
     def write() -> int:
         request = Request(b"PUT", b"/v1/kv/k")
+        request.caller = ANONYMOUS
         pending = writes.route(request, b"", b"k")()
         response = pending.finish(request, pending)
         assert isinstance(response, Response)

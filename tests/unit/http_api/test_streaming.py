@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 import pytest
 
-from sharedlogkv_replica.http_api.connection import HttpConnection
+from sharedlogkv_replica.http_server.connection import HttpConnection
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import NOW, bodies, connect, turn
 

@@ -6,15 +6,14 @@ import tracemalloc
 
 import pytest
 
-from sharedlogkv_replica.core.memory_budget import MemoryBudget
-from sharedlogkv_replica.http_api.clock import CoarseClock
-from sharedlogkv_replica.http_api.connection import MIN_CONNECTIONS, HttpConnection
-from sharedlogkv_replica.http_api.counters import HttpCounters
-from sharedlogkv_replica.http_api.limits import Limits
-from sharedlogkv_replica.http_api.output import LARGE_BYTES
-from sharedlogkv_replica.http_api.server import HttpServer
-from sharedlogkv_replica.http_api.server_state import ServerState
-from sharedlogkv_replica.http_api.transfers import Transfers
+from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES, MemoryBudget
+from sharedlogkv_replica.http_server.connection import MIN_CONNECTIONS, HttpConnection
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.server import HttpServer
+from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.transfers import Transfers
 from tests.support.eventually import eventually
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import LATER, NOW, ScriptedHandler, bodies, turn

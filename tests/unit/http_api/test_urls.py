@@ -2,8 +2,9 @@
 
 import pytest
 
-from sharedlogkv_replica.http_api.problems import RequestRefused
-from sharedlogkv_replica.http_api.urls import parse_number, parse_query, percent_decode, printable, split_target
+from sharedlogkv_replica.errors import printable
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.http_server.urls import parse_number, parse_query, percent_decode, split_target
 
 
 @pytest.mark.parametrize(

@@ -5,14 +5,32 @@ from collections.abc import Callable
 import pytest
 from msgspec import msgpack
 
-from sharedlogkv_replica.core.batch_planner import LEASE_LIMIT_BYTES, READ_LIMIT_BYTES, READ_LIMIT_KEYS
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.leases import MAX_TTL_SECONDS
+from sharedlogkv_replica.core.lease.leases import MAX_TTL_SECONDS
 from sharedlogkv_replica.core.records import LeaseId, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.writes.batch_planner import READ_LIMIT_BYTES, READ_LIMIT_KEYS
+from sharedlogkv_replica.core.writes.branch_rules import MAX_PARTS
+from sharedlogkv_replica.core.writes.branches import (
+    Branch,
+    Compare,
+    CompareTarget,
+    DeleteRange,
+    DeleteResult,
+    NestedResult,
+    Range,
+    RangeResult,
+    Relation,
+    SortTarget,
+    Update,
+    UpdateResult,
+)
+from sharedlogkv_replica.core.writes.record_writer import LEASE_LIMIT_BYTES
+from sharedlogkv_replica.core.writes.transactions import (
     MAX_OPERATIONS,
     REQUEST_ID_LIMIT_BYTES,
+    BranchResult,
+    Compact,
     Condition,
     Delete,
     DescribeLease,
@@ -23,6 +41,7 @@ from sharedlogkv_replica.core.transactions import (
     LeaseState,
     OperationResult,
     Put,
+    ReadLeaseTtl,
     RequestId,
     RequestMismatch,
     RevokeLease,
@@ -32,7 +51,9 @@ from sharedlogkv_replica.core.transactions import (
 )
 from sharedlogkv_replica.errors import (
     Fenced,
+    FutureRevision,
     InvalidTransaction,
+    KeyNotFound,
     LeaseNotFound,
     LogRefused,
     LogUnavailable,
@@ -42,6 +63,7 @@ from sharedlogkv_replica.errors import (
     PeerRefused,
     RecordTooLarge,
     ReplicaError,
+    RevisionCompacted,
     StoreFull,
     TransactionTooLarge,
 )
@@ -69,6 +91,10 @@ from tests.support.replica.transactions import condition_failed, delete, if_abse
 
 LEASE = LeaseId("694d77aa9e38260f")
 LAST_REVISION = Revision(10**18 - 1)
+WIDEST_COMPARE = Compare(b"a", None, CompareTarget.LEASE, Relation.LESS, -(1 << 63))
+WIDEST_RANGE = Range(b"a", b"b", LAST_REVISION, LAST_REVISION, SortTarget.MOD, True, True, True, *[LAST_REVISION] * 4)
+LONGEST_REV = b"%d %d %d %s" % (LAST_REVISION, LAST_REVISION, LAST_REVISION, LEASE.encode())
+ITEM = (b"k", b"4", b"v")
 WRITES = [
     put(b"k", b"value"),
     put(b"k", b""),
@@ -85,6 +111,9 @@ WRITES = [
         is_admin=True,
     ),
     Transaction((ExpireLease(LEASE),)),
+    Transaction((Compact(LAST_REVISION),)),
+    Transaction((ReadLeaseTtl(LEASE),)),
+    Transaction((Branch((WIDEST_COMPARE,), (WIDEST_RANGE, Update(b"k", b"v", LEASE)), (Branch(), DeleteRange(b"a"))),)),
 ]
 
 
@@ -113,6 +142,13 @@ def test_no_encoded_write_exceeds_its_bound(write: Transaction) -> None:
         condition_failed(8),
         TransactionResult(Revision(8), results=(None, 0, [], [(b"k", b"4", b"v")], LeaseState(60, 41.5, (b"k",)))),
         RequestMismatch(),
+        BranchResult(
+            Revision(8),
+            steps=(
+                RangeResult(Revision(7), [ITEM], 3, more=True),
+                NestedResult(False, (UpdateResult(Revision(8), ITEM), DeleteResult(Revision(8), 1, [ITEM], b"l"))),
+            ),
+        ),
     ],
     ids=repr,
 )
@@ -138,10 +174,36 @@ def test_the_largest_transaction_fits_its_bound_and_a_frame() -> None:
     assert decode_requests(payload) == [request]
 
 
+def test_the_largest_branch_fits_its_bound_and_a_frame_whatever_the_limit_of_the_http_api() -> None:
+    steps = (*[WIDEST_RANGE] * (MAX_PARTS - 1), Update(b"k", bytes(3 << 19), LEASE))
+    transaction = Transaction((Branch(then=steps),), user="u" * 256)
+    (payload,) = payloads(encode_frame([WriteRequest(transaction, timeout_seconds=2.5)]))
+    assert len(payload) <= transaction_bound_bytes(transaction) <= frame_limit_bytes(1000)
+
+
+def test_a_frame_has_room_for_the_larger_requests_that_a_raised_limit_of_values_allows() -> None:
+    steps = (*[WIDEST_RANGE] * (MAX_PARTS - 1), Update(b"k", bytes(6 << 20), LEASE))
+    assert transaction_bound_bytes(Transaction((Branch(then=steps),))) <= frame_limit_bytes(4 << 20)
+
+
+def test_the_largest_result_of_a_branch_fits_its_bound_and_a_frame() -> None:
+    half = bytes((8 << 20) // MAX_PARTS // 2)
+    step = RangeResult(LAST_REVISION, [(half, LONGEST_REV, half)], LAST_REVISION)
+    response = response_of(1 << 60, BranchResult(LAST_REVISION, steps=(step,) * MAX_PARTS))
+    (payload,) = payloads(encode_frame([response]), limit_bytes=RESPONSES_LIMIT_BYTES)
+    assert len(payload) <= response_bound_bytes(response) <= RESPONSES_LIMIT_BYTES
+
+
+def test_branches_that_are_nested_without_end_are_malformed() -> None:
+    opened_branch = b"\x93\x0a\x90\x91"  # the tag, no compares, and one step
+    with pytest.raises(PeerRefused) as caught:
+        decode_requests(memoryview(b"\x91\x93\x01\x91\x91" + opened_branch * 100_000))
+    assert (caught.value.fault, "recursion" in str(caught.value)) == (PeerFault.MALFORMED, True)
+
+
 def largest_reads() -> tuple[OperationResult, ...]:
-    rev = b"%d %d %d %s" % (LAST_REVISION, LAST_REVISION, LAST_REVISION, LEASE.encode())
     half = bytes(READ_LIMIT_BYTES // READ_LIMIT_KEYS // 2)
-    return ([(half, rev, half)] * READ_LIMIT_KEYS, *[LAST_REVISION] * (MAX_OPERATIONS - 1))
+    return ([(half, LONGEST_REV, half)] * READ_LIMIT_KEYS, *[LAST_REVISION] * (MAX_OPERATIONS - 1))
 
 
 def largest_lease() -> tuple[OperationResult, ...]:
@@ -169,6 +231,9 @@ def test_the_largest_result_fits_its_bound_and_a_frame(
         InvalidTransaction,
         TransactionTooLarge,
         LeaseNotFound,
+        KeyNotFound,
+        FutureRevision,
+        RevisionCompacted,
         StoreFull,
         OutcomeUnknown,
     ],

@@ -9,7 +9,7 @@ import pytest
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.records import Offset, Position
-from sharedlogkv_replica.core.transactions import RequestId
+from sharedlogkv_replica.core.writes.transactions import RequestId
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused
 from sharedlogkv_replica.peers.handshake import PeerIdentity, ServerHandshake
 from sharedlogkv_replica.peers.limits import PeerLimits

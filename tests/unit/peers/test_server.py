@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from sharedlogkv_replica.core.records import Offset, Position, Revision
-from sharedlogkv_replica.core.transactions import TransactionResult
+from sharedlogkv_replica.core.writes.transactions import TransactionResult
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, ClientHandshake, Hello, PeerIdentity
 from sharedlogkv_replica.peers.limits import PeerLimits
@@ -236,7 +236,7 @@ async def test_a_replayed_connection_is_refused() -> None:
     [
         (encode_frame(["garbage"]), PeerFault.MALFORMED),
         (encode_frame([[77, 1]]), PeerFault.MALFORMED),
-        (b"\x00\x20\x00\x00", PeerFault.OVERSIZE),
+        (b"\x00\x40\x00\x00", PeerFault.OVERSIZE),
     ],
     ids=["garbage", "unknown request", "too large"],
 )

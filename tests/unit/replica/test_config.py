@@ -11,8 +11,8 @@ from sharedlogkv_replica.config import (
     parse_config,
     waiting_write_bytes,
 )
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 
@@ -147,3 +147,26 @@ def test_the_room_for_waiting_writes_follows_the_memory(memory_mib: int, waiting
 def test_a_negative_first_offset_and_a_client_id_with_a_space_are_refused(flag: str, text: str) -> None:
     with pytest.raises(ConfigError, match=f"{flag} .* must be"):
         parse_config(["--log", "memory:", f"{flag}={text}"], {})
+
+
+def test_the_etcd_port_is_off_unless_it_is_given() -> None:
+    assert parse_config(["--log=memory:"], {}).etcd_port is None
+    flags = ["--log=memory:", "--write-mode=Leader", "--etcd-port=0", "--etcd-progress-seconds=200ms"]
+    config = parse_config(flags, {"SLKV_REPLICA_ETCD_ADVERTISE_URLS": "https://a:2379/, http://[::1]:2379"})
+    assert (config.etcd_port, config.etcd_progress_seconds) == (0, 0.2)
+    assert config.etcd_advertise_urls == ("https://a:2379", "http://[::1]:2379")
+
+
+@pytest.mark.parametrize(
+    ("flags", "problem"),
+    [
+        ("--etcd-port=2379", "--etcd-port needs --write-mode Leader"),
+        ("--write-mode=Leader --etcd-port=8080", "--etcd-port and --http-port are both 8080"),
+        ("--write-mode=Leader --etcd-port=9090", "--etcd-port and --admin-port are both 9090"),
+        ("--write-mode=Leader --etcd-port=8081 --peer-secret-file=a", "--etcd-port and --peer-port are both 8081"),
+        ("--etcd-advertise-urls=store:2379", "must be URLs without a path"),
+    ],
+)
+def test_settings_that_contradict_the_etcd_port_are_refused(flags: str, problem: str) -> None:
+    with pytest.raises(ConfigError, match=problem):
+        parse_config(["--log=memory:", *flags.split()], {})

@@ -11,7 +11,7 @@ import pytest
 
 from sharedlogkv_replica import legacy
 from sharedlogkv_replica.config import find_unknown_variables, parse_config
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.errors import ConfigError, LogRefused
 from sharedlogkv_replica.log.file import BatchCursor, read_header
 from tests.upgrade.releases import RELEASES

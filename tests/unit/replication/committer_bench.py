@@ -17,10 +17,10 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
     term_of,
 )
-from sharedlogkv_replica.core.election import Election
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.leadership.election import Election
 from sharedlogkv_replica.core.records import START, Entry, LogRecord, Offset
-from sharedlogkv_replica.core.transactions import Transaction
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.committer import Committer
@@ -96,10 +96,10 @@ class CommitterBench:
         self.window.window_ms = 600_000
         self.callbacks = RecordingCallbacks()
         self.follower = Follower(self.log)
-        self.follower.subscribe(on_applied=self._on_applied, on_lost=lambda: None)
+        self.follower.state.subscribe(on_applied=self._on_applied, on_lost=lambda: None)
         self.committer = Committer(
             self.log,
-            self.follower,
+            self.follower.state,
             self.window,
             batch_limit_bytes=100_000,
             needs_term=needs_term,
@@ -122,7 +122,7 @@ class CommitterBench:
     def _on_applied(self, control_records: Sequence[tuple[Offset, ControlRecord]]) -> None:
         for offset, record in control_records:
             if isinstance(record, BatchHeader):
-                self.window.add(record, timestamp_ms=self.follower.lag.applied_ms, now=time.monotonic())
+                self.window.add(record, timestamp_ms=self.follower.state.lag.applied_ms, now=time.monotonic())
             self.committer.record_applied(offset, record)
 
     def build_claim(self, producer: ProducerIdentity) -> list[Entry]:
@@ -134,7 +134,7 @@ class CommitterBench:
         self.committer.claim(self.build_claim, open_producer_ids=())
         await eventually(lambda: len(self.callbacks.claimed) > before)
         claimed = self.callbacks.claimed[-1]
-        await eventually(lambda: self.follower.position > claimed.offset)
+        await eventually(lambda: self.follower.state.position > claimed.offset)
         return term_of(claimed.offset)
 
     async def take_over(self) -> Term:
@@ -163,7 +163,7 @@ async def bench(
     )
     tasks = [asyncio.create_task(made.follower.run()), asyncio.create_task(made.committer.run())]
     try:
-        await eventually(lambda: made.follower.readiness.ready)
+        await eventually(lambda: made.follower.state.readiness.ready)
         yield made
     finally:
         for task in tasks:

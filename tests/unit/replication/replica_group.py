@@ -6,11 +6,11 @@ from contextlib import asynccontextmanager
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.election import Election
-from sharedlogkv_replica.core.election_events import ElectionConfig
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.leader_view import LeaderView, Role
-from sharedlogkv_replica.core.transactions import Transaction
+from sharedlogkv_replica.core.leadership.election import Election
+from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.committer import Committer
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
@@ -35,7 +35,7 @@ class Member:
         self.window = IdempotencyWindow()
         self.follower = Follower(self.log, on_open=self._on_open)
         self.committer = Committer(
-            self.log, self.follower, self.window, batch_limit_bytes=100_000, needs_term=True, clock=loop.time
+            self.log, self.follower.state, self.window, batch_limit_bytes=100_000, needs_term=True, clock=loop.time
         )
         self._completions = CompletionQueue()
         self.election_driver = ElectionDriver(
@@ -114,7 +114,7 @@ class ReplicaGroup:
             for member in self.members:
                 for other in self.members:
                     if other.is_running and member.is_leader and other is not member:
-                        position, is_eligible = other.follower.position, other.follower.readiness.ready
+                        position, is_eligible = other.follower.state.position, other.follower.state.readiness.ready
                         member.election_driver.note_peer(other.name, PeerReport(position, is_eligible))
             await asyncio.sleep(1)
 

@@ -15,10 +15,17 @@ from sharedlogkv_replica.core.control_records import (
     Resignation,
     decode_control_record,
 )
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import revision_of
-from sharedlogkv_replica.core.transactions import Get, Put, RequestId, RequestMismatch, Transaction, TransactionResult
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import (
+    Get,
+    Put,
+    RequestId,
+    RequestMismatch,
+    Transaction,
+    TransactionResult,
+)
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, RecordTooLarge, StoreFull
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from tests.support.eventually import eventually
@@ -62,7 +69,7 @@ async def test_the_map_of_the_leader_contains_every_answered_write() -> None:
         for number in range(50):
             result = await made.write(put(b"key", b"%d" % number))
             assert is_written(result)
-            found = made.follower.store.get(b"key")
+            found = made.follower.state.store.get(b"key")
             assert found is not None
             assert (revision_of(found[0]), found[1]) == (result.revision, b"%d" % number)
 
@@ -73,8 +80,8 @@ async def test_foreign_records_are_applied_in_the_order_of_the_log() -> None:
         await made.take_over()
         made.broker.append([Entry(b"key", b"foreign"), Entry(b"other", b"foreign")])
         await made.write(put(b"key", b"ours"))
-        await eventually(lambda: made.follower.position == made.broker.end)
-        values = {key: value for key, (_, value) in made.follower.store.scan(b"", None)}
+        await eventually(lambda: made.follower.state.position == made.broker.end)
+        values = {key: value for key, (_, value) in made.follower.state.store.scan(b"", None)}
         assert values == {b"key": b"ours", b"other": b"foreign"}
 
 
@@ -209,16 +216,16 @@ async def test_a_full_store_refuses_new_keys_until_a_key_is_deleted(needs_term: 
     async with bench(needs_term=needs_term) as made:
         if needs_term:
             await made.take_over()
-        made.follower.store.max_bytes = 1_000
+        made.follower.state.store.max_bytes = 1_000
         writes = [made.write(put(b"key-%d" % n, b"v")) for n in range(5)]  # one batch
         results = await asyncio.gather(*writes, return_exceptions=True)
         assert all(is_written(result) for result in results[:3])
         assert [type(result) for result in results[3:]] == [StoreFull, StoreFull]
-        await eventually(lambda: len(made.follower.store) == 3)
+        await eventually(lambda: len(made.follower.state.store) == 3)
         with pytest.raises(StoreFull, match="has 918 bytes, and the write would add 306"):
             await made.write(put(b"key-3", b"v"))
         await made.write(delete(b"key-0"))
-        await eventually(lambda: len(made.follower.store) == 2)
+        await eventually(lambda: len(made.follower.state.store) == 2)
         await made.write(put(b"key-3", b"v"))
         counters = made.committer.queue.counters
         assert (counters.written, counters.store_full) == (5, 3)

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.records import BARRIER_KEY
-from sharedlogkv_replica.core.transactions import Transaction
+from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.replication.committer import BARRIER_TIMEOUT_SECONDS
 from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteCounters
@@ -251,7 +251,7 @@ async def test_the_outcome_of_a_write_is_unknown_if_the_log_is_replaced() -> Non
     async with bench(needs_term=False) as made:
         await made.write(put(0))
         await made.write(put(1))
-        await eventually(lambda: made.follower.position == 2)
+        await eventually(lambda: made.follower.state.position == 2)
         made.broker.fault = Fault.UNREACHABLE
         write = made.write(put(2))
         await eventually(lambda: made.committer.in_flight is not None)
@@ -266,7 +266,7 @@ async def test_no_write_is_sent_while_the_log_is_not_followed() -> None:
     async with bench(needs_term=False) as made:
         await made.write(put(0))
         made.broker.recreate()
-        await eventually(lambda: not made.follower.readiness.ready, timeout_seconds=60)
+        await eventually(lambda: not made.follower.state.readiness.ready, timeout_seconds=60)
         with pytest.raises(LogUnavailable):
             await made.write(put(1))
         assert keys_in(made.broker) == []

@@ -5,9 +5,9 @@ from collections.abc import Awaitable
 
 import pytest
 
-from sharedlogkv_replica.core.leader_view import Role
+from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import BARRIER, Entry
-from sharedlogkv_replica.core.transactions import RequestId
+from sharedlogkv_replica.core.writes.transactions import RequestId
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from tests.support import virtual_time
 from tests.support.log.memory import Fault
@@ -90,7 +90,7 @@ def test_a_leader_keeps_its_term_while_another_program_has_an_open_transaction(*
             assert (await group.leader()).committer.term == term
             assert {member.election_driver.leader_changes for member in group.members} == {1}
             await asyncio.sleep(1)
-            assert {member.follower.revisions.revision for member in group.members} == {second.revision}
+            assert {member.follower.state.revisions.revision for member in group.members} == {second.revision}
 
     virtual_time.run(main())
 
@@ -105,7 +105,7 @@ def test_the_successor_of_a_dead_leader_leads_within_seconds_and_has_all_acknowl
             successor = await group.leader()
             assert asyncio.get_running_loop().time() - died < 5
             assert is_written(result)
-            assert successor.follower.store.get(b"k") == (b"%d" % result.revision, b"1")
+            assert successor.follower.state.store.get(b"k") == (b"%d" % result.revision, b"1")
 
     virtual_time.run(main())
 
@@ -234,7 +234,7 @@ def test_a_leader_stays_if_its_lease_is_back_before_the_readers_of_its_peers(mon
             leader = await group.leader()
             term = leader.committer.term
             [peer] = [member for member in group.members if member is not leader]
-            peer.follower.subscribe(on_applied=lambda _: None, on_lost=lambda: None)  # no heartbeat arrives
+            peer.follower.state.subscribe(on_applied=lambda _: None, on_lost=lambda: None)  # no heartbeat arrives
             answers = iter([False])
             monkeypatch.setattr(leader.election_driver, "holds_term", lambda _: next(answers, True))
             await asyncio.sleep(10)
@@ -346,8 +346,8 @@ def test_every_replica_applies_and_counts_a_foreign_record() -> None:
             await leader.write(put(b"other", b"1"))
             await asyncio.sleep(1)
             for member in group.members:
-                assert member.follower.foreign_records == 1
-                found = member.follower.store.get(b"k")
+                assert member.follower.state.foreign_records == 1
+                found = member.follower.state.store.get(b"k")
                 assert found is not None
                 assert found[1] == b"foreign"
 

@@ -6,22 +6,19 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from sharedlogkv_replica.core.control_records import CLAIM_KEY
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
-from sharedlogkv_replica.core.transactions import Delete, Transaction
-from sharedlogkv_replica.errors import LogRefused, LogReplaced, NoLeader
+from sharedlogkv_replica.errors import LogRefused, LogReplaced
 from sharedlogkv_replica.replication import follower
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
-from tests.support.replica.transactions import put
 
 
 @pytest.fixture(autouse=True)
 def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Shorten the interval of the watch and the pauses between attempts."""
-    monkeypatch.setattr(follower, "WATCH_SECONDS", 0.01)
+    """Shorten the interval of the poll and the pauses between attempts."""
+    monkeypatch.setattr(follower, "POLL_SECONDS", 0.01)
     monkeypatch.setattr(follower, "FIRST_BACKOFF_SECONDS", 0.01)
     monkeypatch.setattr(follower, "LAST_BACKOFF_SECONDS", 0.02)
 
@@ -40,7 +37,7 @@ async def following(broker: MemoryBroker, log: FaultyLog | None = None) -> Async
 
 
 async def ready(follower: Follower) -> None:
-    await eventually(lambda: follower.readiness.ready, what=f"Ready; is {follower.readiness}")
+    await eventually(lambda: follower.state.readiness.ready, what=f"Ready; is {follower.state.readiness}")
 
 
 def numbered(count: int) -> list[Entry]:
@@ -52,11 +49,11 @@ async def test_the_follower_is_ready_once_the_map_has_reached_the_first_end() ->
     broker = MemoryBroker()
     broker.append(numbered(2_000))
     async with following(broker) as follower:
-        while not follower.readiness.ready:
-            assert follower.readiness.reason in (Reason.STARTING, Reason.REPLAYING)
+        while not follower.state.readiness.ready:
+            assert follower.state.readiness.reason in (Reason.STARTING, Reason.REPLAYING)
             await asyncio.sleep(0)
-        assert follower.position == 2_000
-        assert len(follower.store) == 2_000
+        assert follower.state.position == 2_000
+        assert len(follower.state.store) == 2_000
         assert follower.replay is not None
         assert (follower.replay.records, follower.replay.target) == (2_000, 2_000)
 
@@ -68,7 +65,7 @@ async def test_the_replay_ends_even_if_the_last_offsets_have_no_records() -> Non
     broker.skip(5)
     async with following(broker) as follower:
         await ready(follower)
-        assert follower.position == 8
+        assert follower.state.position == 8
 
 
 @pytest.mark.asyncio
@@ -76,10 +73,10 @@ async def test_new_records_are_applied_and_release_waiting_reads() -> None:
     broker = MemoryBroker()
     async with following(broker) as follower:
         await ready(follower)
-        waiting = follower.offset_waiters.wait(Offset(1), timeout_seconds=5)
+        waiting = follower.state.offset_waiters.wait(Offset(1), timeout_seconds=5)
         broker.append(numbered(2))
         await waiting
-        assert follower.store.get(b"key-000001") == (b"2", b"value-1")
+        assert follower.state.store.get(b"key-000001") == (b"2", b"value-1")
 
 
 @pytest.mark.asyncio
@@ -90,14 +87,14 @@ async def test_during_an_outage_the_map_is_served_and_the_lag_grows() -> None:
         await ready(follower)
         broker.fault = Fault.UNREACHABLE
         await eventually(lambda: follower.log_unavailable_seconds > 0)
-        assert follower.readiness.ready
-        assert "out of reach" in follower.readiness.message
-        assert len(follower.store) == 10
-        assert follower.lag_seconds(follower.lag.caught_up_ms + 30_000) == 30
+        assert follower.state.readiness.ready
+        assert "out of reach" in follower.state.readiness.message
+        assert len(follower.state.store) == 10
+        assert follower.lag_seconds(follower.state.lag.caught_up_ms + 30_000) == 30
         broker.append([Entry(b"late", b"")])
         broker.fault = None
-        await eventually(lambda: follower.store.get(b"late") == (b"11", b""))
-        await eventually(lambda: follower.readiness.message == "serving")
+        await eventually(lambda: follower.state.store.get(b"late") == (b"11", b""))
+        await eventually(lambda: follower.state.readiness.message == "serving")
         assert follower.starts == 1
 
 
@@ -130,7 +127,7 @@ async def test_a_log_that_can_not_be_read_is_reported_until_it_can_be_read(caplo
             "the log is unreachable"
         ]
         log.refuses = False
-        await eventually(lambda: follower.store.get(b"late") is not None)
+        await eventually(lambda: follower.state.store.get(b"late") is not None)
         assert follower.log_unavailable_seconds == 0
 
 
@@ -140,18 +137,18 @@ async def test_a_replaced_log_is_never_served_even_if_it_is_longer() -> None:
     broker.append(numbered(10))
     async with following(broker) as follower:
         await ready(follower)
-        waiting = follower.offset_waiters.wait(Offset(10_000), timeout_seconds=5)
+        waiting = follower.state.offset_waiters.wait(Offset(10_000), timeout_seconds=5)
         await asyncio.sleep(0)
         broker.recreate()
         broker.append(numbered(200))
-        await eventually(lambda: follower.readiness.reason is Reason.LOG_REPLACED)
-        assert not follower.readiness.ready
-        assert len(follower.store) == 0
+        await eventually(lambda: follower.state.readiness.reason is Reason.LOG_REPLACED)
+        assert not follower.state.readiness.ready
+        assert len(follower.state.store) == 0
         with pytest.raises(LogReplaced):
             await waiting
         starts = follower.starts
         await asyncio.sleep(0.1)
-        assert (follower.starts, len(follower.store)) == (starts, 0)
+        assert (follower.starts, len(follower.state.store)) == (starts, 0)
 
 
 @pytest.mark.asyncio
@@ -161,10 +158,10 @@ async def test_a_deleted_log_is_not_served_and_neither_is_its_replacement() -> N
     async with following(broker) as follower:
         await ready(follower)
         broker.delete()
-        await eventually(lambda: not follower.readiness.ready)
+        await eventually(lambda: not follower.state.readiness.ready)
         broker.recreate()
-        await eventually(lambda: follower.readiness.reason is Reason.LOG_REPLACED)
-        assert len(follower.store) == 0
+        await eventually(lambda: follower.state.readiness.reason is Reason.LOG_REPLACED)
+        assert len(follower.state.store) == 0
 
 
 @pytest.mark.asyncio
@@ -177,9 +174,9 @@ async def test_the_map_is_kept_if_the_next_records_are_deleted_with_the_beginnin
         broker.append([Entry(b"lost", b""), Entry(b"kept", b"")])
         broker.delete_before(Position(11))
         broker.fault = None
-        await eventually(lambda: follower.store.get(b"kept"))
-        assert (follower.starts, len(follower.store)) == (1, 11)
-        assert follower.recorder.history.oldest_revision == 11  # watches learn that they have missed a change
+        await eventually(lambda: follower.state.store.get(b"kept"))
+        assert (follower.starts, len(follower.state.store)) == (1, 11)
+        assert follower.state.recorder.history.oldest_revision == 11  # watches learn that they have missed a change
 
 
 @pytest.mark.asyncio
@@ -188,7 +185,7 @@ async def test_the_follower_waits_for_a_log_that_is_unreachable_at_the_start() -
     broker.append(numbered(1))
     broker.fault = Fault.UNREACHABLE
     async with following(broker) as follower:
-        await eventually(lambda: follower.readiness.reason is Reason.LOG_UNAVAILABLE)
+        await eventually(lambda: follower.state.readiness.reason is Reason.LOG_UNAVAILABLE)
         broker.fault = None
         await ready(follower)
 
@@ -215,26 +212,7 @@ async def test_a_replaced_log_is_not_served_while_its_reader_closes() -> None:
     broker.recreate()
     broker.append(numbered(200))
     await asyncio.wait_for(closing.wait(), 10)
-    assert (follower.readiness.ready, len(follower.store)) == (False, 0)
+    assert (follower.state.readiness.ready, len(follower.state.store)) == (False, 0)
     closed.set()
     task.cancel()
     await asyncio.wait([task])
-
-
-@pytest.mark.asyncio
-async def test_a_leader_of_an_earlier_release_gets_no_key_that_begins_with_a_zero_byte() -> None:
-    broker, claim = (
-        MemoryBroker(),
-        b'{"kind":"claim","producerId":1,"epoch":1,"replica":"a","address":"","leaseMs":1%b}',
-    )
-    broker.append([Entry(CLAIM_KEY, claim % b"")])
-    async with following(broker) as follower:
-        await ready(follower)
-        assert isinstance(follower.find_leader_problem(put(bytes(8), b"")), NoLeader)
-        assert follower.find_leader_problem(put(b"key", b"")) is None
-        delete_all = Transaction((Delete(b"", is_prefix=True),))
-        assert follower.find_leader_problem(delete_all) is None
-        broker.append([Entry(bytes(8), b"")])
-        await eventually(lambda: follower.find_leader_problem(delete_all) is not None)
-        broker.append([Entry(CLAIM_KEY, claim % b',"version":2')])
-        await eventually(lambda: follower.find_leader_problem(put(bytes(8), b"")) is None)

@@ -7,8 +7,8 @@ from dataclasses import replace
 
 import pytest
 
-from sharedlogkv_replica.core.completeness import Moment
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
+from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, Revision
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.base import LogDescription
@@ -117,11 +117,11 @@ async def following(log: SlowLog, *, stopped_clock: bool = False) -> AsyncIterat
 
 
 async def ready(follower: Follower) -> None:
-    await eventually(lambda: follower.readiness.ready, timeout_seconds=1e6)
+    await eventually(lambda: follower.state.readiness.ready, timeout_seconds=1e6)
 
 
 def value_of(follower: Follower, key: bytes) -> bytes | None:
-    found = follower.store.get(key)
+    found = follower.state.store.get(key)
     return None if found is None else found[1]
 
 
@@ -150,7 +150,7 @@ async def test_a_read_with_a_token_never_shows_an_older_value_than_the_token_nam
         await asyncio.sleep(COMPACTION_LAG_SECONDS + 60)
         broker.append(filler("young", 1))
         broker.compact()
-        waiting = follower.offset_waiters.wait(token, timeout_seconds=60)
+        waiting = follower.state.offset_waiters.wait(token, timeout_seconds=60)
         log.is_connected.set()
         broker.wake()
         await waiting
@@ -176,7 +176,7 @@ async def test_a_replica_whose_replay_is_slow_has_every_key_when_it_is_ready() -
 
     writing = asyncio.create_task(write())
     async with following(log) as follower:
-        await eventually(lambda: follower.readiness.ready, timeout_seconds=100, every_seconds=1)
+        await eventually(lambda: follower.state.readiness.ready, timeout_seconds=100, every_seconds=1)
         assert value_of(follower, b"config") == b"v2"
     await writing
 
@@ -189,9 +189,9 @@ async def test_a_batch_of_a_leader_becomes_visible_as_a_whole() -> None:
         log.batch_seconds = 1.0  # the reader delivers 500 records at a time
         broker.append([Entry(b"term", b""), *led_batch("whole", 700)])
         await asyncio.sleep(0.5)
-        assert len(follower.store) == 0
-        await eventually(lambda: follower.position == 702)
-        assert len(follower.store) == 701
+        assert len(follower.state.store) == 0
+        await eventually(lambda: follower.state.position == 702)
+        assert len(follower.state.store) == 701
 
 
 @pytest.mark.parametrize("is_ready", [False, True], ids=["during the replay", "after the replay"])
@@ -202,10 +202,10 @@ async def test_a_copied_log_that_ends_inside_a_batch_can_be_served(*, is_ready: 
     if not is_ready:
         broker.append(copied)
     async with following(SlowLog(broker)) as follower:
-        await eventually(lambda: follower.readiness.ready)
+        await eventually(lambda: follower.state.readiness.ready)
         if is_ready:
             broker.append(copied)
-        await eventually(lambda: len(follower.store) == 3)
+        await eventually(lambda: len(follower.state.store) == 3)
 
 
 async def test_a_log_that_loses_a_batch_in_the_middle_of_its_replay_is_replayed_again() -> None:
@@ -216,15 +216,15 @@ async def test_a_log_that_loses_a_batch_in_the_middle_of_its_replay_is_replayed_
     broker.append(filler("last", 1))
     kept = broker.end
     async with following(log) as follower:
-        await eventually(lambda: follower.position > 0)
+        await eventually(lambda: follower.state.position > 0)
         broker.append(led_batch("lost", 700))
         log.answers.clear()
-        await eventually(lambda: follower.position > kept)
+        await eventually(lambda: follower.state.position > kept)
         broker.lose_from(kept)
         log.answers.set()
-        await eventually(lambda: follower.readiness.ready)
+        await eventually(lambda: follower.state.readiness.ready)
         assert follower.starts == 2
-        assert len(follower.store) == 501
+        assert len(follower.state.store) == 501
 
 
 async def test_a_replay_continues_after_an_unanswered_question_for_the_end() -> None:
@@ -234,12 +234,12 @@ async def test_a_replay_continues_after_an_unanswered_question_for_the_end() -> 
     broker.skip(1)
     broker.append(filler("last", 1))
     async with following(log) as follower:
-        await eventually(lambda: follower.position > 0)
+        await eventually(lambda: follower.state.position > 0)
         log.answers.clear()
-        await eventually(lambda: follower.position == broker.end)
+        await eventually(lambda: follower.state.position == broker.end)
         await asyncio.sleep(8)
         log.answers.set()
-        await eventually(lambda: follower.readiness.ready)
+        await eventually(lambda: follower.state.readiness.ready)
         assert follower.starts == 1
 
 
@@ -260,14 +260,14 @@ async def test_records_that_were_held_back_are_dropped_with_the_map() -> None:
         log.is_connected.set()
         question = asyncio.create_task(follower.ask_end())
         await asyncio.sleep(1)
-        assert follower.position < lost, "the new records are held back"
+        assert follower.state.position < lost, "the new records are held back"
         broker.lose_from(Position(lost))
-        await eventually(lambda: not follower.readiness.ready)
+        await eventually(lambda: not follower.state.readiness.ready)
         log.answers.set()
         await question
-        assert len(follower.store) == 0
+        assert len(follower.state.store) == 0
         await ready(follower)
-        assert follower.store.get(b"lost") is None
+        assert follower.state.store.get(b"lost") is None
 
 
 async def test_half_of_a_batch_stays_hidden_while_the_follower_gives_up_its_map() -> None:
@@ -285,8 +285,8 @@ async def test_half_of_a_batch_stays_hidden_while_the_follower_gives_up_its_map(
         await asyncio.sleep(2 * HOUR)
         log.is_connected.set()
         log.batches.put_nowait(Batch(whole.records[2:], broker.end, now_ms()))
-        await eventually(lambda: not follower.readiness.ready)
-        assert follower.records == 0
+        await eventually(lambda: not follower.state.readiness.ready)
+        assert follower.state.records == 0
 
 
 async def test_records_that_are_read_again_after_an_error_are_held_back_until_the_map_is_complete() -> None:
@@ -309,7 +309,7 @@ async def test_records_that_are_read_again_after_an_error_are_held_back_until_th
         await asyncio.sleep(2)  # the follower learns where the log ends
         log.fails_after = broker.append(led_batch("batch", 2))
         log.may_read.set()
-        await follower.offset_waiters.wait(token, timeout_seconds=60)
+        await follower.state.offset_waiters.wait(token, timeout_seconds=60)
         assert value_of(follower, b"colour") == b"blue"
 
 
@@ -323,8 +323,8 @@ async def test_a_long_outage_of_the_log_leaves_the_map() -> None:
         log.is_connected.clear()
         for _ in range(5):
             await asyncio.sleep(HOUR / 2)
-            assert follower.readiness.ready
-            assert len(follower.store) == 10
+            assert follower.state.readiness.ready
+            assert len(follower.state.store) == 10
         log.is_connected.set()
         broker.append([Entry(b"late", b"")])
         await eventually(lambda: value_of(follower, b"late") == b"")
@@ -346,7 +346,7 @@ async def test_a_deletion_that_expired_unseen_does_not_leave_its_key(*, stopped_
         broker.compact()
         log.is_connected.set()
         broker.wake()
-        await eventually(lambda: follower.readiness.ready and value_of(follower, b"other") == b"2")
+        await eventually(lambda: follower.state.readiness.ready and value_of(follower, b"other") == b"2")
         assert value_of(follower, b"secret") is None
 
 
@@ -359,8 +359,8 @@ async def test_transactions_of_another_producer_never_stop_reads() -> None:
             for number in range(100):
                 offset = broker.append([Entry(b"key", b"%d" % number)])
                 broker.skip(1)
-                await follower.offset_waiters.wait(Offset(offset), timeout_seconds=1)
-                assert follower.readiness.ready
+                await follower.state.offset_waiters.wait(Offset(offset), timeout_seconds=1)
+                assert follower.state.readiness.ready
                 assert value_of(follower, b"key") == b"%d" % number
             assert follower.starts == 1
 
@@ -373,7 +373,7 @@ async def test_timestamps_of_other_writers_never_make_the_replica_drop_its_map()
         for number in range(3):
             offset = broker.append([Entry(b"key", b"%d" % number)])
             broker.skip(1)  # the marker of a transaction
-            await follower.offset_waiters.wait(Offset(offset + 1), timeout_seconds=10)
+            await follower.state.offset_waiters.wait(Offset(offset + 1), timeout_seconds=10)
         assert follower.starts == 1
 
 
@@ -391,5 +391,5 @@ async def test_a_second_replay_that_takes_too_long_is_accepted() -> None:
     async with following(SlowLog(broker, batch_seconds=30)) as follower:
         await ready(follower)
         assert follower.starts == 2
-        assert len(follower.store) == 2000
+        assert len(follower.state.store) == 2000
         assert list(follower.warnings()) == ["DeletionsMayBeMissing"]

@@ -8,8 +8,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from sharedlogkv_replica.core.completeness import YOUNG_SECONDS, Moment
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
+from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS, Moment
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.held_batches import HELD_LIMIT_RECORDS
@@ -36,14 +36,14 @@ class Pod:
             memory=self.meter,
             now=lambda: Moment(loop.time(), time.time_ns() // 1_000_000),
         )
-        self.follower.recorder.history.limit_bytes = 8 * MIB
+        self.follower.state.recorder.history.limit_bytes = 8 * MIB
 
     def _read_used_bytes(self) -> int:
-        self.peak_bytes = max(self.peak_bytes, self.other_bytes + self.follower.store.size_bytes)
-        return self.other_bytes + self.follower.store.size_bytes
+        self.peak_bytes = max(self.peak_bytes, self.other_bytes + self.follower.state.store.size_bytes)
+        return self.other_bytes + self.follower.state.store.size_bytes
 
     async def reach(self, reason: Reason) -> None:
-        await eventually(lambda: self.follower.readiness.reason is reason, every_seconds=0.1)
+        await eventually(lambda: self.follower.state.readiness.reason is reason, every_seconds=0.1)
 
 
 @asynccontextmanager
@@ -68,9 +68,11 @@ def test_a_replay_fits_if_the_final_map_fits_and_its_history_begins_after_the_va
         broker.append([Entry(b"last", b"1")])
         async with running(broker) as pod:
             await pod.reach(Reason.SERVING)
-            assert list(pod.follower.store.scan_keys(b"", None)) == [b"%d" % (FULL - 1), b"last"]
+            assert list(pod.follower.state.store.scan_keys(b"", None)) == [b"%d" % (FULL - 1), b"last"]
             assert pod.peak_bytes < pod.limit_bytes
-            assert FULL - 1 <= pod.follower.recorder.history.oldest_revision < pod.follower.revisions.revision
+            assert (
+                FULL - 1 <= pod.follower.state.recorder.history.oldest_revision < pod.follower.state.revisions.revision
+            )
 
     virtual_time.run(main())
 
@@ -81,10 +83,10 @@ def test_a_store_that_does_not_fit_names_a_limit_with_which_it_starts() -> None:
             await pod.reach(Reason.MEMORY_TOO_LOW)
             follower, starts = pod.follower, pod.follower.starts
             await asyncio.sleep(FIRST_RETRY_SECONDS / 2)
-            assert (follower.starts, len(follower.store), len(follower.store.garbage)) == (starts, 0, 0)
-            pod.limit_bytes = int(re.findall(r"needs about (\d+) MiB", follower.readiness.message)[0]) * MIB
+            assert (follower.starts, len(follower.state.store), len(follower.state.store.garbage)) == (starts, 0, 0)
+            pod.limit_bytes = int(re.findall(r"needs about (\d+) MiB", follower.state.readiness.message)[0]) * MIB
             await asyncio.sleep(5)
-            assert (follower.readiness.ready, len(follower.store)) == (True, 11_000)
+            assert (follower.state.readiness.ready, len(follower.state.store)) == (True, 11_000)
             assert pod.meter.budget.limit_bytes == pod.limit_bytes
 
     virtual_time.run(main())
@@ -99,7 +101,7 @@ def test_a_running_replica_drops_a_map_that_outgrows_the_memory_and_returns_afte
             await pod.reach(Reason.MEMORY_TOO_LOW)
             write(broker, FULL - 1, None)
             await asyncio.sleep(FIRST_RETRY_SECONDS + 5)
-            assert (pod.follower.readiness.ready, len(pod.follower.store)) == (True, 1)
+            assert (pod.follower.state.readiness.ready, len(pod.follower.state.store)) == (True, 1)
 
     virtual_time.run(main())
 
@@ -111,7 +113,7 @@ def test_a_map_of_the_usual_size_is_kept_if_clients_use_up_the_memory() -> None:
             await pod.reach(Reason.SERVING)
             pod.other_bytes = pod.limit_bytes
             write(broker, 6000, VALUE)
-            await eventually(lambda: len(pod.follower.store) == 6000)
+            await eventually(lambda: len(pod.follower.state.store) == 6000)
             assert pod.follower.starts == 1
 
     virtual_time.run(main())
@@ -124,16 +126,16 @@ def test_too_many_held_records_are_applied_to_the_same_map_while_it_is_not_serve
         async with running(broker) as pod:
             await pod.reach(Reason.SERVING)
             follower, seen = pod.follower, set()
-            follower.subscribe(
-                on_applied=lambda _: seen.add(follower.readiness.ready), on_lost=lambda: seen.add("dropped")
+            follower.state.subscribe(
+                on_applied=lambda _: seen.add(follower.state.readiness.ready), on_lost=lambda: seen.add("dropped")
             )
             broker.fault = Fault.UNREACHABLE
             await asyncio.sleep(2 * YOUNG_SECONDS)
             broker.skip(1)
             write(broker, count, value).fault = None
-            await eventually(lambda: follower.readiness.ready and len(follower.store) == count)
+            await eventually(lambda: follower.state.readiness.ready and len(follower.state.store) == count)
             assert seen == {False}
-            assert follower.recorder.history.oldest_revision == follower.revisions.revision
+            assert follower.state.recorder.history.oldest_revision == follower.state.revisions.revision
 
     virtual_time.run(main())
 
@@ -149,7 +151,7 @@ def test_a_map_that_catches_up_is_kept_in_a_shortage_that_clients_have_caused() 
             broker.delete_before(Position(11))
             broker.append([Entry(b"new%d" % number, VALUE) for number in range(3000)])
             broker.fault, pod.other_bytes = None, 200 * MIB
-            await eventually(lambda: len(pod.follower.store) == 3010, every_seconds=0.1)
+            await eventually(lambda: len(pod.follower.state.store) == 3010, every_seconds=0.1)
             assert pod.follower.starts == 1
 
     virtual_time.run(main())

@@ -13,7 +13,7 @@ from sharedlogkv_replica.core.control_records import (
     Term,
 )
 from sharedlogkv_replica.core.records import Offset, Revision
-from sharedlogkv_replica.core.transactions import RequestMismatch, WriteResult
+from sharedlogkv_replica.core.writes.transactions import RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.replication.write_queue import WriteCounters
 from tests.support.replica.sent_batches import OURS, SentBatches

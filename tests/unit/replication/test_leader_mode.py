@@ -7,10 +7,10 @@ from contextlib import asynccontextmanager
 import pytest
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.leader_view import Role
+from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import Entry, Offset
-from sharedlogkv_replica.core.transactions import RequestId
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.transactions import RequestId
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, WaitTimeout
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.memory import MemoryLog

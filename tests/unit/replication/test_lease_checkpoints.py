@@ -8,9 +8,9 @@ from dataclasses import replace
 import pytest
 
 from sharedlogkv_replica.core.control_records import CLAIM_KEY, Claim, decode_control_record, encode_control_record
-from sharedlogkv_replica.core.lease_records import encode_lease, lease_key
+from sharedlogkv_replica.core.lease.lease_records import encode_lease, lease_key
 from sharedlogkv_replica.core.records import LeaseId
-from sharedlogkv_replica.core.transactions import DescribeLease, GrantLease, KeepLeaseAlive, Put, Transaction
+from sharedlogkv_replica.core.writes.transactions import DescribeLease, GrantLease, KeepLeaseAlive, Put, Transaction
 from sharedlogkv_replica.replication.lease_expiry import CHECK_SECONDS, CHECKPOINTS_PER_CHECK
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
 from tests.support import virtual_time

@@ -6,10 +6,10 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from sharedlogkv_replica.core.lease_timers import EXPIRY_RETRY_SECONDS, FIRST_CHECKPOINT_SECONDS
+from sharedlogkv_replica.core.lease.lease_timers import EXPIRY_RETRY_SECONDS, FIRST_CHECKPOINT_SECONDS
 from sharedlogkv_replica.core.records import LeaseId
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.core.transactions import ExpireLease, GrantLease, KeepLeaseAlive, Put, Transaction
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.transactions import ExpireLease, GrantLease, KeepLeaseAlive, Put, Transaction
 from sharedlogkv_replica.errors import LeaseNotFound
 from sharedlogkv_replica.replication.lease_expiry import CHECK_SECONDS, expire_leases
 from tests.support import virtual_time
@@ -71,7 +71,7 @@ def test_a_new_leader_gives_a_lease_without_a_checkpoint_its_whole_time_to_live(
 async def leader_with_lease() -> AsyncIterator[CommitterBench]:
     """Run a committer that leads and ends leases, and grant `LEASE`."""
     async with bench() as made:
-        task = asyncio.create_task(expire_leases(made.follower.store.leases, made.committer, clock=now))
+        task = asyncio.create_task(expire_leases(made.follower.state.store.leases, made.committer, clock=now))
         try:
             await made.take_over()
             await made.write(GRANT)
@@ -91,7 +91,7 @@ def test_a_replica_that_leads_again_forgets_the_deadlines_of_its_earlier_term() 
             await asyncio.sleep(2 * TTL_SECONDS)
             await made.take_over()
             leads_at = now()
-            assert 0 <= await await_end(made.follower.store) - leads_at - TTL_SECONDS <= LATE_SECONDS
+            assert 0 <= await await_end(made.follower.state.store) - leads_at - TTL_SECONDS <= LATE_SECONDS
 
     virtual_time.run(main())
 
@@ -103,7 +103,7 @@ def test_an_expiry_that_the_log_has_refused_is_tried_again() -> None:
             await asyncio.sleep(TTL_SECONDS + LATE_SECONDS)
             assert made.committer.queue.counters.refused
             made.broker.fault, refused_at = None, now()
-            assert await await_end(made.follower.store) - refused_at <= EXPIRY_RETRY_SECONDS + LATE_SECONDS
+            assert await await_end(made.follower.state.store) - refused_at <= EXPIRY_RETRY_SECONDS + LATE_SECONDS
 
     virtual_time.run(main())
 
@@ -113,12 +113,12 @@ def test_a_keepalive_ahead_of_the_expiry_in_the_queue_saves_the_lease() -> None:
         async with bench() as made:
             await made.take_over()
             await made.write(GRANT)
-            timers = made.follower.store.leases.timers
+            timers = made.follower.state.store.leases.timers
             assert timers is not None
             timers.poll_expired(now(), limit=1)
             await asyncio.sleep(TTL_SECONDS + 1)
             assert timers.poll_expired(now(), limit=1) == [LEASE]
             await asyncio.gather(made.write(KEEPALIVE), made.write(Transaction((ExpireLease(LEASE),))))
-            assert len(made.follower.store) == 2
+            assert len(made.follower.state.store) == 2
 
     virtual_time.run(main())

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from sharedlogkv_replica.core.readiness import Readiness, Reason
+from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Batch, Offset, Position
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.follower import Follower
@@ -71,14 +71,14 @@ def test_the_status_counts_memory_once_it_is_resident() -> None:
 def behind(seconds: float) -> Follower:
     """Return a follower that is Ready and has this lag."""
     follower = Follower(MemoryLog(MemoryBroker()))
-    follower.readiness = Readiness(True, Reason.SERVING, "serving")
+    follower.state.readiness = Readiness(True, Reason.SERVING, "serving")
     lag_to(follower, seconds)
     return follower
 
 
 def lag_to(follower: Follower, seconds: float) -> None:
-    follower.lag.end = Position(10)
-    follower.lag.applied_ms = int((time.time() - seconds) * 1000)
+    follower.state.lag.end = Position(10)
+    follower.state.lag.applied_ms = int((time.time() - seconds) * 1000)
 
 
 def test_refused_reads_are_spread_evenly_and_shedding_is_logged(caplog: pytest.LogCaptureFixture) -> None:
@@ -108,9 +108,9 @@ def test_reads_are_refused_only_after_the_map_was_once_current() -> None:
     lag_to(follower, 90.0)
     shedder.check(waiting_share=0.0)
     assert shedder.share > 0
-    follower.readiness = Readiness(False, Reason.REPLAYING, "the log is replayed")
+    follower.state.readiness = Readiness(False, Reason.REPLAYING, "the log is replayed")
     shedder.check(waiting_share=0.0)
-    follower.readiness = Readiness(True, Reason.SERVING, "serving")
+    follower.state.readiness = Readiness(True, Reason.SERVING, "serving")
     shedder.check(waiting_share=0.0)
     assert shedder.share == 0.0
 

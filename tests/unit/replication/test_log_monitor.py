@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.records import Entry, Position
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.log_monitor import CHECK_SECONDS, LogMonitor
 from tests.support.background import in_background
 from tests.support.eventually import eventually

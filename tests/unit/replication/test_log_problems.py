@@ -5,10 +5,10 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.control_records import Claim, encode_control_record
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
-from sharedlogkv_replica.errors import NoLeader, TakeOverRefused
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.errors import TakeOverRefused
 from sharedlogkv_replica.replication.follower import Follower
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS
 from tests.support.eventually import eventually
@@ -55,10 +55,10 @@ async def test_a_replay_waits_until_the_copy_has_repeated_all_records() -> None:
     follower = Follower(SlowLog(copy))
     async with asyncio.TaskGroup() as tasks:
         run = tasks.create_task(follower.run())
-        await eventually(lambda: follower.readiness.reason is Reason.COPY_INCOMPLETE)
+        await eventually(lambda: follower.state.readiness.reason is Reason.COPY_INCOMPLETE)
         copy.append(new)
-        await eventually(lambda: follower.has_map)
-        assert follower.store.get(b"key") == (new[1].rev, b"new")
+        await eventually(lambda: follower.state.has_map)
+        assert follower.state.store.get(b"key") == (new[1].rev, b"new")
         run.cancel()
 
 
@@ -91,6 +91,6 @@ async def test_a_write_that_an_earlier_release_would_get_wrong_is_not_sent_to_it
         claim = Claim(broker.next_epoch(), "old", "old:8081", 3000, version=1)
         offset = broker.append([encode_control_record(claim)])
         await eventually(lambda: replica.position > offset)
-        assert isinstance(replica.leader_mode.write_router._find_problem(put(bytes(8), b"")), NoLeader)
+        assert "zero byte" in replica.leader_mode.write_router._find_missing_feature(put(bytes(8), b""))
         await eventually(replica.is_latest, timeout_seconds=60)  # the old leader does not answer
         assert (await replica.write(put(bytes(8), b""))).succeeded

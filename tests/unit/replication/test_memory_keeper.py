@@ -2,11 +2,11 @@
 
 import pytest
 
-from sharedlogkv_replica.core.history import History
-from sharedlogkv_replica.core.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.core.memory_budget import MIN_TRANSFER_BYTES, Shortage
+from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, Shortage
 from sharedlogkv_replica.core.records import Offset
-from sharedlogkv_replica.core.store import Store
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
 from sharedlogkv_replica.replication.memory_keeper import MIN_REQUESTS, MemoryKeeper
 from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 from tests.support.background import in_background

@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from sharedlogkv_replica.core.completeness import Moment
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
+from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.replication.follower import Follower
 from tests.support.eventually import eventually
@@ -52,7 +52,7 @@ async def test_each_open_transaction_is_reported_once_and_its_end_too(caplog: py
     caplog.set_level(logging.INFO)
     broker = new_broker()
     async with following(FaultyLog(broker)) as follower:
-        await eventually(lambda: follower.readiness.ready)
+        await eventually(lambda: follower.state.readiness.ready)
         for commit in (True, False):
             caplog.clear()
             broker.begin_transaction([Entry(b"foreign", b"1")])
@@ -72,7 +72,7 @@ async def test_a_replay_says_that_it_waits_for_a_transaction() -> None:
     broker.begin_transaction([Entry(b"foreign", b"1")])
     async with following(FaultyLog(broker)) as follower:
         await asyncio.sleep(10)
-        assert follower.readiness.reason is Reason.REPLAYING
+        assert follower.state.readiness.reason is Reason.REPLAYING
         assert "open transaction" in follower.open_transaction.reason
 
 
@@ -80,7 +80,7 @@ async def test_the_log_is_asked_for_its_stable_end_only_after_a_stall() -> None:
     broker = new_broker()
     log = CountingLog(broker)
     async with following(log) as follower:
-        await eventually(lambda: follower.readiness.ready)
+        await eventually(lambda: follower.state.readiness.ready)
         for _ in range(30):
             broker.append([Entry(b"key", b"1")])
             await asyncio.sleep(1)

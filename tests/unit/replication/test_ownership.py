@@ -12,9 +12,9 @@ from sharedlogkv_replica.core.control_records import (
     Ownership,
     encode_control_record,
 )
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, NotReady, TakeOverRefused
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, TAKE_OVER_SECONDS, Replica
 from tests.support.eventually import eventually

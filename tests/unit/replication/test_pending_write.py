@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.transactions import REQUEST_ID_LIMIT_BYTES, RequestId
+from sharedlogkv_replica.core.writes.transactions import REQUEST_ID_LIMIT_BYTES, RequestId
 from sharedlogkv_replica.errors import NoLeader, ReplicaError
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from tests.support.log.memory import MemoryBroker

@@ -8,8 +8,8 @@ import pytest
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry, LeaseId, Offset
-from sharedlogkv_replica.core.transactions import GrantLease, KeepLeaseAlive, Put, Transaction
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.transactions import GrantLease, KeepLeaseAlive, Put, Transaction
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from sharedlogkv_replica.log.throttle import MAX_PAUSE_SECONDS
 from sharedlogkv_replica.peers.messages import response_of, result_of

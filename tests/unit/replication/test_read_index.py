@@ -35,7 +35,7 @@ class LateAcknowledgements:
 async def test_the_read_index_waits_for_the_batch_in_flight() -> None:
     async with bench() as made:
         await made.take_over()
-        local_leader = LocalLeader(made.committer, cast(ElectionDriver, made.callbacks), made.follower)
+        local_leader = LocalLeader(made.committer, cast(ElectionDriver, made.callbacks), made.follower.state)
         assert local_leader.is_latest()
         assert await local_leader.read_index() == made.callbacks.claimed[-1].offset
         writer = LateAcknowledgements(cast(FencedWriter, made.committer._fenced_writer))
@@ -58,7 +58,7 @@ async def test_the_read_index_waits_for_the_batch_in_flight() -> None:
 async def test_the_read_index_is_returned_after_a_failed_batch(has_lease: bool) -> None:
     async with bench() as made:
         await made.take_over()
-        local_leader = LocalLeader(made.committer, cast(ElectionDriver, made.callbacks), made.follower)
+        local_leader = LocalLeader(made.committer, cast(ElectionDriver, made.callbacks), made.follower.state)
         made.broker.fault = Fault.UNREACHABLE
         write = made.write(put(b"k", b"1"))
         await eventually(lambda: made.committer.in_flight is not None)

@@ -13,13 +13,13 @@ from sharedlogkv_replica.core.control_records import (
     Term,
     encode_control_record,
 )
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Entry, Revision
-from sharedlogkv_replica.core.token import Token
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConsistencyUnavailable, LogTruncated, TokenOfAnotherLog, WaitTimeout
-from sharedlogkv_replica.replication.reads import ReadOptions, Reads
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 
@@ -32,7 +32,7 @@ LINEARIZABLE = ReadOptions(timeout_seconds=5, level=ConsistencyLevel.LINEARIZABL
 @contextlib.asynccontextmanager
 async def running(
     write_mode: WriteMode = WriteMode.LEADERLESS, *, write_timeout_seconds: float = 5.0
-) -> AsyncIterator[tuple[MemoryBroker, Replica, Reads]]:
+) -> AsyncIterator[tuple[MemoryBroker, Replica, ReadWaits]]:
     """A replica whose map has one record."""
     broker = MemoryBroker()
     broker.append([Entry(b"key", b"0")])
@@ -43,7 +43,7 @@ async def running(
     task = asyncio.create_task(replica.run())
     try:
         await eventually(lambda: replica.readiness.ready)
-        yield broker, replica, Reads(replica, timeout_seconds=5)
+        yield broker, replica, ReadWaits(replica, timeout_seconds=5)
     finally:
         task.cancel()
         await asyncio.wait([task])
@@ -111,7 +111,7 @@ async def test_a_waiting_read_fails_when_the_map_is_dropped() -> None:
     async with running() as (_, replica, reads):
         wait = reads.begin(Token(replica.log_id, Revision(9)), EVENTUAL)
         assert wait is not None
-        replica.follower.revision_waiters.fail_all(LogTruncated("the log lost records"))
+        replica.state.revision_waiters.fail_all(LogTruncated("the log lost records"))
         with pytest.raises(LogTruncated):
             await wait
 

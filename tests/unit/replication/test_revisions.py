@@ -28,11 +28,11 @@ async def write(made: CommitterBench, key: bytes, value: bytes = b"v") -> Revisi
     """Write, wait until the map has the write, and check its version there. Return its revision."""
     result = await made.write(put_or_delete(key, value))
     assert is_written(result)
-    await eventually(lambda: made.follower.position == made.broker.end)
-    found = made.follower.store.get(key)
+    await eventually(lambda: made.follower.state.position == made.broker.end)
+    found = made.follower.state.store.get(key)
     assert found is not None
     assert (revision_of(found[0]), found[1]) == (result.revision, value)
-    assert made.follower.revisions.revision == result.revision
+    assert made.follower.state.revisions.revision == result.revision
     return result.revision
 
 
@@ -68,13 +68,13 @@ async def test_revisions_rise_when_the_write_mode_changes_and_changes_back() -> 
     broker, revisions = MemoryBroker(), list[Revision]()
     for needs_term in (True, False, True, False):
         async with bench(broker, needs_term=needs_term) as made:
-            assert made.follower.revisions.revision >= max(revisions, default=0)
+            assert made.follower.state.revisions.revision >= max(revisions, default=0)
             if needs_term:
                 await made.take_over()
             revisions += [await write(made, b"key") for _ in range(3)]
             results = await asyncio.gather(*(made.write(put(b"%d" % n, b"")) for n in range(3)))
             revisions += [result.revision for result in results if is_written(result)]
-            assert made.follower.foreign_records == 0
+            assert made.follower.state.foreign_records == 0
     assert len(revisions) == 24
     assert revisions == sorted(set(revisions))
 
@@ -83,9 +83,9 @@ async def test_a_leader_on_an_adopted_topic_continues_above_all_earlier_revision
     broker = MemoryBroker()
     broker.append([Entry(b"key-%d" % number, b"foreign") for number in range(100)])
     async with bench(broker) as leader:
-        newest = leader.follower.store.get(b"key-99")
+        newest = leader.follower.state.store.get(b"key-99")
         assert newest is not None
-        assert revision_of(newest[0]) == leader.follower.revisions.revision == 100
+        assert revision_of(newest[0]) == leader.follower.state.revisions.revision == 100
         await leader.take_over()
         assert [await write(leader, b"key-%d" % number) for number in range(3)] == [101, 102, 103]
 
@@ -96,10 +96,10 @@ async def test_a_log_restored_from_keys_and_values_gets_new_versions() -> None:
     for _, key, value, _ in records_in(await led_log()):
         restored.append([Entry(key or b"", value)])
     async with bench(restored) as leader:
-        revision = leader.follower.revisions.revision
+        revision = leader.follower.state.revisions.revision
         await leader.take_over()
         assert await write(leader, b"other") == revision + 2
-        assert leader.follower.store.get(b"led") == (b"%d" % (revision + 1), b"v")
+        assert leader.follower.state.store.get(b"led") == (b"%d" % (revision + 1), b"v")
 
 
 async def test_foreign_records_are_counted_only_while_a_leader_counts_the_changes() -> None:
@@ -108,8 +108,8 @@ async def test_foreign_records_are_counted_only_while_a_leader_counts_the_change
     async with bench(broker, needs_term=False) as made:
         await write(made, b"a")
         broker.append([Entry(b"b", b"")])
-        await eventually(lambda: made.follower.position == broker.end)
-        assert made.follower.foreign_records == 0
+        await eventually(lambda: made.follower.state.position == broker.end)
+        assert made.follower.state.foreign_records == 0
 
 
 async def test_a_copied_log_takes_writes_only_from_a_leader() -> None:

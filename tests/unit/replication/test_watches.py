@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.authorization import KeyRange
-from sharedlogkv_replica.core.feeds import INDEX_ENTRY_BYTES, Watch
-from sharedlogkv_replica.core.history import History
+from sharedlogkv_replica.core.access.authorization import KeyRange
+from sharedlogkv_replica.core.changes.feeds import INDEX_ENTRY_BYTES, Watch
+from sharedlogkv_replica.core.changes.history import History
 from sharedlogkv_replica.core.records import Entry, Revision
-from sharedlogkv_replica.core.store import Event
-from sharedlogkv_replica.core.transactions import Put, Transaction
+from sharedlogkv_replica.core.storage.store import Event
+from sharedlogkv_replica.core.writes.transactions import Put, Transaction
 from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.watches import Watches

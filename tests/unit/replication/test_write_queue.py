@@ -5,13 +5,13 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
-from sharedlogkv_replica.core.idempotency import IdempotencyWindow
-from sharedlogkv_replica.core.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, LeaseId, Offset, Revision, records_from
-from sharedlogkv_replica.core.store import Store
-from sharedlogkv_replica.core.transactions import (
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.transactions import (
     Get,
     KeepLeaseAlive,
     LeaseState,

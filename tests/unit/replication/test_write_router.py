@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.transactions import RequestId, RequestMismatch, WriteResult
+from sharedlogkv_replica.core.writes.transactions import RequestId, RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogUnavailable,
@@ -13,9 +13,8 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
     StoreFull,
 )
-from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
 from tests.support.replica import transactions
-from tests.support.replica.peers import ScriptedLeader, leading, led_by
+from tests.support.replica.peers import leading, led_by
 from tests.support.replica.transactions import condition_failed, delete, if_absent, if_version, repeated, written
 from tests.unit.replication.write_routing import A, cluster, put, sent
 
@@ -115,17 +114,5 @@ async def test_a_write_above_the_size_limit_of_the_leader_is_refused_before_it_i
         here.add(A)
         here.router.set_leader(led_by(A))
         with pytest.raises(RecordTooLarge):
-            await here.router.write(transactions.put(b"k", bytes(2 << 20)))
+            await here.router.write(transactions.put(b"k", bytes(4 << 20)))
         assert await here.router.write(put()) == written(1)
-
-
-async def test_a_waiting_write_is_checked_against_the_leader_that_would_get_it() -> None:
-    leader, problems = ScriptedLeader(), []
-    router = WriteRouter(leader, WriteRouterLimits(60), connect=None, find_problem=lambda _: problems.pop())
-    refused, accepted = router.write(put(1)), router.write(put(2))
-    problems += [None, LogRefused("too old")]
-    router.set_leader(leading())
-    with pytest.raises(LogRefused, match="too old"):
-        await refused
-    assert (await accepted, leader.taken) == (written(1), [put(2)])
-    router.close()

@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_replica.core.leader_view import NO_LEADER
+from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, RecordTooLarge
 from tests.support.eventually import eventually
@@ -95,7 +95,7 @@ async def test_after_a_probe_that_is_too_large_the_next_write_is_sent() -> None:
         here.router.set_leader(led_by(A))
         first = here.router.write(put(0))
         await asyncio.sleep(1)
-        large = here.router.write(transactions.put(b"k", bytes(2 << 20)))
+        large = here.router.write(transactions.put(b"k", bytes(4 << 20)))
         first.cancel()
         with pytest.raises(RecordTooLarge):
             await large

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.records import LeaseId
-from sharedlogkv_replica.core.transactions import DescribeLease, Get, KeepLeaseAlive, Operation, Put, Transaction
+from sharedlogkv_replica.core.writes.transactions import DescribeLease, Get, KeepLeaseAlive, Operation, Put, Transaction
 from sharedlogkv_replica.errors import LogUnavailable, OutcomeUnknown
 from tests.support.replica.peers import led_by
 from tests.support.replica.transactions import if_version, repeated, written

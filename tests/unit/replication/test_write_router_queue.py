@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.leader_view import NO_LEADER, LeaderView, Role
+from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.replication.write_router import WriteRouterLimits

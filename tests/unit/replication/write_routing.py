@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-from sharedlogkv_replica.core.transactions import RequestId, Transaction
+from sharedlogkv_replica.core.writes.transactions import RequestId, Transaction
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.replication.write_router import WriteRouterLimits
 from tests.support.eventually import eventually

@@ -7,11 +7,11 @@ from functools import partial
 import pytest
 
 from tests.support.cluster.load import Load
-from tests.support.replica.access import ADMIN
 from tests.support.replica.client import ReplicaClient
-from tests.support.replica.led_store import ADMIN_PORT, HTTP_PORT, LedStore
+from tests.support.replica.led_store import HTTP_PORT, LedStore
 from tests.support.waiting import wait_until
-from tests.upgrade.releases import each_release_with_revisions
+from tests.upgrade.leadership import transfer_leadership
+from tests.upgrade.releases import each_release_that_joins_a_store
 
 REQUESTS_PER_LEADER = 600
 
@@ -31,15 +31,6 @@ def store(release, kafka_cluster, tmp_path):
             yield store
         finally:
             store.stop()
-
-
-def transfer_leadership(store, *, to):
-    def is_transferred():
-        with ReplicaClient(store.leader().host, ADMIN_PORT, ADMIN) as admin:
-            return admin.request("POST", f"/leader/transfer?to={to.name}").status == 200
-
-    wait_until(is_transferred, what=f"{to.name} is eligible to lead", timeout_seconds=30)
-    wait_until(lambda: store.leader() is to, what=f"{to.name} leads", timeout_seconds=30)
 
 
 def use_each_kind_of_request(follower, prefix):
@@ -64,7 +55,7 @@ def use_each_kind_of_request(follower, prefix):
         assert client.get(f"{prefix}-lock".encode(), consistency="linearizable").status == 404
 
 
-@each_release_with_revisions
+@each_release_that_joins_a_store
 def test_no_request_fails_and_no_write_is_lost_under_a_leader_of_either_version(release, store):
     old, new, _ = store.replicas
     hosts = itertools.cycle([old.host, new.host])  # each client changes between the replicas

@@ -8,7 +8,7 @@ from typing import Final
 
 from confluent_kafka import Uuid
 
-from sharedlogkv_replica.core.completeness import MIN_COMPACTION_LAG_SECONDS
+from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.base import LogDescription
 

@@ -3,8 +3,8 @@
 import pytest
 from confluent_kafka import Uuid
 
+from sharedlogkv_replica.core.reads.token import Token, parse_token
 from sharedlogkv_replica.core.records import Entry, Revision
-from sharedlogkv_replica.core.token import Token, parse_token
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.file import FileLog, parse_path
 from sharedlogkv_replica.log.kafka.log import KafkaLocation, KafkaLog, parse_location

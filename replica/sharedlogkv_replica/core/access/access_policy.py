@@ -1,0 +1,192 @@
+"""The access file as a value: users, their credentials, rules and limits. docs/replica.md describes the format."""
+
+import contextlib
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Annotated, Any, Final
+
+import jwt
+import msgspec
+
+from sharedlogkv.inputs.addresses import parse_origin
+from sharedlogkv.inputs.saved import parse_text
+from sharedlogkv.inputs.typed import parse_member
+from sharedlogkv_replica.core.access.authorization import Action, Caller
+
+_ALGORITHMS: Final = frozenset({"RS256", "RS384", "RS512", "ES256", "ES384", "ES512"})
+
+_Name = Annotated[str, msgspec.Meta(min_length=1)]
+_Limit = Annotated[int, msgspec.Meta(ge=0, lt=1 << 53)]
+
+
+class _Limits(msgspec.Struct, frozen=True, rename="camel"):
+    requests_per_second: _Limit | None = None
+    connections: _Limit | None = None
+
+
+class _Rule(msgspec.Struct):
+    prefix: str
+    actions: tuple[str, ...]
+
+
+class _User(msgspec.Struct, rename="camel"):
+    name: _Name
+    token_hashes: tuple[Annotated[str, msgspec.Meta(pattern="^[0-9a-fA-F]{64}$")], ...] = ()
+    common_names: tuple[_Name, ...] = ()
+    service_accounts: tuple[Annotated[str, msgspec.Meta(pattern="^[^/:]+/[^/:]+$")], ...] = ()
+    rules: tuple[_Rule, ...] = ()
+    limits: _Limits = _Limits()
+
+
+class _Issuer(msgspec.Struct):
+    issuer: _Name
+    keys: tuple[dict[str, Any], ...]
+
+
+class _AccessFile(msgspec.Struct, rename="camel"):
+    open: bool = False
+    users: tuple[_User, ...] = ()
+    limits: _Limits = _Limits()
+    cors_origins: tuple[_Name, ...] = ()
+    service_account_issuer: _Issuer | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CallerLimits:
+    """Limits of one caller at one replica. 0 means no limit."""
+
+    requests_per_second: int = 0
+    connections: int = 0
+
+
+NO_LIMITS: Final = CallerLimits()
+
+_ADMIN_PORT_LIMITS: Final = CallerLimits(connections=32)
+"""A user with all connections of the admin port would block the probes, and the kubelet would restart the replica."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class AccessPolicy:
+    """Access to one port. The defaults allow nothing.
+
+    Attributes:
+        anonymous: the caller of all requests if the port is open; None if requests need credentials.
+        by_token_hash: callers by the SHA-256 digest of a token.
+        by_common_name: callers by the common name of a client certificate.
+        by_subject: callers by the `sub` claim of a service-account token.
+        issuer: the `iss` claim of service-account tokens.
+        issuer_keys: the issuer's public keys, by key id.
+        limits: limits by the name of a caller. A missing caller has none.
+        cors_origins: origins of the pages that may send requests from a browser.
+        ignored: a message for each part of the file that has no effect.
+    """
+
+    anonymous: Caller | None = None
+    by_token_hash: Mapping[bytes, Caller] = field(default_factory=dict, repr=False)
+    by_common_name: Mapping[str, Caller] = field(default_factory=dict)
+    by_subject: Mapping[str, Caller] = field(default_factory=dict)
+    issuer: str = ""
+    issuer_keys: Mapping[str | None, jwt.PyJWK] = field(default_factory=dict)
+    limits: Mapping[str, CallerLimits] = field(default_factory=dict)
+    cors_origins: frozenset[bytes] = frozenset()
+    ignored: tuple[str, ...] = ()
+
+    def for_admin_port(self) -> "AccessPolicy":
+        """Return the policy of the admin port. It has the same users, fixed limits and no CORS, and is never open."""
+        limits = dict.fromkeys(self.limits, _ADMIN_PORT_LIMITS)
+        return replace(self, anonymous=None, limits=limits, cors_origins=frozenset())
+
+
+ANONYMOUS: Final = Caller("", [(Action.READ, b""), (Action.WRITE, b""), (Action.MONITOR, b"")])
+
+OPEN_POLICY: Final = AccessPolicy(anonymous=ANONYMOUS)
+"""Policy of all ports of a replica without an access file."""
+
+
+def parse_access_policy(content: bytes) -> AccessPolicy:
+    """Return the policy of the data port. A credential that several users list belongs to the first of them.
+
+    Raises:
+        ValueError: `content` is not a valid access file. The message continues the file's name.
+    """
+    text = parse_text(content)
+    try:
+        file = msgspec.json.decode(text, type=_AccessFile)
+        ignored = [f"the member {path} is unknown" for path in _find_unknown(msgspec.json.decode(text), file, "$")]
+    except (msgspec.DecodeError, RecursionError) as error:
+        raise ValueError(f"is not a valid access file: {error}") from error
+    origins = set()
+    for origin in file.cors_origins:
+        try:
+            origins.add(parse_origin(origin).encode())
+        except ValueError as error:
+            if origin == "null":  # browsers send it for a local file
+                origins.add(b"null")
+            else:
+                ignored.append(f"{origin!r} in corsOrigins {error}")
+    limits = {ANONYMOUS.name: _merge_limits(_Limits(), file.limits)}
+    for user in file.users:
+        if user.name in limits:
+            raise ValueError(f"has two users with the name {user.name!r}; rename one")
+        limits[user.name] = _merge_limits(user.limits, file.limits)
+    users = [(user, _build_caller(user)) for user in reversed(file.users)]
+    issuer = file.service_account_issuer or _Issuer("", ())
+    return AccessPolicy(
+        anonymous=ANONYMOUS if file.open else None,
+        by_token_hash={bytes.fromhex(digest): caller for user, caller in users for digest in user.token_hashes},
+        by_common_name={name: caller for user, caller in users for name in user.common_names},
+        by_subject={
+            "system:serviceaccount:" + account.replace("/", ":"): caller
+            for user, caller in users
+            for account in user.service_accounts
+        },
+        issuer=issuer.issuer,
+        issuer_keys=_parse_keys(issuer),
+        limits=limits,
+        cors_origins=frozenset(origins),
+        ignored=tuple(ignored),
+    )
+
+
+def _find_unknown(document: Any, decoded: object, path: str) -> Iterator[str]:
+    """Yield the path of each member of a JSON document that decoding has left out."""
+    if isinstance(decoded, tuple):
+        for index, item in enumerate(decoded):
+            yield from _find_unknown(document[index], item, f"{path}[{index}]")
+    elif isinstance(decoded, msgspec.Struct):
+        fields = dict(zip(decoded.__struct_encode_fields__, msgspec.structs.astuple(decoded), strict=True))
+        for name, value in document.items():
+            if name in fields:
+                yield from _find_unknown(value, fields[name], f"{path}.{name}")
+            else:
+                yield f"{path}.{name}"
+
+
+def _build_caller(user: _User) -> Caller:
+    rights = [(_parse_action(text, user), rule.prefix.encode()) for rule in user.rules for text in rule.actions]
+    return Caller(user.name, rights)
+
+
+def _parse_action(text: str, user: _User) -> Action:
+    try:
+        return parse_member(text, Action)
+    except ValueError as error:
+        raise ValueError(f"gives the user {user.name!r} the action {text!r}, which {error}") from error
+
+
+def _merge_limits(own: _Limits, default: _Limits) -> CallerLimits:
+    rate = default.requests_per_second if own.requests_per_second is None else own.requests_per_second
+    connections = default.connections if own.connections is None else own.connections
+    return CallerLimits(rate or 0, connections or 0)
+
+
+def _parse_keys(issuer: _Issuer) -> dict[str | None, jwt.PyJWK]:
+    """Return the public RSA and ECDSA keys. Other keys are ignored (RFC 7517 section 5)."""
+    keys = {}
+    for document in issuer.keys:
+        # PyJWT raises the built-in errors for members that are missing or have the wrong type.
+        with contextlib.suppress(jwt.PyJWTError, KeyError, NotImplementedError, TypeError, ValueError):
+            key = jwt.PyJWK(document)
+            if key.algorithm_name in _ALGORITHMS and "d" not in document:
+                keys[key.key_id] = key
+    return keys

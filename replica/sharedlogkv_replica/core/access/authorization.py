@@ -1,0 +1,90 @@
+"""Authorization: whether a caller may perform an action on a range of keys.
+
+A range is `start` (inclusive) to `end` (exclusive), and None as `end` means no upper bound. Rules only allow, so their
+order does not matter.
+"""
+
+import enum
+from bisect import bisect_right
+from collections.abc import Sequence
+from typing import Final, TypeAlias, final
+
+from sharedlogkv_replica.core.storage.store import prefix_end
+
+KeyRange: TypeAlias = tuple[bytes, bytes | None]
+
+
+class Action(enum.StrEnum):
+    """An action that a rule allows. `ADMIN` includes all others."""
+
+    READ = "read"
+    WRITE = "write"
+    MONITOR = "monitor"
+    ADMIN = "admin"
+
+
+@final
+class KeyRanges:
+    """The keys that begin with one of `prefixes`, as ascending ranges that neither overlap nor touch."""
+
+    __slots__ = ("ends", "starts")
+
+    def __init__(self, prefixes: Sequence[bytes]) -> None:
+        self.starts: list[bytes] = []
+        self.ends: list[bytes | None] = []
+        for prefix in sorted(prefixes):
+            if self.ends and prefix == self.ends[-1]:
+                self.ends[-1] = prefix_end(prefix)
+            elif not self.ends or not _is_below(prefix, self.ends[-1]):  # otherwise a shorter prefix includes it
+                self.starts.append(prefix)
+                self.ends.append(prefix_end(prefix))
+
+
+@final
+class Caller:
+    """The sender of a request.
+
+    Args:
+        name: the user's name; empty for the anonymous caller of an open store.
+        rules: pairs of an action and a prefix on which it is allowed.
+    """
+
+    __slots__ = ("name", "ranges")
+
+    def __init__(self, name: str, rules: Sequence[tuple[Action, bytes]]) -> None:
+        self.name: Final = name
+        self.ranges: Final = {
+            action: KeyRanges([prefix for allowed, prefix in rules if allowed in (action, Action.ADMIN)])
+            for action in Action
+        }
+
+
+def is_allowed(caller: Caller, action: Action, start: bytes, end: bytes | None) -> bool:
+    """Return whether `caller` may perform `action` on every possible key of the range, whether it exists or not."""
+    ranges = caller.ranges[action]
+    at = bisect_right(ranges.starts, start) - 1
+    if at < 0:
+        return False
+    allowed_end = ranges.ends[at]
+    return allowed_end is None or (end is not None and start < allowed_end and end <= allowed_end)
+
+
+def allowed_ranges(caller: Caller, action: Action, start: bytes, end: bytes | None) -> list[KeyRange]:
+    """Return the largest parts of the range for which `is_allowed` holds, in ascending order."""
+    ranges = caller.ranges[action]
+    parts: list[KeyRange] = []
+    for allowed_start, allowed_end in zip(ranges.starts, ranges.ends, strict=True):
+        part_start = max(start, allowed_start)
+        part_end = end if end is not None and _is_below(end, allowed_end) else allowed_end
+        if _is_below(part_start, part_end):
+            parts.append((part_start, part_end))
+    return parts
+
+
+def key_end(key: bytes) -> bytes:
+    """Return the end of the range that contains only `key`."""
+    return key + b"\x00"
+
+
+def _is_below(key: bytes, end: bytes | None) -> bool:
+    return end is None or key < end

@@ -1,0 +1,1 @@
+"""The latest changes of the map, for watches and past reads."""

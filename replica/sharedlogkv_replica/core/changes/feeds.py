@@ -1,0 +1,330 @@
+"""Feeds: the latest events of each watched range. All watches of the same ranges share one feed.
+
+A watch has no queue. It stores only the last revision that it has read, like a consumer offset:
+
+| revision of the watch | it reads |
+|---|---|
+| at least `Feed.oldest_revision` | its feed, which has only the events of its ranges |
+| lower, but within the history | the history, with an index (`core/changes/history_index.py`) |
+| lower than both | nothing: it gets `HistoryGone` |
+
+So a slow watch costs no memory. A watch of a quiet range survives any number of other writes, because its feed loses no
+event when the history drops some. If the feed overflows, each watch notes where its unread events begin
+(`Watch.quiet_through`), and needs the history only from there on.
+"""
+
+from collections.abc import Callable, Iterable
+from typing import Final, NamedTuple, TypeAlias, final
+
+from sharedlogkv_replica.core.access.authorization import KeyRange
+from sharedlogkv_replica.core.changes.history import History, index_after, revision_of_event
+from sharedlogkv_replica.core.changes.history_index import HistoryIndex
+from sharedlogkv_replica.core.changes.range_tree import RangeTree
+from sharedlogkv_replica.core.changes.sorted_batch import Run, SortedBatch
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.storage.store import Event
+from sharedlogkv_replica.errors import Overloaded
+
+FEED_EVENTS: Final = 256
+"""A feed keeps up to twice this number of events. Then it drops the older ones, and keeps about this number."""
+
+COPIED_EVENTS: Final = 10_000
+"""The feeds copy at most this many events of one batch, in equal shares. A feed with more events overflows."""
+
+READ_BYTES: Final = 64 << 10
+"""A read stops at the first end of a transaction after this many bytes."""
+
+SEARCH_BLOCKS: Final = 256  # blocks of the history that one read may search
+SEARCH_NEW_BLOCKS: Final = 4  # blocks that one read may sort
+
+_EVENT_JSON_BYTES: Final = 64  # beside its key and its values
+
+MAX_INDEX_ENTRIES: Final = 50_000
+"""Limit of the ranges in the index. A feed of one range may exceed it, because the connections limit such feeds."""
+INDEX_ENTRY_BYTES: Final = 320
+
+Ranges: TypeAlias = tuple[KeyRange, ...]
+
+
+class Changes(NamedTuple):
+    """The events of one transaction, or of merged revisions (`core/changes/history.py`), in the ranges of a feed.
+
+    Attributes:
+        first_revision: revision of the first event that was read. It is lower only if revisions are merged.
+        revision: revision of the store after these events.
+        events: the events, one for each key.
+    """
+
+    first_revision: Revision
+    revision: Revision
+    events: list[Event]
+
+
+@final
+class Watch:
+    """A cursor into the events of some ranges.
+
+    Attributes:
+        feed: the latest events of its ranges.
+        revision: the watch has read all events up to this revision.
+        quiet_through: the ranges have no unread event up to this revision. It is kept apart from `revision`, because
+            a restart of the history resets it.
+        with_previous: True if it needs the previous values of the events.
+        on_ready: called in a round (`replication/watches.py`) when a read may return something new. It must not raise.
+        has_lost_map: True if the map was dropped while the watch was open.
+    """
+
+    __slots__ = ("feed", "has_lost_map", "on_ready", "quiet_through", "revision", "with_previous")
+
+    def __init__(self, feed: "Feed", revision: Revision, with_previous: bool, on_ready: Callable[[], None]) -> None:
+        self.feed = feed
+        self.revision = revision
+        self.quiet_through = Revision(0)
+        self.with_previous = with_previous
+        self.on_ready = on_ready
+        self.has_lost_map = False
+
+
+@final
+class Feed:
+    """The latest events in some ranges.
+
+    Attributes:
+        ranges: the ranges; they ascend, and do not overlap.
+        events: all events in the ranges after `oldest_revision`.
+        watches: the open watches, in the order of their start.
+    """
+
+    def __init__(self, ranges: Ranges, revision: Revision) -> None:
+        self.ranges: Final = ranges
+        self.events: Final[list[Event]] = []
+        self.watches: Final[dict[Watch, None]] = {}
+        self.oldest_revision = revision
+
+    def add(self, batch: SortedBatch, runs: list[Run], max_events: int) -> None:
+        """Append the events in `runs`. If they exceed `max_events`, they are only in the history."""
+        count = 0
+        for first, end in runs:
+            count += end - first
+        if count > max_events:
+            self._note_quiet(batch, runs)
+            self.events.clear()
+            self.oldest_revision = max(self.oldest_revision, batch.last_revision)
+            return
+        is_full = len(self.events) + count > 2 * FEED_EVENTS
+        if is_full:
+            self._note_quiet(batch, runs)
+        self.events.extend(batch.select(runs))
+        if is_full:
+            self.forget_through(revision_of_event(self.events[-FEED_EVENTS]))
+
+    def _note_quiet(self, batch: SortedBatch, runs: list[Run]) -> None:
+        """Tell each watch that reads the feed where its unread events begin: in the feed, or else in the new runs."""
+        events = self.events
+        quiet_through: dict[Revision, Revision] = {}  # by the revision of a watch; many watches have the same
+        for watch in self.watches:
+            if watch.revision < self.oldest_revision:
+                continue
+            if watch.revision not in quiet_through:
+                at = index_after(events, watch.revision) if events else 0
+                first_unread = events[at] if at < len(events) else batch.find_earliest(runs)
+                quiet_through[watch.revision] = Revision(revision_of_event(first_unread) - 1)
+            watch.quiet_through = quiet_through[watch.revision]
+
+    def forget_through(self, revision: Revision) -> None:
+        """Drop the events up to and including `revision`."""
+        count = index_after(self.events, revision) if self.events else 0
+        if count:
+            self.oldest_revision = max(self.oldest_revision, revision_of_event(self.events[count - 1]))
+            del self.events[:count]
+
+
+@final
+class Feeds:
+    """The feeds of one history, and an index that finds the feeds of a key. It has one entry for each range.
+
+    Attributes:
+        max_index_entries: limit of the size of the index.
+    """
+
+    def __init__(self, history: History, *, max_index_entries: int = MAX_INDEX_ENTRIES) -> None:
+        self._history = history
+        self.max_index_entries = max_index_entries
+        self._feeds: dict[Ranges, Feed] = {}
+        self._index: RangeTree[Feed] = RangeTree()
+        self._history_index = HistoryIndex(history)
+        self._last_read: _Read | None = None
+
+    def open(self, ranges: Ranges) -> Feed:
+        """Return the feed of these ranges. Create it if there is none.
+
+        Raises:
+            Overloaded: there are several ranges, and the index has no room for them.
+        """
+        feed = self._feeds.get(ranges)
+        if feed is not None:
+            return feed
+        if len(ranges) > 1 and len(self._index) + len(ranges) > self.max_index_entries:
+            raise Overloaded("too many ranges are watched at this replica; retry on another one")
+        feed = self._feeds[ranges] = Feed(ranges, self._history.revision)
+        for key_range in ranges:
+            self._index.add(key_range, feed)
+        return feed
+
+    def close(self, feed: Feed) -> None:
+        """Remove a feed that no watch uses any more."""
+        del self._feeds[feed.ranges]
+        self._last_read = None
+        feed.events.clear()  # a cache of encoded lines may still refer to the feed
+        for key_range in feed.ranges:
+            self._index.remove(key_range, feed)
+
+    def add(self, events: list[Event]) -> set[Feed]:
+        """Add new events of the history to their feeds. Return the feeds that got any."""
+        self._last_read = None
+        if not self._feeds or not events:
+            return set()
+        batch = SortedBatch(events)
+        found = self._index.find_runs(batch.keys)
+        max_events = min(2 * FEED_EVENTS, COPIED_EVENTS // max(len(found), 1))
+        for feed, runs in found.items():
+            feed.add(batch, runs, max_events)
+        return set(found)
+
+    def trim(self) -> None:
+        """Drop the events that the history has dropped for lack of room, so that their values are freed."""
+        self._last_read = None
+        self._history_index.trim()
+        for feed in self._feeds.values():
+            feed.forget_through(self._history.oldest_revision)
+
+    def restart(self) -> None:
+        """Drop all events. Call it when the history may have missed events, which may belong to any feed."""
+        self._last_read = None
+        self._history_index.trim()
+        for feed in self._feeds.values():
+            feed.events.clear()
+            feed.oldest_revision = self._history.revision
+            for watch in feed.watches:
+                watch.quiet_through = Revision(0)
+
+    def read(self, watch: Watch) -> tuple[list[Changes], Revision]:
+        """Return the next changes of a watch, and the revision up to which they are complete.
+
+        Watches that read the same changes one after the other get the same list, so the caller must not change it.
+
+        Raises:
+            HistoryGone: some events after the revision of the watch are no longer known.
+        """
+        history, feed, with_previous = self._history, watch.feed, watch.with_previous
+        after = max(watch.revision, watch.quiet_through)
+        is_in_feed = after >= feed.oldest_revision
+        if not is_in_feed and after < history.oldest_revision:
+            history.require_events(watch.revision, with_previous=with_previous)
+        if with_previous:
+            history.require_previous(watch.revision)
+        last = self._last_read
+        if last is not None and last.feed is feed and last.matches(after, with_previous, history.revision):
+            return last.found, last.reached
+        collector = _Collector(history, with_previous=with_previous)
+        if is_in_feed:
+            collector.add(feed.events, index_after(feed.events, after))
+            reached = max(after, history.revision)
+        else:
+            reached = self._search(feed.ranges, after, collector)
+        found = collector.found if history.has_every_change else [_merge_events(each) for each in collector.found]
+        reached = found[-1].revision if collector.is_full else reached
+        self._last_read = _Read(feed, after, with_previous, history.revision, found, reached)
+        return found, reached
+
+    def _search(self, ranges: Ranges, after: Revision, collector: "_Collector") -> Revision:
+        """Pass the history's events in `ranges` to `collector`. Return the revision up to which the search got."""
+        history, index = self._history, self._history_index
+        events, blocks = history.events, 0
+        end = index_after(events, after)
+        for found, block_end in index.search(ranges, end, max_new_blocks=SEARCH_NEW_BLOCKS):
+            collector.add(found, 0)
+            end, blocks = block_end, blocks + 1
+            if collector.is_full or blocks == SEARCH_BLOCKS:
+                break
+        if collector.is_full or end == len(events):
+            return max(after, history.revision)
+        reached = history.visible_at(revision_of_event(events[end - 1]))
+        last = index_after(events, reached)  # the rest of this transaction is in the next blocks
+        for found in _until(index.search(ranges, end, max_new_blocks=last - end), last):
+            collector.add(found[: index_after(found, reached)], 0)
+        return reached
+
+
+@final
+class _Read:
+    """The arguments and the result of `Feeds.read`."""
+
+    def __init__(
+        self, feed: Feed, after: Revision, with_previous: bool, at: Revision, found: list[Changes], reached: Revision
+    ) -> None:
+        self.feed, self.found, self.reached = feed, found, reached
+        self._after, self._with_previous, self._at = after, with_previous, at
+
+    def matches(self, after: Revision, with_previous: bool, at: Revision) -> bool:
+        return after == self._after and with_previous == self._with_previous and at == self._at
+
+
+def _until(blocks: Iterable[tuple[list[Event], int]], last: int) -> Iterable[list[Event]]:
+    """Yield the events of a search, up to the block with the index `last`."""
+    for found, end in blocks:
+        yield found
+        if end >= last:
+            return
+
+
+@final
+class _Collector:
+    """Groups consecutive events into changes, until they have `READ_BYTES`.
+
+    Attributes:
+        found: the changes.
+        is_full: True once an event was left out. The last of the changes is then complete.
+    """
+
+    def __init__(self, history: History, *, with_previous: bool) -> None:
+        self.found: Final[list[Changes]] = []
+        self.is_full = False
+        self._history = history
+        self._with_previous = with_previous
+        self._size_bytes = 0
+
+    def add(self, events: list[Event], first: int) -> None:
+        """Add the events from the index `first` on."""
+        found = self.found
+        for at in range(first, len(events)):
+            if self._size_bytes >= READ_BYTES:  # only the rest of the last transaction, which may be long
+                end = index_after(events, found[-1].revision)
+                found[-1].events.extend(events[at:end])
+                self.is_full = self.is_full or end < len(events)
+                return
+            own_revision = revision_of_event(events[at])
+            revision = self._history.visible_at(own_revision)
+            if not found or found[-1].revision != revision:
+                found.append(Changes(own_revision, revision, []))
+            found[-1].events.append(events[at])
+            self._size_bytes += sent_bytes(events[at], self._with_previous)
+
+
+def sent_bytes(event: Event, with_previous: bool) -> int:
+    """Return the approximate size of an event in a watch."""
+    key, _, value, previous = event
+    previous_bytes = len(previous[1]) if with_previous and previous is not None else 0
+    return _EVENT_JSON_BYTES + len(key) + len(value or b"") + previous_bytes
+
+
+def _merge_events(changes: Changes) -> Changes:
+    """Return merged revisions with one event for each key: its last value, and its first previous value.
+
+    A key that was created and deleted keeps its deletion. Another replica may have shown the key to the client.
+    """
+    merged: dict[bytes, Event] = {}
+    for event in changes.events:
+        key, rev, value, _ = event
+        merged[key] = (key, rev, value, merged[key][3]) if key in merged else event
+    return Changes(changes.first_revision, changes.revision, list(merged.values()))

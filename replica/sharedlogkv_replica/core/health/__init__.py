@@ -1,0 +1,1 @@
+"""Whether a replica keeps up: readiness, lag, overload and memory."""

@@ -1,0 +1,78 @@
+"""The record of a lease in the log, and its JSON. `core/lease/leases.py` explains leases."""
+
+import sys
+from typing import Final, final
+
+import orjson
+
+from sharedlogkv_replica.core.records import Entry, LeaseId, ValueObject
+
+LEASE_KEY_PREFIX: Final = b"\x00E"
+
+
+@final
+class Lease(ValueObject):
+    """A lease as the log has it.
+
+    Attributes:
+        ttl_seconds: time to live after the grant and after each keepalive.
+        user: the user that has created the lease.
+        ends_when_empty: True if the lease ends when its last key is deleted or leaves it.
+        remaining_seconds: the time that was left at the checkpoint, rounded up.
+        checkpoint_epoch: epoch of the checkpoint (`core/lease/checkpoint_epoch.py`); 0 if the lease has no checkpoint.
+    """
+
+    __slots__ = ("checkpoint_epoch", "ends_when_empty", "remaining_seconds", "ttl_seconds", "user")
+
+    def __init__(
+        self, ttl_seconds: int, user: str, ends_when_empty: bool, remaining_seconds: int = 0, checkpoint_epoch: int = 0
+    ) -> None:
+        self.ttl_seconds: Final = ttl_seconds
+        self.user: Final = user
+        self.ends_when_empty: Final = ends_when_empty
+        self.remaining_seconds: Final = remaining_seconds
+        self.checkpoint_epoch: Final = checkpoint_epoch
+
+    def parts(self) -> tuple[object, ...]:
+        """See `ValueObject`."""
+        return self.ttl_seconds, self.user, self.ends_when_empty, self.remaining_seconds, self.checkpoint_epoch
+
+    def with_checkpoint(self, remaining_seconds: int, epoch: int) -> "Lease":
+        """Return this lease with a new checkpoint."""
+        return Lease(self.ttl_seconds, self.user, self.ends_when_empty, remaining_seconds, epoch)
+
+    def without_checkpoint(self) -> "Lease":
+        """Return this lease as it was granted."""
+        return Lease(self.ttl_seconds, self.user, self.ends_when_empty)
+
+
+def lease_key(lease_id: LeaseId) -> bytes:
+    """Return the key of the records of a lease."""
+    return LEASE_KEY_PREFIX + lease_id.encode()
+
+
+def parse_lease_key(key: bytes) -> LeaseId:
+    """Return the id in the key of a lease's record."""
+    return LeaseId(key.removeprefix(LEASE_KEY_PREFIX).decode("latin-1"))
+
+
+def encode_lease(lease_id: LeaseId, lease: Lease | None) -> Entry:
+    """Return the record that grants a lease or changes its checkpoint. With None, return the record that ends it."""
+    if lease is None:
+        return Entry(lease_key(lease_id), None)
+    fields = {"ttl": lease.ttl_seconds, "user": lease.user, "endsWhenEmpty": lease.ends_when_empty}
+    if lease.checkpoint_epoch:
+        fields |= {"remaining": lease.remaining_seconds, "checkpointEpoch": lease.checkpoint_epoch}
+    return Entry(lease_key(lease_id), orjson.dumps(fields))
+
+
+def decode_lease(value: bytes) -> Lease | None:
+    """Return the lease in the value of a record; None if the value has an unknown form."""
+    try:
+        fields = orjson.loads(value)
+        lease = Lease(int(fields["ttl"]), sys.intern(str(fields["user"])), bool(fields["endsWhenEmpty"]))
+        if "checkpointEpoch" in fields:
+            return lease.with_checkpoint(int(fields["remaining"]), int(fields["checkpointEpoch"]))
+    except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError
+        return None
+    return lease

@@ -1,0 +1,148 @@
+r"""Leases: keys that the store deletes when a client stops sending keepalives.
+
+These are the leases of clients. `core/leadership/leader_lease.py` has the lease of the leader.
+
+| what | where |
+|---|---|
+| a lease | in the log: a record with the key `\0E<id>`, and its deletion when the lease ends |
+| the lease of a key | in the log: the header `slkv-rev` of the key's record (`core/revisions.py`) |
+| the deadline of a lease | only in the leader's memory (`lease_timers.py`), so that a keepalive needs no append |
+| a *checkpoint*: the time that a lease had left | in the log: the lease's record, written again |
+
+A new leader does not know the deadlines of its predecessor. It gives each lease the time of its checkpoint, or its
+whole time to live. A keepalive removes the checkpoint before it is confirmed. So a lease may outlast its time to live,
+but it never ends early. tests/models/Lease.tla checks this rule. The idea of checkpoints comes from etcd's lessor.
+
+When a lease ends, the leader deletes its keys in one ordinary transaction. Followers never look at a clock.
+"""
+
+from collections.abc import Iterator
+from typing import Final, final
+
+from sharedlogkv_replica.core.lease.lease_records import Lease, decode_lease, lease_key, parse_lease_key
+from sharedlogkv_replica.core.lease.lease_timers import LeaseTimers
+from sharedlogkv_replica.core.records import LeaseId
+from sharedlogkv_replica.core.revisions import record_bound_bytes
+from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
+from sharedlogkv_replica.core.storage.key_index import KeyIndex
+from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
+
+MIN_TTL_SECONDS: Final = 2
+MAX_TTL_SECONDS: Final = 365 * 24 * 3600
+
+
+@final
+class Leases:
+    """The leases in the map, with their keys.
+
+    Attributes:
+        granted: the leases that have not ended.
+        keys: the keys of each lease that has any.
+        deletion_bytes: for the same leases, the room that the deletions of their keys need in a batch.
+        orphans: leases that have ended, and still have keys. A leader of version 1 (`LEADER_VERSION`) does not delete
+            the keys that begin with a zero byte.
+        checkpoint_count: number of leases with a checkpoint.
+        timers: the deadlines; None unless this replica leads.
+        garbage: the containers that are no longer used.
+    """
+
+    def __init__(self, garbage: Garbage) -> None:
+        self.granted: Final[ShardedDict[LeaseId, Lease]] = ShardedDict()
+        self.keys: Final[ShardedDict[LeaseId, set[bytes]]] = ShardedDict()
+        self.deletion_bytes: Final[ShardedDict[LeaseId, int]] = ShardedDict()
+        self.orphans: Final[set[LeaseId]] = set()
+        self.checkpoint_count = 0
+        self.timers: LeaseTimers | None = None
+        self.garbage: Final = garbage
+        self._index = KeyIndex(_RecordKeys(self.granted))
+
+    def apply(self, key: bytes, value: bytes | None) -> None:
+        """Apply a record whose key begins with `LEASE_KEY_PREFIX`."""
+        lease_id, lease = parse_lease_key(key), None if value is None else decode_lease(value)
+        previous = self.granted.pop(lease_id) if lease is None else self.granted.put(lease_id, lease)
+        if previous is not None and previous.checkpoint_epoch:
+            self.checkpoint_count -= 1
+        if lease is None:
+            self._end(lease_id, key, was_granted=previous is not None)
+            return
+        untrack(lease)
+        if lease.checkpoint_epoch:
+            self.checkpoint_count += 1
+        if previous is None:
+            self._index.add(key)
+            self.orphans.discard(lease_id)
+            if self.timers is not None:
+                self.timers.add(lease_id)
+
+    def _end(self, lease_id: LeaseId, key: bytes, *, was_granted: bool) -> None:
+        if was_granted:
+            self._index.discard(key)
+        if self.timers is not None:
+            self.timers.discard(lease_id)
+        if lease_id in self.keys:
+            self.orphans.add(lease_id)
+
+    def attach(self, lease_id: LeaseId, key: bytes) -> None:
+        """Add a key to a lease. After compaction, the lease's record may come later, or may be gone."""
+        keys = self.keys.get(lease_id)
+        if keys is None:
+            keys = set()
+            untrack(keys)
+            self.keys.put(lease_id, keys)
+        keys.add(key)
+        self.deletion_bytes.put(lease_id, (self.deletion_bytes.get(lease_id) or 0) + record_bound_bytes(key, None))
+        if not key[0] and lease_id not in self.granted:
+            self.orphans.add(lease_id)
+
+    def detach(self, lease_id: LeaseId, key: bytes) -> None:
+        """Remove a key from its lease."""
+        keys, size_bytes = self.keys.get(lease_id), self.deletion_bytes.get(lease_id) or 0
+        assert keys is not None, "the key was attached"
+        keys.remove(key)
+        if keys:
+            self.deletion_bytes.put(lease_id, size_bytes - record_bound_bytes(key, None))
+        else:
+            self.keys.pop(lease_id)
+            self.deletion_bytes.pop(lease_id)
+            self.orphans.discard(lease_id)
+
+    def scan(self, after: LeaseId) -> Iterator[tuple[LeaseId, Lease]]:
+        """Yield the leases with an id above `after`, in order. The map must not change meanwhile."""
+        for key in self._index.scan(lease_key(after) + b"\x00", None):
+            lease_id = parse_lease_key(key)
+            lease = self.granted.get(lease_id)
+            assert lease is not None, "the index has only granted leases"
+            yield lease_id, lease
+
+    def start_timers(self, checkpoint_epoch: int) -> LeaseTimers:
+        """Begin a term with new timers, and return them. They use the checkpoints of this epoch, which is above 0."""
+        self.stop_timers()
+        timers = self.timers = LeaseTimers(self.granted, self.garbage, checkpoint_epoch)
+        return timers
+
+    def stop_timers(self) -> None:
+        """Forget the deadlines, because this replica no longer leads."""
+        if self.timers is not None:
+            self.timers.stop()
+        self.timers = None
+
+    def clear(self) -> None:
+        """Remove all leases."""
+        self.stop_timers()
+        self.granted.clear(self.garbage)
+        self.keys.clear(self.garbage)
+        self.deletion_bytes.clear(self.garbage)
+        self._index.clear(self.garbage)
+        self.orphans.clear()
+        self.checkpoint_count = 0
+
+
+@final
+class _RecordKeys:
+    """The keys of the records of the granted leases."""
+
+    def __init__(self, granted: ShardedDict[LeaseId, Lease]) -> None:
+        self._granted = granted
+
+    def __contains__(self, key: object) -> bool:
+        return isinstance(key, bytes) and parse_lease_key(key) in self._granted

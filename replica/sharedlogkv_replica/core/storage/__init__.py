@@ -1,0 +1,1 @@
+"""The map, and the containers that it is made of."""

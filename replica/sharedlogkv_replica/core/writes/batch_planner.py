@@ -1,0 +1,400 @@
+"""Plan a leader's batch: run transactions one after the other on a draft of the map, and log only their effects.
+
+A batch is planned when no other batch is in flight and the map contains all earlier ones. So a transaction sees the map
+and the earlier transactions of the same batch, and transactions are strictly serializable. The records of a batch are
+appended together or not at all.
+
+The log contains the effects of transactions, never their conditions. Compaction keeps the newest record of a key. If
+this record had a failed condition, the valid value before it would be lost.
+
+A transaction runs as in etcd:
+
+1. The conditions are checked against the state before the transaction. They select one branch.
+2. The operations of this branch run in order. A read sees the writes before it.
+3. If a key has changed, the transaction takes the next revision.
+
+`core/writes/branch_planner.py` runs the transactions of etcd's API on the same draft, with the same limits.
+
+An error in any step undoes the whole transaction. The planner knows every result before the batch is appended.
+`replication/write_queue.py` decides when a result may be sent.
+
+**Size limit.** A transaction fails with `StoreFull` if it makes the store larger, and leaves it above
+`Store.max_bytes`. If it creates neither a key nor a lease, it may exceed this limit by a tenth. Deletions always pass,
+so every store can be emptied.
+
+The write mode `Leaderless` has only transactions with one put or one delete, and offsets number the changes. The
+planner counts from 1 in each batch, and `WriteQueue.end_batch` adds the offset. The map may lack the latest writes of
+this replica and of others. So every deletion becomes a record, and the store may exceed its size limit by these writes.
+"""
+
+import math
+from typing import Final, assert_never, final
+
+from sharedlogkv_replica.core.changes.past_view import PastViews
+from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
+from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
+from sharedlogkv_replica.core.reads.ranges import check_revision
+from sharedlogkv_replica.core.records import Entry, LeaseId, Position, Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, record_bound_bytes, revision_of
+from sharedlogkv_replica.core.storage.store import Store, Versioned
+from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
+from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
+from sharedlogkv_replica.core.writes.draft import Draft
+from sharedlogkv_replica.core.writes.record_writer import RecordWriter
+from sharedlogkv_replica.core.writes.transactions import (
+    BranchResult,
+    CheckpointLease,
+    Compact,
+    Condition,
+    Delete,
+    DescribeLease,
+    ExpireLease,
+    Get,
+    GrantLease,
+    KeepLeaseAlive,
+    LeaseOperation,
+    LeaseState,
+    Operation,
+    OperationResult,
+    Put,
+    ReadLeaseTtl,
+    RequestId,
+    RequestMismatch,
+    RevokeLease,
+    Transaction,
+    TransactionResult,
+    WriteResult,
+)
+from sharedlogkv_replica.errors import (
+    InvalidTransaction,
+    ReplicaError,
+    RevisionCompacted,
+    StoreFull,
+    TransactionTooLarge,
+)
+
+REQUEST_BYTES: Final = 72
+"""Maximum size of one request in a batch header, without its id: revision, fingerprint, `succeeded` and quotes."""
+
+READ_LIMIT_KEYS: Final = 1000
+READ_LIMIT_BYTES: Final = 2 << 20
+"""Limits of the keys and values that all `Get` operations of one transaction return."""
+
+BATCH_SCAN_KEYS: Final = 10_000
+"""A batch takes no further transaction once its planning has visited this many keys, in the map or in the batch."""
+
+
+def holds(condition: Condition, found: Versioned | None) -> bool:
+    """Return whether `condition` holds for a key with this header and value. None means that the key does not exist."""
+    match, none_match = condition.match, condition.none_match
+    if found is None:
+        return match is None and condition.value is None and condition.lease is None
+    rev, value = found
+    if match and (rev == FOREIGN_REV or revision_of(rev) not in match):
+        return False
+    if none_match is not None and (not none_match or revision_of(rev) in none_match):
+        return False
+    return condition.value in (None, value) and condition.lease in (None, lease_of(rev))
+
+
+def request_bound_bytes(request: RequestId) -> int:
+    """Return an upper bound of the bytes that a request adds to a batch header."""
+    escapes = request.id.count('"') + request.id.count("\\")  # JSON adds a character for each
+    return REQUEST_BYTES + len(request.id) + escapes
+
+
+@final
+class BatchPlanner:
+    """Plans one batch.
+
+    Args:
+        store: the map.
+        revision: revision of the map; None if offsets number the changes.
+        room_bytes: room for the records and requests of the batch.
+        now: the present time by the monotonic clock, for the deadlines of leases.
+        past_views: the past states of the map, for a `Range` with a revision; None if there is no history.
+        compact_revision: revision of the last `Compact` in the log; 0 if there is none.
+
+    Attributes:
+        entries: the records to append.
+        revision: revision of the store after the batch. Without a leader, the number of writes in the batch.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        *,
+        revision: Revision | None,
+        room_bytes: int,
+        now: float,
+        past_views: PastViews | None = None,
+        compact_revision: int = 0,
+    ) -> None:
+        self._draft = Draft(store, Revision(compact_revision))
+        self._writer = RecordWriter(self._draft, room_bytes=room_bytes, has_leader=revision is not None)
+        self._past_views = past_views
+        self.entries: Final = self._draft.entries
+        self.revision = self._map_revision = revision or Revision(0)
+        self._has_leader = revision is not None
+        self._store = store
+        self._room_bytes = room_bytes
+        self._now = now
+        self._rewrites_below = 0
+        self._timers = store.leases.timers
+        self._has_checkpoints = store.leases.checkpoint_count > 0
+        self._requests: dict[str, RecordedRequest] = {}  # by id
+        self._requests_bytes = 0
+        self._read_keys = self._read_bytes = 0  # of the current transaction
+        self._scanned_keys_limit = 0  # above this `Draft.scanned_keys`, the current transaction visits too many
+
+    @property
+    def is_empty(self) -> bool:
+        """True if the batch has neither a record nor a request id, so that it need not be appended."""
+        return not self.entries and not self._requests
+
+    def add(self, transaction: Transaction) -> WriteResult | None:
+        """Plan the next transaction, and return its result. Return None if it must wait for the next batch.
+
+        After an error, and with None, nothing is planned. Even an empty batch returns None while the view of a past
+        revision is built. Each call makes one step of this.
+
+        Raises:
+            InvalidTransaction: it grants a lease that exists.
+            FutureRevision, RevisionCompacted: it reads or compacts a revision that the store does not have.
+            KeyNotFound: it keeps the value or the lease of a key that does not exist.
+            LeaseNotFound: it uses a lease that does not exist, or that belongs to another user.
+            RecordTooLarge: one of its records fits no batch.
+            StoreFull: the store has no room for it.
+            TransactionTooLarge: its records fit no batch, it reads or visits too much, or a lease gets too many keys.
+        """
+        draft, request = self._draft, transaction.request
+        if request is not None and request.id in self._requests:
+            return self._repeat(request)
+        if draft.scanned_keys + draft.scanned_changes >= BATCH_SCAN_KEYS:
+            return None
+        request_bytes = 0 if request is None else request_bound_bytes(request)
+        records_before, size_before = len(draft.entries), draft.size_bytes
+        self._writer.begin(self.revision, request_bytes)
+        self._read_keys = self._read_bytes = 0
+        self._scanned_keys_limit = draft.scanned_keys + SCAN_LIMIT_KEYS
+        succeeded = self._all_hold(transaction.conditions)
+        operations: tuple[Operation, ...] = transaction.then if succeeded else transaction.otherwise
+        first = operations[0] if len(operations) == 1 else None
+        results: tuple[OperationResult, ...] = ()
+        steps: tuple[StepResult, ...] | None = None
+        try:
+            if isinstance(first, Branch):
+                planner = BranchPlanner(draft, self._writer, self._past_views, self._map_revision)
+                outcome = planner.run(first, transaction)
+                if outcome is None:
+                    return None
+                succeeded, steps = outcome
+            else:
+                results = tuple([self._run(operation, transaction) for operation in operations])
+            if draft.leases_that_lost_keys:
+                self._end_leases_without_keys()
+            self._check_limits(size_before)
+        except ReplicaError:
+            draft.undo()
+            raise
+        if draft.entries_bytes + self._requests_bytes + request_bytes > self._room_bytes:
+            draft.undo()  # it fits an empty batch, but not the rest of this one
+            return None
+        if draft.has_changed_keys:
+            self.revision = Revision(self.revision + 1)
+        if request is not None:
+            self._requests[request.id] = RecordedRequest(self.revision, request.id, request.fingerprint, succeeded)
+            self._requests_bytes += request_bytes
+        has_records = len(draft.entries) > records_before
+        if steps is None:
+            return TransactionResult(self.revision, succeeded, results, has_records)
+        return BranchResult(self.revision, succeeded, (), has_records, False, steps)
+
+    def add_rewrite(self, key: bytes, value: bytes | None, *, position: Position) -> None:
+        """Give a foreign record the next revision. The map is at `position`. Do not mix this with `add`."""
+        self.revision = Revision(self.revision + 1)
+        self._draft.append(Entry(key, value, build_rev(self.revision, None)))
+        self._rewrites_below = position
+
+    def batch_header(self, term: Term, *, batch: int, standbys: tuple[str, ...] = ()) -> BatchHeader:
+        """Return the header of this batch."""
+        requests = tuple(self._requests.values())
+        epoch = self._timers.checkpoint_epoch if self._timers is not None and self._has_checkpoints else 0
+        return BatchHeader(
+            term, batch, len(self.entries), self.revision, requests, standbys, self._rewrites_below, epoch
+        )
+
+    def _repeat(self, request: RequestId) -> WriteResult:
+        """Return the result of a request whose id is already in this batch."""
+        first = self._requests[request.id]
+        if first.fingerprint != request.fingerprint:
+            return RequestMismatch()
+        return TransactionResult(first.revision, first.succeeded, repeated=True)
+
+    def _all_hold(self, conditions: tuple[Condition, ...]) -> bool:
+        return all(holds(condition, self._draft.get_visible(condition.key)) for condition in conditions)
+
+    def _run(self, operation: Operation, transaction: Transaction) -> OperationResult:
+        if isinstance(operation, Put):
+            self._put(operation, transaction)
+        elif isinstance(operation, Delete):
+            return self._delete(operation)
+        elif isinstance(operation, Get):
+            return self._get(operation)
+        elif isinstance(operation, Compact):
+            self._compact(operation.revision)
+        elif isinstance(operation, Branch):
+            raise InvalidTransaction("a branch must be the only operation of its transaction")
+        else:
+            return self._run_on_lease(operation, transaction)
+        return None
+
+    def _run_on_lease(self, operation: LeaseOperation, transaction: Transaction) -> LeaseState | None:
+        if isinstance(operation, GrantLease):
+            self._grant(operation.lease, Lease(operation.ttl_seconds, transaction.user, ends_when_empty=False))
+        elif isinstance(operation, KeepLeaseAlive):
+            return self._keep_alive(operation.lease, transaction)
+        elif isinstance(operation, DescribeLease):
+            lease = self._writer.require_lease(operation.lease, transaction)
+            return self._describe_lease(operation.lease, lease, tuple(self._draft.keys_of_lease(operation.lease)))
+        elif isinstance(operation, ReadLeaseTtl):
+            return self._describe_lease(operation.lease, self._writer.require_lease(operation.lease, None), ())
+        elif isinstance(operation, RevokeLease):
+            self._writer.require_lease(operation.lease, transaction)
+            self._end_lease(operation.lease)
+        elif isinstance(operation, ExpireLease):
+            self._expire(operation.lease)
+        elif isinstance(operation, CheckpointLease):
+            self._checkpoint(operation.lease)
+        else:
+            assert_never(operation)
+        return None
+
+    # --- keys ---
+
+    def _put(self, put: Put, transaction: Transaction) -> None:
+        lease_id = put.lease
+        if lease_id and put.ttl_seconds:
+            self._grant(lease_id, Lease(put.ttl_seconds, transaction.user, ends_when_empty=True))
+        elif lease_id:
+            self._writer.require_lease(lease_id, transaction)
+        self._writer.put(put.key, put.value, lease_id)
+
+    def _delete(self, delete: Delete) -> int:
+        if delete.is_prefix:
+            keys = self._find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(delete.key, None))
+            self._writer.require_fits_empty_batch(sum(record_bound_bytes(key, None) for key in keys))
+        else:
+            keys = [] if self._has_leader and self._draft.get_visible(delete.key) is None else [delete.key]
+        for key in keys:
+            self._writer.delete(key)
+        return len(keys)
+
+    def _get(self, get: Get) -> list[Item]:
+        items: list[Item] = []
+        for key in self._find_keys(get.key, limit=READ_LIMIT_KEYS) if get.is_prefix else [get.key]:
+            found = self._draft.get_visible(key)
+            if found is not None:
+                value = b"" if get.keys_only else found[1]
+                items.append((key, found[0], value))
+                self._read_keys += 1
+                self._read_bytes += len(key) + len(value)
+        if self._read_keys > READ_LIMIT_KEYS or self._read_bytes > READ_LIMIT_BYTES:
+            raise TransactionTooLarge(
+                f"the transaction reads more than {READ_LIMIT_KEYS} keys or {READ_LIMIT_BYTES} bytes; use a list"
+            )
+        return items
+
+    def _find_keys(self, prefix: bytes, *, limit: int) -> list[bytes]:
+        keys = self._draft.find_keys(prefix, limit=limit)
+        if self._draft.scanned_keys > self._scanned_keys_limit:
+            raise TransactionTooLarge(
+                f"the prefixes of the transaction cover more than {SCAN_LIMIT_KEYS} keys together"
+            )
+        return keys
+
+    def _compact(self, revision: int) -> None:
+        compact_revision = self._draft.compact_revision
+        check_revision(revision, revision=self.revision, compact_revision=compact_revision)
+        if revision > compact_revision:
+            self._draft.write_compaction(Revision(revision))
+        elif revision:  # as in etcd, a store without a compaction accepts 0
+            raise RevisionCompacted(f"the store is already compacted at revision {compact_revision}")
+
+    # --- leases ---
+
+    def _grant(self, lease_id: LeaseId, lease: Lease) -> None:
+        if self._draft.get_lease(lease_id) is not None:
+            raise InvalidTransaction(f"the lease {lease_id} exists already; use a new Idempotency-Key")
+        self._draft.write_lease(lease_id, lease)
+
+    def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
+        """Extend the lease. This is not undone if the batch fails, because a lease may last longer than promised."""
+        lease = self._writer.require_lease(lease_id, transaction)
+        if self._timers is not None and not self._draft.has_ended(lease_id):
+            self._timers.extend(lease_id, self._now + lease.ttl_seconds)
+        if lease.checkpoint_epoch:  # of any epoch, because the next leader may continue an earlier one
+            self._draft.write_lease(lease_id, lease.without_checkpoint())
+        return LeaseState(lease.ttl_seconds, float(lease.ttl_seconds))
+
+    def _describe_lease(self, lease_id: LeaseId, lease: Lease, keys: tuple[bytes, ...]) -> LeaseState:
+        deadline = self._find_deadline(lease_id)
+        if deadline is not None:
+            remaining_seconds = max(0.0, deadline - self._now)
+        else:
+            remaining_seconds = float(
+                lease.ttl_seconds if self._timers is None else self._timers.recorded_seconds(lease)
+            )
+        return LeaseState(lease.ttl_seconds, remaining_seconds, keys)
+
+    def _expire(self, lease_id: LeaseId) -> None:
+        """End a lease, unless it has ended or got a keepalive since its timer ran out. Delete the keys of an orphan."""
+        deadline = self._find_deadline(lease_id)
+        is_orphan = lease_id in self._store.leases.orphans and self._draft.get_lease(lease_id) is None
+        if is_orphan or (deadline is not None and deadline <= self._now):
+            self._end_lease(lease_id)
+
+    def _checkpoint(self, lease_id: LeaseId) -> None:
+        lease, deadline = self._draft.get_lease(lease_id), self._find_deadline(lease_id)
+        if lease is None or deadline is None or self._timers is None:
+            return
+        remaining_seconds = max(0, math.ceil(deadline - self._now))
+        if remaining_seconds < self._timers.recorded_seconds(lease):
+            self._draft.write_lease(lease_id, lease.with_checkpoint(remaining_seconds, self._timers.checkpoint_epoch))
+            self._has_checkpoints = True
+
+    def _find_deadline(self, lease_id: LeaseId) -> float | None:
+        """Return the deadline of a lease; None if its timer has not started, or if this batch has ended the lease.
+
+        The batch may also have granted the id again. Then the timer still belongs to the old lease.
+        """
+        return None if self._timers is None or self._draft.has_ended(lease_id) else self._timers.deadline(lease_id)
+
+    def _end_lease(self, lease_id: LeaseId) -> None:
+        for key in self._draft.keys_of_lease(lease_id):
+            self._writer.delete(key)
+        self._draft.write_lease(lease_id, None)
+
+    def _end_leases_without_keys(self) -> None:
+        if not self._has_leader:  # the lease expires when there is a leader again
+            return
+        for lease_id in self._draft.leases_that_lost_keys:
+            lease = self._draft.get_lease(lease_id)
+            if lease is not None and lease.ends_when_empty and not self._draft.deletion_bytes(lease_id):
+                self._draft.write_lease(lease_id, None)
+
+    # --- limits ---
+
+    def _check_limits(self, size_before: int) -> None:
+        self._writer.require_fits_empty_batch()
+        size_bytes, max_bytes = self._draft.size_bytes, self._store.max_bytes
+        if size_bytes <= size_before or size_bytes <= max_bytes:
+            return
+        if not self._draft.creates_key_or_lease:
+            max_bytes += max_bytes // 10
+        if size_bytes > max_bytes:
+            raise StoreFull(
+                f"the store has {size_before} bytes, and the write would add {size_bytes - size_before}; its limit is "
+                f"{max_bytes}; delete keys, or raise maxBytes"
+            )

@@ -1,0 +1,190 @@
+"""etcd's JSON gateway: `POST /v3/kv/range` and the other routes call the same handlers as gRPC."""
+
+import functools
+import time
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import Final, final
+
+from google.protobuf.message import Message
+
+from sharedlogkv_replica.errors import AccessDenied, ReplicaError
+from sharedlogkv_replica.etcd_api import messages_pb2 as pb
+from sharedlogkv_replica.etcd_api.gateway_call import GatewayCall
+from sharedlogkv_replica.etcd_api.gateway_errors import GatewayRefused, build_error_response
+from sharedlogkv_replica.etcd_api.gateway_probes import PROBE_PATHS, answer_probe
+from sharedlogkv_replica.grpc_server.call import NO_DEADLINE, CallContext, Method, RpcCall, parse_authorization
+from sharedlogkv_replica.grpc_server.framing import parse_timeout
+from sharedlogkv_replica.grpc_server.status import NOT_FOUND, UNIMPLEMENTED, StatusError
+from sharedlogkv_replica.http_server import cors
+from sharedlogkv_replica.http_server.messages import Answer, Request
+from sharedlogkv_replica.http_server.urls import split_target
+
+_SERVICES: Final = {
+    "etcdserverpb.KV": {
+        "kv/range": "Range", "kv/put": "Put", "kv/deleterange": "DeleteRange", "kv/txn": "Txn",
+        "kv/compaction": "Compact",
+    },
+    "etcdserverpb.Watch": {"watch": "Watch"},
+    "etcdserverpb.Lease": {
+        "lease/grant": "LeaseGrant", "lease/keepalive": "LeaseKeepAlive",
+        "lease/revoke": "LeaseRevoke", "lease/timetolive": "LeaseTimeToLive", "lease/leases": "LeaseLeases",
+        "kv/lease/revoke": "LeaseRevoke", "kv/lease/timetolive": "LeaseTimeToLive", "kv/lease/leases": "LeaseLeases",
+    },
+    "etcdserverpb.Cluster": {
+        "cluster/member/list": "MemberList", "cluster/member/add": "MemberAdd", "cluster/member/remove": "MemberRemove",
+        "cluster/member/update": "MemberUpdate", "cluster/member/promote": "MemberPromote",
+    },
+    "etcdserverpb.Maintenance": {
+        "maintenance/alarm": "Alarm", "maintenance/status": "Status", "maintenance/defragment": "Defragment",
+        "maintenance/hash": "Hash", "maintenance/hashkv": "HashKV", "maintenance/snapshot": "Snapshot",
+        "maintenance/transfer-leadership": "MoveLeader", "maintenance/downgrade": "Downgrade",
+    },
+    "etcdserverpb.Auth": {
+        "auth/status": "AuthStatus", "auth/authenticate": "Authenticate",
+        "auth/enable": "AuthEnable", "auth/disable": "AuthDisable",
+        "auth/user/add": "UserAdd", "auth/user/get": "UserGet", "auth/user/list": "UserList",
+        "auth/user/delete": "UserDelete", "auth/user/changepw": "UserChangePassword",
+        "auth/user/grant": "UserGrantRole", "auth/user/revoke": "UserRevokeRole",
+        "auth/role/add": "RoleAdd", "auth/role/get": "RoleGet", "auth/role/list": "RoleList",
+        "auth/role/delete": "RoleDelete", "auth/role/grant": "RoleGrantPermission",
+        "auth/role/revoke": "RoleRevokePermission",
+    },
+    "v3lockpb.Lock": {"lock/lock": "Lock", "lock/unlock": "Unlock"},
+    "v3electionpb.Election": {
+        "election/campaign": "Campaign", "election/proclaim": "Proclaim", "election/leader": "Leader",
+        "election/observe": "Observe", "election/resign": "Resign",
+    },
+}  # fmt: skip
+"""The methods of each service, by their paths below `_PREFIXES`."""
+_PREFIXES: Final = ("/v3/", "/v3beta/")
+_MESSAGE_NAMES: Final = {"Compact": "Compaction", "Observe": "Leader"}
+"""Methods whose messages are not named `<method>Request` and `<method>Response`, with the prefix that they use."""
+
+_METADATA_PREFIX: Final = b"grpc-metadata-"
+_TOKEN_FIELDS: Final = (b"grpc-metadata-token", b"grpc-metadata-authorization")
+_TIMEOUT_FIELD: Final = b"grpc-timeout"
+
+
+@dataclass(frozen=True, slots=True)
+class _Route:
+    method: Method
+    request_type: type[Message]
+    response_type: type[Message]
+
+
+def _build_routes(methods: dict[bytes, Method]) -> Iterator[tuple[bytes, _Route | None]]:
+    """Yield each path with its route; with None if the API lacks the method."""
+    for service, names in _SERVICES.items():
+        for path, name in names.items():
+            method, messages = methods.get(f"/{service}/{name}".encode()), _MESSAGE_NAMES.get(name, name)
+            # The schema lacks the messages of unsupported methods. The empty `StatusRequest` accepts any JSON object.
+            types = [getattr(pb, messages + suffix, pb.StatusRequest) for suffix in ("Request", "Response")]
+            for prefix in _PREFIXES:
+                yield (prefix + path).encode(), None if method is None else _Route(method, *types)
+
+
+@final
+class Gateway:
+    """Implements `Handler`.
+
+    Args:
+        context: the methods.
+        find_health_problem: returns why clients should use another replica; empty if there is no reason.
+    """
+
+    def __init__(self, context: CallContext, find_health_problem: Callable[[], str]) -> None:
+        self.guard = context.guard
+        self.body_limit_bytes = context.message_limit_bytes * 3 // 2  # base64 adds a third, and the JSON some more
+        self._context = context
+        self._find_health_problem = find_health_problem
+        self._routes = dict(_build_routes(context.methods))
+        self._metadata_names = {_METADATA_PREFIX + name: name for name in context.api.metadata_names}
+        self.fields = cors.FIELDS | {_TIMEOUT_FIELD, *_TOKEN_FIELDS, *self._metadata_names}
+        self._timed_calls: list[RpcCall] = []
+
+    def authorize(self, request: Request) -> None:
+        """See `Handler`. Check the credentials before the body is read, with a temporary call that is then dropped.
+
+        The real call is admitted again in `_begin`. Only that call counts towards the rate limit.
+        """
+        route = self._find_route(request)
+        if isinstance(route, _Route):
+            carrier = self._build_carrier(request, route)
+            call, carrier.call.carrier = carrier.call, None
+            call.is_counted = True
+            try:
+                self._context.api.admit(call)
+            except ReplicaError as error:
+                raise self._refuse(error, is_stream=route.method.server_streams) from error
+            request.caller = call.caller
+
+    def route(self, request: Request) -> Callable[[], Answer]:
+        """See `Handler`."""
+        route = self._find_route(request)
+        return functools.partial(self._begin, request, route) if isinstance(route, _Route) else route
+
+    def describe_state(self, request: Request) -> bytes:
+        """See `Handler`. etcd's responses have the state in their bodies."""
+        return b""
+
+    def fast_get(self, target: bytes, request: Request) -> bytes | None:
+        """See `Handler`."""
+        return None
+
+    def sweep(self) -> None:
+        """End the calls that have exceeded a timeout."""
+        self._timed_calls = [call for call in self._timed_calls if not call.is_ended]
+        for call in self._timed_calls:
+            call.sweep(self.guard.clock.now)
+
+    def _find_route(self, request: Request) -> _Route | Callable[[], Answer]:
+        """Return the route of a call, or the function that answers another request.
+
+        Raises:
+            RequestRefused: origin, path or method are not valid.
+        """
+        try:
+            cors.check_origin(self.guard.policy, request)
+        except AccessDenied as denial:
+            self.guard.audit.record_refusal(request, denial, key=b"")
+            raise self._refuse(denial) from denial
+        path, query = split_target(request.target)
+        if path not in self._routes and path not in PROBE_PATHS:
+            raise self._refuse(StatusError(NOT_FOUND, "Not Found"))
+        methods = (b"GET", b"HEAD") if path in PROBE_PATHS else (b"POST",)
+        if cors.is_preflight(request):
+            return functools.partial(cors.preflight_response, b", ".join(methods))
+        if request.method not in methods:
+            raise self._refuse(StatusError(UNIMPLEMENTED, "Method Not Allowed"))
+        if path in PROBE_PATHS:
+            request.keep_alive = request.keep_alive and self.guard.may_keep_alive(request)
+            return functools.partial(answer_probe, path, query, self._find_health_problem)
+        route = self._routes[path]
+        if route is None:
+            raise self._refuse(StatusError(UNIMPLEMENTED, f"this store has no {path.decode()}"))
+        return route
+
+    def _refuse(self, error: ReplicaError, *, is_stream: bool = False) -> GatewayRefused:
+        return GatewayRefused(build_error_response(*self._context.describe_error(error), is_stream=is_stream))
+
+    def _build_carrier(self, request: Request, route: _Route) -> GatewayCall:
+        carrier = GatewayCall(self._context, request, route.method, route.response_type)
+        tokens = [request.headers[field] for field in _TOKEN_FIELDS if field in request.headers]
+        carrier.call.authorization = parse_authorization(tokens[0] if tokens else request.authorization)
+        carrier.call.authority = request.host or b""
+        return carrier
+
+    def _begin(self, request: Request, route: _Route) -> Answer:
+        carrier, headers = self._build_carrier(request, route), request.headers
+        call = carrier.call
+        call.metadata = {name: headers[field] for field, name in self._metadata_names.items() if field in headers}
+        if _TIMEOUT_FIELD in headers:
+            try:
+                call.deadline = time.monotonic() + parse_timeout(headers[_TIMEOUT_FIELD])
+            except StatusError as error:
+                call.fail(error)
+        answer = carrier.begin(route.request_type)
+        if not call.is_ended and (call.deadline != NO_DEADLINE or not route.method.is_long):
+            self._timed_calls.append(call)
+        return answer

@@ -1,0 +1,101 @@
+"""The etcd port: one listener for gRPC on HTTP/2, and for the JSON gateway on HTTP/1.1.
+
+The first bytes of a connection decide, with and without TLS. ALPN only tells a client which protocol it should choose.
+"""
+
+import asyncio
+import dataclasses
+from collections.abc import Callable
+from typing import Final, final
+
+from sharedlogkv_replica.etcd_api.gateway import Gateway
+from sharedlogkv_replica.etcd_api.gateway_errors import restate_problem
+from sharedlogkv_replica.grpc_server.call import Api, CallContext
+from sharedlogkv_replica.grpc_server.connection import GrpcConnection
+from sharedlogkv_replica.grpc_server.framing import ANONYMOUS_LIMIT_BYTES
+from sharedlogkv_replica.grpc_server.http2 import PREFACE
+from sharedlogkv_replica.http_server.connection import HttpConnection
+from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.http_server.server import HttpServer
+from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.service.transfers import Transfers
+
+ALPN: Final = ("http/1.1", "h2")
+"""A client that offers both, such as curl, gets the gateway. Clients of gRPC offer only `h2`."""
+
+_HTTP2_METHOD: Final = PREFACE[:4]
+
+
+@final
+class EtcdPort(HttpServer):
+    """Serves `api`. With the counters and the transfers of the data port, both ports share their limits.
+
+    Args:
+        find_health_problem: returns why clients should use another replica; empty if there is no reason.
+    """
+
+    def __init__(
+        self,
+        api: Api,
+        *,
+        counters: HttpCounters,
+        limits: Limits,
+        transfers: Transfers,
+        find_health_problem: Callable[[], str],
+    ) -> None:
+        limits = dataclasses.replace(limits, anonymous_body_bytes=ANONYMOUS_LIMIT_BYTES)
+        self.api = api
+        self._context = CallContext(api, transfers, limits)
+        self._gateway = Gateway(self._context, find_health_problem)
+        super().__init__(ServerState(self._gateway, limits, api.guard.clock, counters, transfers=transfers))
+        self.state.restate_problem = restate_problem
+
+    def accept(self) -> asyncio.Protocol:
+        """See `HttpServer`."""
+        return _Switch(self.connect(), self._switch_to_grpc)
+
+    def _switch_to_grpc(self, http: HttpConnection) -> GrpcConnection:
+        connection = GrpcConnection(self.state, self._context, self._connections, http.session)
+        http.hand_over()
+        return connection
+
+    def _sweep(self) -> None:
+        super()._sweep()
+        self._gateway.sweep()
+
+
+@final
+class _Switch(asyncio.Protocol):
+    """Passes the events of a connection on. It begins as HTTP/1.1, so that all limits hold before its first byte."""
+
+    def __init__(self, http: HttpConnection, switch_to_grpc: Callable[[HttpConnection], GrpcConnection]) -> None:
+        self._protocol: HttpConnection | GrpcConnection = http
+        self._switch_to_grpc = switch_to_grpc
+        self._first_bytes: bytes | None = b""  # None once the protocol is known
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        assert isinstance(self._protocol, HttpConnection), "there was no input yet"
+        self._protocol.connection_made(transport)
+
+    def data_received(self, data: bytes) -> None:
+        if self._first_bytes is not None:
+            data = self._first_bytes = self._first_bytes + data
+            if len(data) < len(_HTTP2_METHOD) and _HTTP2_METHOD.startswith(data):
+                return
+            self._first_bytes, http = None, self._protocol
+            if data.startswith(_HTTP2_METHOD) and isinstance(http, HttpConnection) and http.expects_request:
+                self._protocol = self._switch_to_grpc(http)
+        self._protocol.data_received(data)
+
+    def eof_received(self) -> bool:
+        return self._protocol.eof_received()
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._protocol.connection_lost(exc)
+
+    def pause_writing(self) -> None:
+        self._protocol.pause_writing()
+
+    def resume_writing(self) -> None:
+        self._protocol.resume_writing()

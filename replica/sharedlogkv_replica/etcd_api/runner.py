@@ -1,0 +1,160 @@
+"""Takes a call through the steps of the service, and waits in between. Any error ends the call."""
+
+import time
+from collections.abc import Callable
+from typing import TypeAlias, final
+
+from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
+from sharedlogkv_replica.core.writes.branch_rules import only_reads
+from sharedlogkv_replica.core.writes.branches import Branch
+from sharedlogkv_replica.core.writes.transactions import BranchResult, Operation, Transaction, TransactionResult
+from sharedlogkv_replica.errors import LeaseNotFound
+from sharedlogkv_replica.etcd_api import errors
+from sharedlogkv_replica.grpc_server.call import RpcCall
+from sharedlogkv_replica.service.branch_reads import BranchRead
+from sharedlogkv_replica.service.service import Service
+from sharedlogkv_replica.service.writes import CheckedWrite
+
+AfterBranch: TypeAlias = Callable[[RpcCall, BranchResult], None]
+AfterWrite: TypeAlias = Callable[[RpcCall, TransactionResult], None]
+
+
+@final
+class Runner:
+    """Carries out the reads and writes of calls. Each method passes the result to `then`, perhaps before it returns."""
+
+    def __init__(self, service: Service, *, write_limit_bytes: int) -> None:
+        self._service = service
+        self._write_limit_bytes = write_limit_bytes
+
+    def check_write_size(self, message: bytes) -> None:
+        """Refuse an encoded request that is too large to be written."""
+        if len(message) > self._write_limit_bytes:
+            raise errors.build_error(errors.REQUEST_TOO_LARGE)
+
+    def run(self, call: RpcCall, branch: Branch, then: AfterBranch) -> None:
+        """Run a branch linearizably: at this replica if it only reads, and otherwise at the leader."""
+        if only_reads(branch):
+            self.read(call, branch, then, is_linearizable=True)
+            return
+
+        def pass_result(call: RpcCall, result: TransactionResult) -> None:
+            assert isinstance(result, BranchResult), "the operation was a branch"
+            then(call, result)
+
+        self.write(call, branch, pass_result)
+
+    def read(self, call: RpcCall, branch: Branch, then: AfterBranch, *, is_linearizable: bool) -> None:
+        """Run a branch that only reads."""
+        read = self._service.branch_reads.check(call, branch, is_linearizable=is_linearizable)
+        wait, pending = read.begin(), _PendingRead(call, read, then)
+        if wait is None:
+            pending.start()
+        else:
+            self.wait(call, wait, pending.start)
+
+    def wait(self, call: RpcCall, wait: FutureLike | None, then: Callable[[], None]) -> None:
+        """Wait for the result of one of the methods `Reads.begin...`."""
+        if wait is None:
+            then()
+            return
+        reads, began_at = self._service.reads, time.monotonic()
+
+        def finish(call: RpcCall, done: FutureLike) -> None:
+            reads.finish(call, done, began_at=began_at)
+            then()
+
+        call.wait(wait, finish, abandonable=True)
+
+    def write(
+        self,
+        call: RpcCall,
+        operation: Operation,
+        then: AfterWrite,
+        *,
+        without_lease: Callable[[RpcCall], None] | None = None,
+    ) -> None:
+        """Send one operation to the leader. If given, `without_lease` answers in place of the error `LeaseNotFound`."""
+        write = self._service.writes.check(call, Transaction((operation,)))
+        pending = _PendingWrite(self._service, call, write, then, without_lease)
+        # A later part of a deletion reserves nothing, because it would wait for the memory that its own call holds.
+        if write.result_bytes < LARGE_BYTES or call.held_bytes:
+            pending.wait(self._service.writes.send(write))
+        else:
+            call.defer(pending.send_deferred, reserved_bytes=write.result_bytes)
+
+    def put(self, call: RpcCall, key: bytes, value: bytes, then: AfterWrite) -> None:
+        """Write a key without a lease. This is a short cut for `write`."""
+        _PendingWrite(self._service, call, None, then, None).wait(self._service.writes.send_plain(call, key, value))
+
+
+@final
+class _PendingRead:
+    """A read from the time at which the map is current enough."""
+
+    def __init__(self, call: RpcCall, read: BranchRead, then: AfterBranch) -> None:
+        self._call = call
+        self._read = read
+        self._then = then
+
+    def start(self) -> None:
+        result = self._read.read_at_once()
+        if result is None:
+            self._call.defer(self._reserve)
+        else:
+            self._then(self._call, result)
+
+    def _reserve(self) -> None:
+        """Reserve memory for the whole result. Reads run in slices, so many could otherwise grow at the same time."""
+        size_bytes = self._read.estimate_held_bytes()
+        if size_bytes < LARGE_BYTES or self._call.route.is_long:  # a reservation lasts until the call ends
+            self._read_slice()
+        else:
+            self._call.defer(self._read_slice, reserved_bytes=size_bytes)
+
+    def _read_slice(self) -> None:
+        result = self._read.read_slice()
+        self._call.held_bytes = self._read.held_bytes
+        if result is None:
+            self._call.defer(self._read_slice, needs_room=False)
+        else:
+            self._then(self._call, result)
+
+
+@final
+class _PendingWrite:
+    """A write from its check to its result."""
+
+    def __init__(
+        self,
+        service: Service,
+        call: RpcCall,
+        write: CheckedWrite | None,
+        then: AfterWrite,
+        without_lease: Callable[[RpcCall], None] | None,
+    ) -> None:
+        self._writes = service.writes
+        self._call = call
+        self._write = write
+        self._then = then
+        self._without_lease = without_lease
+        self._began_at = time.monotonic()
+
+    def send_deferred(self) -> None:
+        assert self._write is not None, "a plain put has no large result"
+        self._writes.confirm(self._call, self._write)
+        self.wait(self._writes.send(self._write))
+
+    def wait(self, future: FutureLike) -> None:
+        self._call.wait(future, self._finish, abandonable=False)
+
+    def _finish(self, call: RpcCall, future: FutureLike) -> None:
+        try:
+            result = self._writes.take_result(call, future, began_at=self._began_at, write=self._write)
+        except LeaseNotFound:
+            if self._without_lease is None:
+                raise
+            self._without_lease(call)
+        else:
+            self._then(call, result)

@@ -1,0 +1,464 @@
+"""One HTTP/2 connection with gRPC calls.
+
+    transport -> `Http2` -> `Http2Stream` -> `RpcCall` -> handler -> `Responder` -> `Http2Output` -> transport
+
+Every event ends in `_flush`, which writes what is ready, and puts all further work into the queues of `Transfers`.
+
+A connection ends gracefully in two steps (RFC 9113 section 6.8). A first GOAWAY tells the client to use another
+connection for new calls. When the client has answered the PING behind it, no call is on its way any more, and the final
+GOAWAY follows. The connection then ends with its last call.
+
+Invariants:
+    1. All small responses made in one turn of the event loop leave in one write.
+    2. Input is parsed for about one slice at a time (`aio/long_work.py`). Reading pauses until the rest is parsed.
+    3. Reading goes on while the client is behind, because its cancellations and keepalives must get through. It pauses
+       if the client sends `_UNANSWERED_BYTES` without reading anything.
+    4. The memory budget knows the input and the output that the connection holds (`_count_memory`).
+"""
+
+import asyncio
+import time
+from typing import Final, final
+
+from sharedlogkv_replica.aio.listener import Listener, reset
+from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
+from sharedlogkv_replica.core.health.memory_budget import Shortage
+from sharedlogkv_replica.errors import printable
+from sharedlogkv_replica.grpc_server.call import CallContext, RpcCall, parse_authorization, unary
+from sharedlogkv_replica.grpc_server.framing import CONTENT_TYPE, parse_timeout
+from sharedlogkv_replica.grpc_server.http2 import Headers, Http2
+from sharedlogkv_replica.grpc_server.output import Http2Output
+from sharedlogkv_replica.grpc_server.status import CANCELLED, UNIMPLEMENTED, StatusError
+from sharedlogkv_replica.grpc_server.stream import Http2Stream, Intake
+from sharedlogkv_replica.http_server.connection import UNCOUNTED_BYTES
+from sharedlogkv_replica.http_server.server_state import ServedConnection, ServerState
+from sharedlogkv_replica.service.session import Session
+
+MAX_CALLS: Final = 10_000
+"""Limit of the calls of one connection. A cancelled call counts until its write has ended."""
+MIN_CALLS: Final = 100
+"""Number of calls that a connection may have in any shortage of memory."""
+MAX_CONTROL_FRAMES: Final = 1000
+"""Limit of the PING and SETTINGS frames between two sweeps, beyond one for each write with a response."""
+
+_CHUNK_BYTES: Final = 4096  # at most about a hundred requests
+_UNANSWERED_BYTES: Final = 256 * 1024
+_GONE: Final = StatusError(CANCELLED, "context canceled")
+_NO_METHOD: Final = unary("", lambda _call, _request: None)  # of the calls that are refused for their path
+
+
+@final
+class GrpcConnection:
+    """Protocol object of one connection, from its preface on. It implements `Http2Listener` and `ServedConnection`.
+
+    Args:
+        server: limits, clock and counters.
+        context: the methods.
+        connections: the open connections of the server. This one adds and removes itself.
+        session: the client. The connection is already counted, and known to the guard.
+    """
+
+    def __init__(
+        self, server: ServerState, context: CallContext, connections: Listener[ServedConnection], session: Session
+    ) -> None:
+        self._server = server
+        self._context = context
+        self._methods = context.methods
+        self._metadata_names = context.api.metadata_names
+        self._transfers = server.transfers
+        self._budget = server.transfers.budget
+        self._connections = connections
+        self._session = session
+        self._transport = session.transport
+        self._loop = asyncio.get_running_loop()
+        self._http2 = Http2(streams=MAX_CALLS, head_bytes=server.limits.head_bytes)
+        self._output = Http2Output(self._transport, self._http2, self._transfers, server.counters, self._flush_soon)
+        self._intake = Intake(context, self._output, server.counters)
+        self._streams: dict[int, Http2Stream] = {}
+        self._orphans: list[RpcCall] = []  # cancelled calls whose writes go on
+
+        self._unparsed = b""
+        self._parsed_bytes = 0  # of `_unparsed`
+        self._unanswered_bytes = 0  # input since the output was paused
+        self._is_read_paused = self._is_holder = False
+        self._held_bytes = 0  # as counted in the budget
+        self._handlers_bytes = 0  # memory that waiting calls keep in use, at the last sweep
+        self._control_frames = 0
+
+        self._has_settings = self._is_pinged = self._is_ending = self._has_final_goaway = False
+        self._heard_at = self._unread_since = self._began_at = server.clock.now
+        self._taken_bytes = 0  # `Http2Output.taken_bytes` at the last sweep
+        self._went_away_at: float | None = None
+        self._shed_at: float | None = None
+        self._closed_at: float | None = None
+        connections.add(self)
+
+    # --- the transport's events ---
+
+    def data_received(self, data: bytes) -> None:
+        """Answer what can be answered now."""
+        self._server.counters.received_bytes += len(data)
+        if self._budget.transfer_bytes:
+            self._transfers.end_overdraft()
+        if self._closed_at is None:
+            self._heard_at, self._is_pinged = self._server.clock.now, False
+            self._unparsed += data
+            self._parse()
+
+    def eof_received(self) -> bool:
+        """Close the connection. A client of HTTP/2 that sends nothing can't open its windows either."""
+        return False
+
+    def connection_lost(self, _: Exception | None) -> None:
+        """Free everything. Reads in progress are cancelled. Writes are not, because the client asked for them."""
+        self._connections.discard(self)
+        self._context.guard.discard(self._session)
+        self._server.counters.open_connections -= 1
+        self._drop_everything()
+
+    def pause_writing(self) -> None:
+        """Make no more messages of streams until the client has read the earlier ones."""
+        self._output.is_paused = True
+
+    def resume_writing(self) -> None:
+        """Continue in a later turn of the loop, because the transport may call this from within a write."""
+        self._output.is_paused = False
+        self._unanswered_bytes = 0
+        self._output.request_flush()
+
+    # --- input ---
+
+    def _parse(self) -> None:
+        """Parse input for one slice at most, and send the responses."""
+        http2, output, data = self._http2, self._output, self._unparsed
+        output.expect_flush()
+        deadline = time.perf_counter() + SLICE_SECONDS
+        while self._parsed_bytes < len(data) and self._unanswered_bytes < _UNANSWERED_BYTES:
+            chunk = data[self._parsed_bytes : self._parsed_bytes + _CHUNK_BYTES]
+            self._parsed_bytes += len(chunk)
+            if output.is_paused:
+                self._unanswered_bytes += len(chunk)
+            http2.receive(chunk)
+            http2.dispatch(self)
+            if http2.is_closed or (self._parsed_bytes < len(data) and time.perf_counter() >= deadline):
+                break
+        if self._parsed_bytes >= len(data):
+            self._unparsed, self._parsed_bytes = b"", 0
+        self._flush()
+
+    def on_request(self, stream_id: int, headers: Headers) -> None:
+        """Begin a call, or refuse it."""
+        verb = path = authority = content_type = timeout = encoding = token = b""
+        metadata: dict[bytes, bytes] = {}
+        for name, value in headers:
+            if name == b":path":
+                path = value
+            elif name == b":method":
+                verb = value
+            elif name == b":authority":
+                authority = value
+            elif name == b"content-type":
+                content_type = value
+            elif name == b"grpc-timeout":
+                timeout = value
+            elif name == b"grpc-encoding":
+                encoding = value
+            elif name == b"token" or (name == b"authorization" and not token):
+                token = value
+            elif name in self._metadata_names:
+                metadata[name] = value
+        is_grpc = verb == b"POST" and content_type.startswith(CONTENT_TYPE)
+        route = self._methods.get(path) if is_grpc else None
+        stream = Http2Stream(self._intake, stream_id, route or _NO_METHOD, path, self._session)
+        self._streams[stream_id] = stream
+        call = stream.call
+        call.authority, call.metadata, call.authorization = authority, metadata, parse_authorization(token)
+        if self._server.draining:
+            self._go_away()
+        if not is_grpc:
+            stream.refuse_other_protocol()
+        elif route is None:
+            call.finish(UNIMPLEMENTED, f"unknown method {printable(path, 200)}")
+        else:
+            self._begin(stream, timeout, encoding)
+
+    def _begin(self, stream: Http2Stream, timeout: bytes, encoding: bytes) -> None:
+        call, calls = stream.call, len(self._streams) + len(self._orphans)
+        try:
+            if timeout:
+                call.deadline = time.monotonic() + parse_timeout(timeout)
+            if encoding:
+                stream.is_compressed = _is_compressed(encoding)
+        except StatusError as error:
+            call.fail(error)
+            return
+        if calls > MAX_CALLS:
+            stream.refuse(f"a connection may have {MAX_CALLS} calls, including cancelled writes that go on")
+        elif calls > MIN_CALLS and self._budget.shortage is not Shortage.NONE:
+            stream.refuse()
+        else:
+            if self._is_ending:
+                call.stop()
+            call.admit()
+
+    def on_data(self, stream_id: int, data: bytes, is_last: bool) -> None:
+        """See `Http2Listener`."""
+        stream = self._streams.get(stream_id)
+        if stream is None:
+            self._http2.consume(stream_id, len(data))
+        else:
+            stream.receive(data, is_last=is_last)
+
+    def on_stream_closed(self, stream_id: int) -> None:
+        """See `Http2Listener`."""
+        stream = self._streams.pop(stream_id, None)
+        if stream is not None:
+            stream.close(_GONE)
+            if stream.call.is_working:
+                self._orphans.append(stream.call)
+
+    def on_window(self, stream_id: int) -> None:
+        """See `Http2Listener`."""
+        stream = self._streams.get(stream_id)
+        if stream is not None:
+            self._output.unpark(stream.responder)
+
+    def on_settings(self, *, changes_windows: bool) -> None:
+        """See `Http2Listener`."""
+        self._has_settings = True
+        if changes_windows:
+            self._output.unpark_all()
+        self._count_control_frame()
+
+    def on_ping(self, *, is_answer: bool) -> None:
+        """See `Http2Listener`."""
+        if is_answer and self._went_away_at is not None:
+            self._send_final_goaway()
+        self._count_control_frame()
+
+    def _count_control_frame(self) -> None:
+        """Count a PING or SETTINGS frame, and end the connection if there are too many.
+
+        Each write with a response allows one more frame, because gRPC's clients measure the bandwidth with PINGs.
+        """
+        self._control_frames += 1
+        if self._control_frames > MAX_CONTROL_FRAMES + self._output.data_writes:
+            self._http2.end_flood()
+            self._parsed_bytes = len(self._unparsed)
+
+    # --- output ---
+
+    def _flush_soon(self) -> None:
+        self._loop.call_soon(self._flush)
+
+    def _flush(self) -> None:
+        """Write the frames that are ready, and arrange for all that is left."""
+        if self._closed_at is not None:
+            return
+        output, transfers = self._output, self._transfers
+        output.flush()
+        self._http2.dispatch(self)
+        if self._http2.is_closed:
+            self._close()
+            return
+        if output.has_more:  # this frees memory, so it must not wait for the budget
+            transfers.cpu_queue.add(self._flush)
+        if output.may_continue:
+            transfers.backlog_queue.add(self._continue_output)
+        if self._intake.may_continue:
+            transfers.cpu_queue.add(self._continue_calls)
+        if self._unparsed or self._is_read_paused:
+            self._pause_or_resume_reading()
+        self._count_memory()
+
+    def _continue_output(self) -> None:
+        self._output.expect_flush()
+        self._output.continue_streams()
+        self._flush()
+        self._transfers.resume()  # a part that is sent leaves room
+
+    def _continue_calls(self) -> None:
+        self._output.expect_flush()
+        self._intake.continue_streams()
+        self._flush()
+
+    def _pause_or_resume_reading(self) -> None:
+        pause = bool(self._unparsed)
+        if pause and self._unanswered_bytes < _UNANSWERED_BYTES:
+            self._transfers.cpu_queue.add(self._parse)
+        if pause != self._is_read_paused and not self._transport.is_closing():
+            self._is_read_paused = pause
+            if pause:
+                self._transport.pause_reading()
+            else:
+                self._transport.resume_reading()
+
+    # --- memory ---
+
+    def _count_memory(self) -> None:
+        """Update this connection's bytes in the budget, and its registration as a `Holder`.
+
+        A `Responder` counts its own backlog. A backlog that waits for the client still makes the connection a holder.
+        """
+        held_bytes, is_holder = 0, False
+        if self._closed_at is None:
+            held_bytes = len(self._unparsed) + self._intake.held_bytes + self._output.held_bytes + self._handlers_bytes
+            held_bytes = held_bytes if held_bytes >= UNCOUNTED_BYTES else 0
+            is_holder = held_bytes > 0 or self._output.is_waiting_for_client
+        if not (is_holder or self._is_holder):
+            return
+        self._budget.transfer_bytes += held_bytes - self._held_bytes
+        self._held_bytes, self._is_holder = held_bytes, is_holder
+        if is_holder:
+            self._transfers.add_holder(self, self._server.clock.now)
+        else:
+            self._transfers.remove_holder(self)
+        self._transfers.resume()
+
+    def end_transfer(self) -> None:
+        """See `Holder`. Refuse the calls that hold input. If the connection still holds memory, reset it."""
+        for stream in list(self._streams.values()):
+            if stream.has_input:
+                stream.refuse()
+        self._count_memory()
+        if self._is_holder:
+            self._server.counters.overloads += 1
+            self._cut()
+
+    # --- ending ---
+
+    def _go_away(self) -> None:
+        if self._went_away_at is None:
+            self._went_away_at = self._server.clock.now
+            self._http2.go_away(is_final=False)
+            self._http2.ping()
+            self._output.request_flush()
+
+    def _send_final_goaway(self) -> None:
+        if not self._has_final_goaway:
+            self._has_final_goaway = True
+            self._http2.go_away(is_final=True)
+            self._output.request_flush()
+
+    def _drop_everything(self) -> None:
+        """Forget all input and output, and cancel the calls."""
+        if self._closed_at is not None:
+            return
+        self._closed_at = self._server.clock.now
+        self._output.close()
+        self._unparsed, self._parsed_bytes = b"", 0
+        while self._streams:
+            self._streams.popitem()[1].close(_GONE)
+        self._orphans.clear()
+        for job in (self._parse, self._flush, self._continue_output, self._continue_calls):
+            self._transfers.discard(job)
+        self._count_memory()
+        self._transfers.resume()
+
+    def _close(self) -> None:
+        """End the output, and drop further input until the client closes, so that no reset overtakes the GOAWAY."""
+        self._drop_everything()
+        self._pause_or_resume_reading()
+        if not self._transport.is_closing():
+            self._transport.write_eof()
+
+    def _cut(self) -> None:
+        """Close the connection of a slow client, and free its memory at once, also in the kernel."""
+        reset(self._transport)
+        self._drop_everything()
+
+    def abort(self) -> None:
+        """Close the connection immediately, and drop unsent responses."""
+        self._transport.abort()
+
+    def finish(self) -> None:
+        """Send the client elsewhere, end the calls that may stay open for any time, and answer the others."""
+        self._is_ending = True
+        self._go_away()
+        for stream in list(self._streams.values()):
+            stream.call.stop()
+
+    @property
+    def is_refused(self) -> bool:
+        """False, because a connection is refused before its protocol is known."""
+        return False
+
+    def shed(self) -> None:
+        """End the connection to free its memory. A later call cuts it if its client is too slow."""
+        now = self._server.clock.now
+        if self._shed_at is None:
+            self._shed_at = now
+            self._server.counters.overloads += 1
+            self.finish()
+        elif now - self._shed_at > self._server.limits.hold_timeout_seconds and not self._has_unanswered_write():
+            self._cut()
+
+    def _has_unanswered_write(self) -> bool:
+        return any(stream.call.is_working for stream in self._streams.values())
+
+    # --- timeouts ---
+
+    def sweep(self) -> None:
+        """End the calls and the connection if they exceeded a timeout; called every `Limits.sweep_seconds`.
+
+        The coarse clock may have been late by a sweep when a wait began. No timeout may take effect early.
+        """
+        limits, now = self._server.limits, self._server.clock.now
+        late = now - limits.sweep_seconds
+        if self._closed_at is not None:
+            timeout_seconds = limits.stall_timeout_seconds if self._output.is_paused else limits.linger_seconds
+            if late - self._closed_at > timeout_seconds:
+                self._cut()
+            return
+        self._sweep_calls(now)
+        self._control_frames = self._output.data_writes = 0
+        overdue_seconds = self._context.guard.unauthenticated_seconds(self._session) - limits.sweep_seconds
+        overdue_seconds -= limits.authentication_timeout_seconds
+        if overdue_seconds > 0:  # gracefully at first, because a client may connect long before its first call
+            self._go_away()
+        if self._went_away_at is not None and late - self._went_away_at > limits.linger_seconds:
+            self._send_final_goaway()
+        has_no_preface = not self._has_settings and late - self._began_at > limits.head_timeout_seconds
+        if overdue_seconds > limits.linger_seconds or has_no_preface:
+            self.abort()
+        elif self._is_client_gone(now):
+            self._server.counters.slow_client_aborts += 1
+            self._cut()
+
+    def _sweep_calls(self, now: float) -> None:
+        self._orphans = [call for call in self._orphans if call.is_working]
+        handlers_bytes = 0
+        for stream in list(self._streams.values()):
+            stream.sweep(now)
+            handlers_bytes += stream.responder.count_stalled_bytes(now)
+            if stream.call.held_bytes and self._output.is_waiting(stream.responder):
+                handlers_bytes += stream.call.held_bytes
+        self._handlers_bytes = handlers_bytes
+        self._count_memory()
+
+    def _is_client_gone(self, now: float) -> bool:
+        """Return whether the client has stopped reading, or has not answered a PING after a long silence."""
+        limits, output = self._server.limits, self._output
+        if not output.is_stalled or output.taken_bytes != self._taken_bytes:
+            self._taken_bytes, self._unread_since = output.taken_bytes, now
+        if output.is_paused:
+            self._heard_at = now  # a PING would not reach the client
+        if not self._is_pinged and now - self._heard_at > limits.idle_timeout_seconds:
+            self._is_pinged, self._heard_at = True, now
+            self._http2.ping()
+            output.request_flush()
+        waits_since = min(self._unread_since, self._heard_at) if self._is_pinged else self._unread_since
+        return now - waits_since > limits.stall_timeout_seconds
+
+
+def _is_compressed(encoding: bytes) -> bool:
+    """Return whether `grpc-encoding` announces compressed messages.
+
+    Raises:
+        StatusError: it names another format than gzip.
+    """
+    if encoding not in (b"gzip", b"identity"):
+        raise StatusError(
+            UNIMPLEMENTED, f'grpc: Decompressor is not installed for grpc-encoding "{printable(encoding)}"'
+        )
+    return encoding == b"gzip"

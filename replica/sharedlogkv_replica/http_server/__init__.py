@@ -1,0 +1,1 @@
+"""An HTTP/1.1 server: connections, framing, limits and routing. It knows no endpoint."""

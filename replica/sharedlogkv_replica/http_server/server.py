@@ -1,0 +1,112 @@
+"""HTTP server on one port: accepts connections, enforces their timeouts, and stops without losing a request.
+
+The caller stops it in this order:
+    1. `drain()`, while load balancers learn that this replica stops. From now on the response to every new request has
+       `Connection: close`, so that clients open their next connection to another replica.
+    2. `stop_listening()`.
+    3. `stop()`. It waits until the requests in progress are answered.
+"""
+
+import asyncio
+import socket
+
+from sharedlogkv_replica.aio.listener import Listener
+from sharedlogkv_replica.aio.tls_server import TlsServer
+from sharedlogkv_replica.core.health.memory_budget import Shortage
+from sharedlogkv_replica.http_server.connection import MIN_CONNECTIONS, HttpConnection
+from sharedlogkv_replica.http_server.server_state import ServedConnection, ServerState
+
+_SWEEP_CONNECTIONS = 500  # connections checked in one turn of the loop, about a microsecond each
+_SHED_CONNECTIONS = 128  # connections that end at the same time in a shortage; with TLS, they free about 4 MiB
+
+
+class HttpServer:
+    """Serves one handler on one port. The server's connections share `state`."""
+
+    def __init__(self, state: ServerState) -> None:
+        self.state = state
+        self._connections: Listener[ServedConnection] = Listener()
+        self._sweeper: asyncio.TimerHandle | None = None
+
+    @property
+    def port(self) -> int:
+        """Port that the server listens on; if `listen` was called with port 0, the port that the system chose."""
+        return self._connections.port
+
+    async def listen(self, host: str | None, port: int | socket.socket, tls: TlsServer | None = None) -> None:
+        """Accept connections. `Listener.listen` explains the arguments.
+
+        Raises:
+            OSError: the address is not available.
+        """
+        self._sweep()
+        try:
+            await self._connections.listen(self.accept, host, port, tls)
+        except BaseException:
+            self._stop_sweeping()
+            raise
+
+    def accept(self) -> asyncio.Protocol:
+        """Return the protocol object of a new connection."""
+        return self.connect()
+
+    def connect(self) -> HttpConnection:
+        """Return the protocol object of a new HTTP/1.1 connection."""
+        return HttpConnection(self.state, self._connections)
+
+    def _sweep(self) -> None:
+        """Advance the clock and check the timeouts of all connections. One timer serves all of them."""
+        state = self.state
+        state.clock.tick()
+        # The coarse clock may have been late by a sweep when a transfer began.
+        hold_seconds = state.limits.hold_timeout_seconds + state.limits.sweep_seconds
+        state.transfers.end_slow_holders(began_before=state.clock.now - hold_seconds)
+        self._sweep_some(list(self._connections))
+
+    def _sweep_some(self, connections: list[ServedConnection]) -> None:
+        """Check some of `connections` now and the rest in later turns of the loop, so that requests do not wait."""
+        for connection in connections[-_SWEEP_CONNECTIONS:]:
+            if connection in self._connections:  # it may have been closed since the sweep began
+                connection.sweep()
+        del connections[-_SWEEP_CONNECTIONS:]
+        loop = asyncio.get_running_loop()
+        if connections:
+            self._sweeper = loop.call_later(0, self._sweep_some, connections)
+        else:
+            self._sweeper = loop.call_later(self.state.limits.sweep_seconds, self._sweep)
+
+    def _stop_sweeping(self) -> None:
+        if self._sweeper is not None:
+            self._sweeper.cancel()
+            self._sweeper = None
+
+    def follow_budget(self) -> None:
+        """Apply a new measurement in the memory budget: continue waiting requests, or close the newest connections."""
+        transfers = self.state.transfers
+        transfers.resume()
+        if transfers.budget.shortage >= Shortage.SEVERE:
+            accepted = [connection for connection in self._connections if not connection.is_refused]
+            for connection in accepted[MIN_CONNECTIONS:][-_SHED_CONNECTIONS:]:
+                connection.shed()
+
+    def drain(self) -> None:
+        """Close each connection after the next request that it receives. New connections are still accepted."""
+        self.state.draining = True
+
+    def stop_listening(self) -> None:
+        """Accept no more connections. Idempotent."""
+        self._connections.close()
+
+    async def stop(self, *, timeout_seconds: float) -> None:
+        """Close idle connections now, others after their responses, and the rest at the deadline.
+
+        Returns when the last connection is closed. If cancelled, it closes the remaining ones immediately.
+        """
+        self.stop_listening()
+        self.drain()
+        for connection in self._connections:
+            connection.finish()
+        try:
+            await self._connections.await_gone(timeout_seconds=timeout_seconds)
+        finally:
+            self._stop_sweeping()

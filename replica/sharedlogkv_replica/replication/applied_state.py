@@ -1,0 +1,252 @@
+"""The applied state: the map, and everything else that the records up to the map's position determine.
+
+The follower (`follower.py`) reads the log, and passes the records here once they may become visible. A leader's
+committer passes its own batches. All other parts of the replica read the state, or wait until it has advanced.
+
+A batch is applied within one step of the event loop, so readers never see a part of it.
+"""
+
+import logging
+from collections.abc import Callable, Sequence
+
+from sharedlogkv_replica.core.control_records import (
+    LEADER_VERSION,
+    BatchHeader,
+    Claim,
+    Compaction,
+    ControlRecord,
+    OffsetNumbering,
+    Ownership,
+    Resignation,
+    Term,
+    term_of,
+)
+from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
+from sharedlogkv_replica.core.health.readiness import Readiness, Reason
+from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
+from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
+from sharedlogkv_replica.core.reads.completeness import Completeness, Moment
+from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position, Revision, records_from
+from sharedlogkv_replica.core.revisions import RevisionTracker
+from sharedlogkv_replica.core.storage.foreign_records import find_foreign
+from sharedlogkv_replica.core.storage.store import Event, Store
+from sharedlogkv_replica.errors import (
+    NotReady,
+    ReplicaError,
+)
+from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
+from sharedlogkv_replica.replication.load import LoadMeter
+from sharedlogkv_replica.replication.waiters import Waiters
+
+logger = logging.getLogger(__name__)
+
+
+class AppliedState:
+    """The result of applying the log up to `position`.
+
+    `drop_map` replaces `revisions`, `checkpoint_epoch`, `lag` and `freshness`, and each run of the follower replaces
+    `completeness`. So keep no reference to these across an `await`.
+
+    Attributes:
+        store: the map.
+        recorder: keeps the history of the map, and serves watches.
+        revisions: revision of the map.
+        compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
+        previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
+        term: the newest term, even if its leader is gone; 0 if no replica has ever led.
+        leader_version: version in the claim of this term.
+        checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
+        ownership: owner of the log, and whether this replica may write to it.
+        completeness: decides whether the records that were read may be shown.
+        has_skipped_records: True if the map lacks records that were damaged, or deleted before this replica read them.
+        lag: how far the map is behind the log.
+        freshness: the last time at which the map was complete.
+        log_id: id of the log that is followed; None before it is known.
+        has_map: True from the end of a replay until the map is dropped.
+        readiness: whether clients may read the map, with the reason.
+        offset_waiters: reads that wait for an offset.
+        revision_waiters: reads that wait for a revision.
+        compaction_waiters: requests that wait for a `compact_revision`.
+        records: number of records applied since the start of the process.
+        foreign_records: number of records that another program has written since this replica is ready, although a
+            leader counts the changes.
+        load: counters of the work, for autoscaling.
+    """
+
+    def __init__(self, ownership: OwnershipTracker, now: Callable[[], Moment]) -> None:
+        """Create the state of an empty log that is not open yet. `now` returns the time."""
+        self._now = now
+        self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
+        self._on_lost: Callable[[], None] = lambda: None
+        self.store = Store()
+        self.recorder = HistoryRecorder(self.store)
+        self.revisions = RevisionTracker()
+        self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.term = Term(0)
+        self.leader_version = LEADER_VERSION
+        self.checkpoint_epoch = CheckpointEpoch()
+        self.ownership = ownership
+        self.completeness = Completeness(compaction_lag_seconds=0, tombstone_seconds=0)
+        self.has_skipped_records = False
+        self.lag = LagMeter()
+        self.freshness = Freshness()
+        self.log_id: str | None = None
+        self.has_map = False
+        self.readiness = Readiness(False, Reason.STARTING, "the log is not open yet")
+        self.offset_waiters = Waiters("offset", lambda: self.lag.position - 1)
+        self.revision_waiters = Waiters("revision", lambda: self.revisions.revision)
+        self.compaction_waiters = Waiters("compact revision", lambda: self.compact_revision)
+        self._all_waiters = (self.offset_waiters, self.revision_waiters, self.compaction_waiters)
+        self.records = 0
+        self.foreign_records = 0
+        self.load = LoadMeter()
+
+    def subscribe(
+        self,
+        *,
+        on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None],
+        on_lost: Callable[[], None],
+    ) -> None:
+        """Set the callbacks; to be called before the first record is applied.
+
+        Args:
+            on_applied: called after the map has applied records, with the control records among them.
+            on_lost: called when the map is dropped.
+        """
+        self._on_applied = on_applied
+        self._on_lost = on_lost
+
+    @property
+    def position(self) -> Position:
+        """Position of the map, which has applied everything below it.
+
+        The reader may be ahead, if records are held back, or behind, after `apply_own_batch`.
+        """
+        return self.lag.position
+
+    def staleness_ms(self) -> int | None:
+        """Return the maximum age in milliseconds of an acknowledged write that the map may lack. None if unknown."""
+        return self.freshness.staleness_ms(self._now())
+
+    def drop_map(self, readiness: Readiness, error: ReplicaError) -> None:
+        """Forget all applied records, and take the given `readiness`. Waiting reads fail with `error`."""
+        self.has_map = self.has_skipped_records = False
+        self.readiness = readiness
+        self.store.clear()
+        self.recorder.map_lost()
+        self.revisions = RevisionTracker()
+        self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.checkpoint_epoch = CheckpointEpoch()
+        self.lag = LagMeter()
+        self.freshness = Freshness()
+        self._on_lost()
+        for waiters in self._all_waiters:
+            waiters.fail_all((NotReady if isinstance(error, NotReady) else type(error))(*error.args))
+
+    def check_owner(self) -> None:
+        """Become Ready, unless the log has another owner. A replica that is Ready already stays Ready."""
+        refusal = self.ownership.refusal
+        if refusal is None:
+            self.readiness = Readiness(True, Reason.SERVING, "serving")
+        elif not self.readiness.ready:
+            self.readiness = Readiness(False, Reason.LOG_OWNED_ELSEWHERE, refusal)
+        if refusal is not None:
+            logger.warning("the log has another owner", extra={"detail": refusal})
+
+    def apply_own_batch(self, first: Offset, entries: Sequence[Entry]) -> bool:
+        """Apply a batch of this replica as the leader, before the reader delivers it.
+
+        `on_applied` is not called, because the committer already knows the outcome.
+
+        Args:
+            first: offset of the batch's first record, from the acknowledgement.
+            entries: the records of the batch.
+
+        Returns:
+            False if the map can't apply the batch now, because it lacks earlier records or was dropped. If the map
+                lacks earlier records, the reader delivers the batch after them.
+        """
+        if not self.has_map or self.position != Position(first):
+            return False
+        records = records_from(first, entries)
+        self._apply_to_map(Batch(records, Position(first + len(records)), 0))
+        return True
+
+    def apply_new_records(self, batch: Batch) -> None:
+        """Apply those records of the batch that the map does not have yet.
+
+        Records below the map's position are skipped, because they could replace a newer value.
+        """
+        if batch.position <= self.position:
+            self.lag.observe_applied(self.position, batch.timestamp_ms)  # tells the time of the log
+            return
+        if batch.records and batch.records[0][0] < self.position:
+            _, batch = batch.split(self.position)
+        position, revision, completeness = self.position, self.revisions.revision, self.completeness
+        self.apply(batch)
+        self.recorder.map_complete()
+        if not self.recorder.history.has_every_change and completeness.gapless_from > position:
+            self.recorder.record_merged(revision, may_lack_records=completeness.intact_from > position)
+
+    def apply(self, batch: Batch) -> None:
+        """Apply a batch that begins at the map's position."""
+        self._on_applied(self._apply_to_map(batch))
+
+    def _apply_to_map(self, batch: Batch) -> Sequence[tuple[Offset, ControlRecord]]:
+        """Apply the batch, and return its control records."""
+        self.load.begin_batch()
+        control_records: list[tuple[Offset, ControlRecord]] = []
+        rest, may_merge = batch, self.has_map and not self.revisions.is_numbered_by_leader
+        restart = self.recorder.note_gap_and_find_restart(batch, self.position, self.completeness, may_merge=may_merge)
+        if restart is not None:
+            before, rest = batch.split(restart)
+            control_records, _ = self._apply_to_store(before)
+            self.recorder.restart(self.revisions.revision)
+        later_control_records, events = self._apply_to_store(rest)
+        control_records += later_control_records
+        self.recorder.record(events, control_records, self.revisions)
+        for offset, record in control_records:
+            self.checkpoint_epoch.apply(offset, record)
+            if not isinstance(record, BatchHeader):
+                self._apply_control_record(offset, record)
+        self.records += len(batch.records)
+        self.lag.observe_applied(batch.position, batch.timestamp_ms)
+        self.freshness.observe_applied(batch.position)
+        for waiters in self._all_waiters:
+            if waiters.has_targets:
+                waiters.release()
+        self.load.end_batch(batch)
+        return control_records
+
+    def _apply_control_record(self, offset: Offset, record: ControlRecord) -> None:
+        match record:
+            case Ownership():
+                self.ownership.apply(record)
+                if self.has_map:
+                    self.check_owner()
+            case Claim():
+                self.term, self.leader_version = term_of(offset), record.version
+            case Resignation():  # compaction may have removed its claim
+                self.term = max(self.term, min(record.term, term_of(offset)))  # a copied log may have lower offsets
+            case Compaction():
+                self.previous_compact_revision, self.compact_revision = self.compact_revision, record.revision
+            case _:
+                pass
+
+    def _apply_to_store(self, batch: Batch) -> tuple[list[tuple[Offset, ControlRecord]], list[Event]]:
+        """Apply the batch to the store and its revision. Return its control records and its events."""
+        store, revisions = self.store, self.revisions
+        records_without_rev = store.records_without_rev
+        events: list[Event] = []
+        control_records = revisions.apply(store.apply(batch.records, events), batch.position)
+        if store.records_without_rev > records_without_rev or store.foreign.pending:
+            leader_offset = revisions.leader_offset
+            if any(isinstance(record, OffsetNumbering) for _, record in control_records):
+                self.recorder.history.hidden_by_foreign.clear()  # the foreign records are ordinary keys now
+            count = store.foreign.apply(batch.records, dict(control_records), leader_offset=leader_offset)
+            if self.has_map:
+                self.foreign_records += count
+            if leader_offset is not None:
+                is_foreign = find_foreign(batch.records, leader_offset=leader_offset)
+                events = self.recorder.history.convert_foreign(events, is_foreign)
+        return control_records, events

@@ -1,0 +1,32 @@
+"""A call: one request of any protocol, as access control sees it."""
+
+from sharedlogkv_replica.core.access.authorization import Caller
+from sharedlogkv_replica.service.session import Session
+
+
+class Call:
+    """Base class of each protocol's request. It is compiled, so its subclasses must be compiled too (setup.py).
+
+    Attributes:
+        method: the protocol's name of the operation, for the audit log.
+        endpoint: the path or service that was called, without keys, for the audit log; empty until it is known.
+        authorization: the client's token, in the form of HTTP's `Authorization`; None if there is none.
+        session: the client's connection; None until the header of the request is complete.
+        caller: the sender; None until it is admitted.
+        is_counted: whether the call was counted towards its caller's rate.
+    """
+
+    __slots__ = ("authorization", "caller", "endpoint", "is_counted", "method", "session")
+
+    def __init__(self, method: bytes = b"") -> None:
+        self.method = method
+        self.endpoint = ""
+        self.authorization: bytes | None = None
+        self.session: Session | None = None
+        self.caller: Caller | None = None
+        self.is_counted = False
+
+    def require_caller(self) -> Caller:
+        """Return the caller of a call that needs credentials."""
+        assert self.caller is not None, "the call was admitted"
+        return self.caller

@@ -1,0 +1,205 @@
+"""The guard of a port holds its access policy, finds the caller of each request, and enforces the caller's limits.
+
+No permission is stored with a connection. Each request is checked against the present policy and time, so a new policy
+and an expiry also apply to open connections.
+"""
+
+from collections.abc import Callable
+from typing import Final, final
+
+from sharedlogkv_replica.core.access.access_policy import NO_LIMITS, AccessPolicy
+from sharedlogkv_replica.core.access.authentication import Authenticated, Credentials, authenticate
+from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, is_allowed, key_end
+from sharedlogkv_replica.errors import AccessDenied, DenialReason, printable
+from sharedlogkv_replica.service.audit import AuditLog
+from sharedlogkv_replica.service.call import Call
+from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.permissions import Permission, require_permission
+from sharedlogkv_replica.service.session import Session, Usage
+
+MAX_CACHED_CREDENTIALS: Final = 4096
+
+
+@final
+class Guard:
+    """Guard of the admin port, or of both ports for clients.
+
+    Attributes:
+        policy: the present policy.
+        clock: the clock of the port's server.
+        audit: the audit log.
+        is_open: whether requests need no credentials.
+        unlimited_caller: the anonymous caller if the port is open and has no limits, otherwise None.
+        policy_listeners: called after each change of the policy.
+    """
+
+    def __init__(self, policy: AccessPolicy, *, clock: CoarseClock, audit: AuditLog) -> None:
+        self.clock = clock
+        self.audit = audit
+        self.policy_listeners: list[Callable[[], None]] = []
+        self._cache: dict[Credentials, Authenticated] = {}  # only valid credentials, the oldest first
+        self._usages: dict[str, Usage] = {}
+        self._unauthenticated: dict[Session, float] = {}  # connections with the time of their start, the oldest first
+        self.set_policy(policy)
+
+    def set_policy(self, policy: AccessPolicy) -> None:
+        """Apply `policy` from the next request on."""
+        self.policy = policy
+        anonymous = policy.anonymous
+        self.is_open = anonymous is not None
+        has_limits = anonymous is not None and policy.limits.get(anonymous.name, NO_LIMITS) != NO_LIMITS
+        self.unlimited_caller = None if has_limits else anonymous
+        self._cache.clear()
+        self._usages = {name: usage for name, usage in self._usages.items() if usage.connections}
+        for name, usage in self._usages.items():
+            usage.set_limits(policy.limits.get(name, NO_LIMITS))
+        if self.is_open:
+            self._unauthenticated.clear()
+        for listener in self.policy_listeners:
+            listener()
+
+    # --- connections ---
+
+    def add(self, session: Session) -> None:
+        """Add a new connection."""
+        if not self.is_open:
+            self._unauthenticated[session] = self.clock.now
+
+    def discard(self, session: Session) -> None:
+        """Remove a closed connection."""
+        self._unauthenticated.pop(session, None)
+        session.count_for(None)
+
+    def unauthenticated_seconds(self, session: Session) -> float:
+        """Return the age of a connection that still has to send valid credentials; 0 for any other."""
+        return self.clock.now - self._unauthenticated.get(session, self.clock.now)
+
+    def evict_unauthenticated(self) -> bool:
+        """Close the oldest connection that still has to send valid credentials. Return False if there is none."""
+        if not self._unauthenticated:
+            return False
+        session = next(iter(self._unauthenticated))
+        self.discard(session)
+        session.transport.abort()
+        return True
+
+    def may_keep_alive(self, call: Call) -> bool:
+        """Return whether the connection may stay open after `call`, which needed no credentials."""
+        return self.is_open or self._find_cached(_session_of(call).credentials) is not None
+
+    # --- requests ---
+
+    def admit(self, call: Call, *, check_rate: bool) -> Caller:
+        """Return the caller of `call`. With `check_rate`, also apply the rate limit, once per request.
+
+        Raises:
+            AccessDenied: the credentials are not valid, or the caller exceeds a limit.
+        """
+        if self.unlimited_caller is not None:
+            return self.unlimited_caller
+        session, credentials = _session_of(call), self._credentials_of(call)
+        caller = self._find_cached(credentials) or self._authenticate(credentials)
+        usage = self._usage_of(caller)
+        session.credentials = credentials
+        session.count_for(usage)
+        if usage.has_too_many_connections():
+            session.count_for(None)
+            detail = f"this caller may have {usage.connection_limit} connections to a replica; use fewer"
+            raise AccessDenied(DenialReason.CONNECTION_LIMIT, detail, user=caller.name)
+        self._unauthenticated.pop(session, None)
+        if check_rate and not call.is_counted:
+            if not usage.take_request():
+                detail = f"this caller may send {usage.requests.per_second} requests a second to a replica; send fewer"
+                raise AccessDenied(DenialReason.REQUEST_LIMIT, detail, user=caller.name)
+            call.is_counted = True
+        return caller
+
+    def require(self, call: Call, action: Action, key_range: KeyRange) -> None:
+        """Check a range of keys of an admitted call.
+
+        Raises:
+            AccessDenied: the caller may not perform `action` on all keys of the range.
+        """
+        caller, (start, end) = call.require_caller(), key_range
+        if not is_allowed(caller, action, start, end):
+            detail = f"the user {caller.name!r} lacks a rule that allows {action.value} on {printable(start)!r}"
+            denial = AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
+            self.audit.record_refusal(call, denial, key=start)
+            raise denial
+
+    def require_permission(self, call: Call, permission: Permission) -> None:
+        """Raise `AccessDenied` unless the caller of an admitted call has a `permission` that names no key."""
+        try:
+            require_permission(call.require_caller(), permission)
+        except AccessDenied as denial:
+            self.audit.record_refusal(call, denial, key=b"")
+            raise
+
+    def admit_again(self, call: Call) -> None:
+        """Give a call that has waited the present rules of its caller.
+
+        Raises:
+            AccessDenied: the credentials are no longer valid.
+        """
+        if not self.is_still_admitted(call):
+            self.admit_and_log(call, check_rate=False)
+
+    def admit_message(self, call: Call) -> None:
+        """Admit a further request on the stream of `call`. Raises `AccessDenied` like `admit`."""
+        call.is_counted = False
+        self.admit_and_log(call, check_rate=True)
+
+    def admit_and_log(self, call: Call, *, check_rate: bool) -> None:
+        """Set the caller of `call` by `admit`, or log its refusal and raise it."""
+        try:
+            call.caller = self.admit(call, check_rate=check_rate)
+        except AccessDenied as denial:
+            self.audit.record_refusal(call, denial, key=b"")
+            raise
+
+    def is_still_admitted(self, call: Call) -> bool:
+        """Return whether the caller of an open request certainly still has the same rules and valid credentials."""
+        return call.caller is (self.unlimited_caller or self._find_cached(self._credentials_of(call)))
+
+    def may_read_at_once(self, call: Call, key: bytes) -> bool:
+        """Return True if the caller is known from an earlier request, and may read `key`. Nothing is counted."""
+        if self.unlimited_caller is not None:
+            return True
+        caller, usage = self._find_cached(self._credentials_of(call)), _session_of(call).usage
+        if caller is None or usage is None or usage.name != caller.name or usage.has_too_many_connections():
+            return False
+        return is_allowed(caller, Action.READ, key, key_end(key))
+
+    def take_request(self, call: Call) -> bool:
+        """Count a read that `may_read_at_once` has allowed. Return False if it exceeds the caller's rate."""
+        if self.unlimited_caller is not None:
+            return True
+        usage = _session_of(call).usage
+        return usage is not None and usage.take_request()
+
+    def _credentials_of(self, call: Call) -> Credentials:
+        if self.is_open:
+            return None
+        return _session_of(call).certificate if call.authorization is None else call.authorization
+
+    def _find_cached(self, credentials: Credentials) -> Caller | None:
+        found = self._cache.get(credentials)
+        return found.caller if found is not None and self.clock.unix_seconds < found.expires_at else None
+
+    def _authenticate(self, credentials: Credentials) -> Caller:
+        found = self._cache[credentials] = authenticate(self.policy, credentials, now=self.clock.unix_seconds)
+        if len(self._cache) > MAX_CACHED_CREDENTIALS:
+            del self._cache[next(iter(self._cache))]
+        return found.caller
+
+    def _usage_of(self, caller: Caller) -> Usage:
+        usage = self._usages.get(caller.name)
+        if usage is None:
+            usage = self._usages[caller.name] = Usage(caller.name)
+            usage.set_limits(self.policy.limits.get(caller.name, NO_LIMITS))
+        return usage
+
+
+def _session_of(call: Call) -> Session:
+    assert call.session is not None, "the request came from a connection"
+    return call.session

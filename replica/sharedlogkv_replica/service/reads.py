@@ -1,0 +1,201 @@
+"""Reads: decides whether and when the map answers a caller, and returns the data that the caller may read.
+
+    `admit` -> `begin` -> (the wait ends) -> `finish` -> `get`, `list_keys` or `list_leases`
+
+A read that has waited for anything else, such as room in the memory budget, calls `confirm` before it reads.
+"""
+
+import asyncio
+import time
+from typing import Final, NamedTuple, final
+
+from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.core.access.authorization import Action, is_allowed, key_end
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.reads.token import Token
+from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV
+from sharedlogkv_replica.core.storage.store import Versioned
+from sharedlogkv_replica.errors import Overloaded, WaitTimeout
+from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.call import Call
+from sharedlogkv_replica.service.counters import ServiceCounters
+from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.pages import KeyPage, KeyPageQuery, LeasePage, LeasePageQuery, scan_keys, scan_leases
+from sharedlogkv_replica.service.permissions import WRITER
+from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
+from sharedlogkv_replica.service.state import StoreState
+
+SHED_REASON: Final = (
+    "the map would fall behind the log by more than reads.shedAtLagSeconds; retry later, or on another replica"
+)
+
+
+class Lookup(NamedTuple):
+    """The result of reading one key.
+
+    Attributes:
+        found: header and value; None if the key does not exist.
+        is_foreign: True if another program has written the key, and it has no revision yet.
+    """
+
+    found: Versioned | None
+    is_foreign: bool
+
+
+@final
+class Reads:
+    """Reads of one replica.
+
+    Attributes:
+        defaults: the options of a read that names none.
+    """
+
+    def __init__(
+        self, replica: Replica, state: StoreState, guard: Guard, counters: ServiceCounters, defaults: ReadOptions
+    ) -> None:
+        self.defaults = defaults
+        self._replica = replica
+        self._state = state
+        self._guard = guard
+        self._counters = counters
+        self._store = replica.store
+        self._foreign = replica.store.foreign.pending
+        self._load_shedder = replica.load_shedder
+        self._waits = ReadWaits(replica, timeout_seconds=defaults.timeout_seconds)
+        self._eventual = ReadOptions(defaults.timeout_seconds, ConsistencyLevel.EVENTUAL)
+        self._linearizable = ReadOptions(defaults.timeout_seconds, ConsistencyLevel.LINEARIZABLE)
+        self._is_eventual_by_default = defaults.level is ConsistencyLevel.EVENTUAL
+
+    # --- whether and when ---
+
+    def admit(self) -> bool:
+        """Return False if the read is shed, so that the map keeps up with the log. Its refusal has `SHED_REASON`.
+
+        Raises:
+            NotReady: this replica does not serve reads now.
+        """
+        self._state.require_ready()
+        if not (self._load_shedder.share and self._load_shedder.sheds()):
+            return True
+        self._counters.shed_reads += 1
+        return False
+
+    def require_admission(self) -> None:
+        """Like `admit`, but raise `Overloaded` if the read is shed."""
+        if not self.admit():
+            raise Overloaded(SHED_REASON)
+
+    def can_answer_now(self, call: Call, *, is_linearizable: bool) -> bool:
+        """Return whether `begin_linearizable`, or else `begin_after_own_writes`, would not have to wait."""
+        return self._replica.is_latest() if is_linearizable else self._state.told_revision(call) == self._state.revision
+
+    def begin_linearizable(self) -> "asyncio.Future[None] | None":
+        """Like `begin`, for a linearizable read with the default timeout."""
+        return None if self._replica.is_latest() else self.begin(self._linearizable)
+
+    def begin_after_own_writes(self, call: Call) -> "asyncio.Future[None] | None":
+        """Like `begin`, for a read that must only show the writes that were confirmed on the connection of `call`."""
+        revision = self._state.told_revision(call)
+        return None if revision == self._state.revision else self.begin(self._eventual, revision=revision)
+
+    def begin_after_compaction(self, revision: int) -> "asyncio.Future[None] | None":
+        """Like `begin`, for the response to a `Compact` at `revision`, which the leader has confirmed."""
+        if self._state.compact_revision >= revision:
+            return None
+        return self._replica.wait_compaction(revision, timeout_seconds=self.defaults.timeout_seconds)
+
+    def begin(
+        self, options: ReadOptions, *, token: Token | None = None, revision: Revision | None = None
+    ) -> "asyncio.Future[None] | None":
+        """Return None if the map can answer now, otherwise the future for `finish`.
+
+        The map must reach both `token` and `revision`. `ReadWaits.begin` lists the errors.
+        """
+        log_id = self._state.log_id
+        if revision is not None and (token is None or (token.log_id == log_id and token.revision < revision)):
+            token = Token(log_id, revision)
+        wait = self._waits.begin(token, options)
+        if wait is not None:
+            self._counters.read_waits += 1
+        return wait
+
+    def finish(self, call: Call, wait: FutureLike, *, began_at: float) -> None:
+        """End a wait that is done, and that began at the monotonic time `began_at`.
+
+        Raises:
+            ReplicaError: an error of the wait, or of `confirm`.
+        """
+        self._counters.read_wait_seconds.observe(time.monotonic() - began_at)
+        self._guard.admit_again(call)
+        try:
+            wait.result()
+        except WaitTimeout as error:
+            self._counters.read_timeouts += 1
+            raise self._replica.explain(error) from None
+        self._state.require_ready()
+
+    def confirm(self, call: Call) -> None:
+        """Check a read again after time has passed.
+
+        Raises:
+            AccessDenied: the credentials are no longer valid.
+            NotReady: the map was dropped.
+        """
+        self._guard.admit_again(call)
+        self._state.require_ready()
+
+    # --- the data ---
+
+    def get(self, call: Call, key: bytes) -> Lookup:
+        """Read the present value of a key. Raises `AccessDenied` if the caller may not read it."""
+        self._guard.require(call, Action.READ, (key, key_end(key)))
+        return Lookup(self._store.get(key), key in self._foreign)
+
+    def get_at(self, call: Call, key: bytes, revision: Revision) -> Lookup | None:
+        """Read a key at a revision that the map has reached. This is long work: after None, call it again.
+
+        Raises:
+            AccessDenied: the caller may not read the key.
+            HistoryGone: the history does not reach back to `revision`.
+        """
+        present = self.get(call, key)
+        if revision == self._state.revision:
+            return present
+        store = self._replica.past_views.at(revision)
+        if store is None:
+            return None
+        found = store.get_visible(key)
+        return Lookup(found, found is not None and found[0] == FOREIGN_REV)
+
+    def get_at_once(self, call: Call, key: bytes) -> Versioned | None:
+        """Return a key for a read with the default options, if it needs no decision; otherwise None.
+
+        This is the short cut for most reads. The call need not be admitted. Nothing is counted, so before the protocol
+        answers, it calls `Guard.take_request` and `admit`.
+        """
+        if not (self._is_eventual_by_default and self._guard.may_read_at_once(call, key) and self._state.is_ready):
+            return None
+        return None if self._foreign and key in self._foreign else self._store.get(key)
+
+    def list_keys(self, call: Call, query: KeyPageQuery) -> KeyPage | KeyPageQuery:
+        """Return a page of the keys that the caller may read. This is long work: it may return the query to go on with.
+
+        Raises:
+            HistoryGone: the history does not reach back to the revision of the query.
+        """
+        revision = self._state.revision if query.revision is None else query.revision
+        store = self._replica.past_views.at(revision)
+        return query if store is None else scan_keys(store, query, call.require_caller(), revision=revision)
+
+    def measure_store(self, call: Call) -> tuple[int, int]:
+        """Return the size of the store and its limit in bytes. Both are 0 unless the caller may know of all keys."""
+        caller = call.require_caller()
+        if is_allowed(caller, Action.READ, b"", None) or is_allowed(caller, Action.MONITOR, b"", None):
+            return self._store.size_bytes, self._store.max_bytes
+        return 0, 0
+
+    def list_leases(self, call: Call, query: LeasePageQuery) -> LeasePage:
+        """Return a page of the caller's leases. This is long work. Raises `AccessDenied` unless the caller writes."""
+        self._guard.require_permission(call, WRITER)
+        return scan_leases(self._store.leases, query, call.require_caller())

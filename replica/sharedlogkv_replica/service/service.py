@@ -1,0 +1,37 @@
+"""The service of one replica. It is all that a protocol gets."""
+
+from typing import final
+
+from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.branch_reads import BranchReads
+from sharedlogkv_replica.service.counters import ServiceCounters
+from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.read_waits import ReadOptions
+from sharedlogkv_replica.service.reads import Reads
+from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.watch import WatchService
+from sharedlogkv_replica.service.writes import Writes
+
+
+@final
+class Service:
+    """The parts of the service. All protocols share them, so a caller's limits and the counters cover all its calls.
+
+    Attributes:
+        guard: admits calls.
+        counters: counters for the metrics and the autoscaler.
+        state: readiness, revision and write mode.
+        reads: reads from the map.
+        branch_reads: ranges and read-only transactions of etcd's API.
+        writes: transactions, and requests about one lease.
+        watches: watches and long polls.
+    """
+
+    def __init__(self, replica: Replica, *, guard: Guard, read_defaults: ReadOptions) -> None:
+        self.guard = guard
+        self.counters = ServiceCounters()
+        self.state = StoreState(replica)
+        self.reads = Reads(replica, self.state, guard, self.counters, read_defaults)
+        self.branch_reads = BranchReads(replica, self.state, guard, self.reads)
+        self.writes = Writes(replica, self.state, guard, self.counters)
+        self.watches = WatchService(replica, guard, self.counters)

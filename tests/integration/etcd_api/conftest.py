@@ -1,0 +1,23 @@
+"""These tests use uvloop, as the replica does."""
+
+import pytest_asyncio
+import uvloop
+
+from tests.support.replica.etcd import connect, serving_etcd
+
+
+def pytest_asyncio_loop_factories():
+    return {"uvloop": uvloop.new_event_loop}
+
+
+@pytest_asyncio.fixture
+async def store():
+    """The leader of an empty store. Its first write gets revision 2."""
+    async with serving_etcd() as service:
+        yield service
+
+
+@pytest_asyncio.fixture
+async def client(store):
+    """A gRPC connection to `store`."""
+    return await connect(store)
