@@ -501,6 +501,17 @@ spec:
                     pattern: ^(100|[1-9]?[0-9])%$
                     x-kubernetes-int-or-string: true
                 type: object
+              etcd:
+                description: etcd's v3 API, for etcdctl and all other clients of etcd.
+                properties:
+                  enabled:
+                    default: false
+                    description: Serve gRPC and the JSON gateway on port 2379 of the
+                      pods and the Service. tls, access and networkPolicy apply as
+                      on the data port. Needs writeMode Leader. A change replaces
+                      the pods.
+                    type: boolean
+                type: object
               image:
                 description: Container image of the replicas. Defaults to the replica
                   image configured in the operator.
@@ -784,9 +795,9 @@ spec:
                 description: The NetworkPolicy that limits connections to the replicas.
                 properties:
                   clients:
-                    description: Sources that may reach the data port and the ports
-                      of sidecars, as in `from` of a NetworkPolicy. By default, all
-                      sources may. An empty list admits none.
+                    description: Sources that may reach the data port, the etcd port
+                      and the ports of sidecars, as in `from` of a NetworkPolicy.
+                      By default, all sources may. An empty list admits none.
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
@@ -1625,8 +1636,9 @@ spec:
                   env:
                     description: Additional environment variables of the replica's
                       container. POD_IP and SLKV_REPLICA_* are reserved, except for
-                      the settings HISTORY_BYTES, KAFKA_CLIENT_ID, LOG_LEVEL, MAX_CONNECTIONS,
-                      READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE.
+                      the settings ETCD_PROGRESS_SECONDS, HISTORY_BYTES, KAFKA_CLIENT_ID,
+                      LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS
+                      and ZONE.
                     items:
                       properties:
                         name:
@@ -1642,10 +1654,11 @@ spec:
                     type: array
                     x-kubernetes-validations:
                     - message: POD_IP and SLKV_REPLICA_* are reserved for the operator,
-                        except HISTORY_BYTES, KAFKA_CLIENT_ID, LOG_LEVEL, MAX_CONNECTIONS,
-                        READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
+                        except ETCD_PROGRESS_SECONDS, HISTORY_BYTES, KAFKA_CLIENT_ID,
+                        LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS
+                        and ZONE
                       rule: self.all(item, item.name != 'POD_IP' && (!item.name.startsWith('SLKV_REPLICA_')
-                        || item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|KAFKA_CLIENT_ID|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
+                        || item.name.matches('^SLKV_REPLICA_(ETCD_PROGRESS_SECONDS|HISTORY_BYTES|KAFKA_CLIENT_ID|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
                   imagePullSecrets:
                     description: Secrets in the same namespace for pulling the images.
                     items:
@@ -2145,8 +2158,8 @@ spec:
                 default:
                   caOverlapSeconds: 86400
                   mode: Enabled
-                description: TLS on the data port. The other ports always have TLS,
-                  with the operator's certificate.
+                description: TLS on the data port and the etcd port. The other ports
+                  always have TLS, with the operator's certificate.
                 properties:
                   caOverlapSeconds:
                     default: 86400
@@ -2406,6 +2419,10 @@ spec:
                 the client certificates
               rule: has(self.tls.clientCASecretRef) || !has(self.access.users) ||
                 self.access.users.all(user, !has(user.commonNames))
+            - message: etcd.enabled needs writeMode Leader, because etcd's transactions
+                and leases need a leader
+              rule: '!has(self.etcd) || !self.etcd.enabled || self.writeMode.lowerAscii()
+                == ''leader'''
           status:
             default:
               observedGeneration: -1
@@ -2462,6 +2479,9 @@ spec:
                 x-kubernetes-list-type: map
               endpoint:
                 description: URL of the store inside the cluster.
+                type: string
+              etcdEndpoint:
+                description: URL of etcd's API inside the cluster. Unset without etcd.enabled.
                 type: string
               lagSeconds:
                 description: Approximate lag of the slowest ready replica. A lag below

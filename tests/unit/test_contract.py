@@ -19,14 +19,14 @@ from sharedlogkv_operator.core.resource import WriteMode as SpecWriteMode
 from sharedlogkv_operator.core.resource import parse_resource
 from sharedlogkv_operator.core.topic_owner import OwnershipReport
 from sharedlogkv_replica.config import SETTINGS, Config, parse_config
-from sharedlogkv_replica.core.access_policy import CallerLimits, parse_access_policy
+from sharedlogkv_replica.core.access.access_policy import CallerLimits, parse_access_policy
 from sharedlogkv_replica.core.control_records import Ownership
-from sharedlogkv_replica.core.read_consistency import ConsistencyLevel
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
+from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Offset
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.admin import AdminHandler
-from sharedlogkv_replica.http_api.messages import Request, Response
+from sharedlogkv_replica.http_server.messages import Request, Response
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.memory import MemoryLog
@@ -195,7 +195,7 @@ def test_the_operator_understands_the_owner_that_the_replica_reports(record: Own
     log = MemoryLog(MemoryBroker())
     replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
     assert parse_replica_status(replica.status()).ownership is None, "the log was not read yet"
-    replica.follower.has_map = True
+    replica.state.has_map = True
     if record is not None:
         replica.ownership.apply(record)
     expected = (None, None, None) if record is None else ("c/demo/store", "topic-1", "s1")

@@ -49,6 +49,7 @@ class ReplicaStatus:
         ownership: the owner of the log; None until the replica has read the whole log.
         warnings: problems that need a person, as messages by reason.
         log_unavailable_seconds: time since Kafka stopped answering the replica; 0 while it answers.
+        has_etcd_api: True if the replica's version can serve etcd's API.
     """
 
     is_ready: bool
@@ -62,6 +63,7 @@ class ReplicaStatus:
     ownership: OwnershipReport | None = None
     warnings: Mapping[Reason, str] = field(default_factory=dict)
     log_unavailable_seconds: float = 0.0
+    has_etcd_api: bool = False
 
 
 class ReplicaClient(Protocol):
@@ -162,6 +164,7 @@ class _Document(msgspec.Struct, rename="camel"):
     store: _Store | None = None
     ownership: _Ownership | None = None
     warnings: tuple[_Warning, ...] = ()
+    apis: tuple[str, ...] = ()
 
 
 def parse_replica_status(document: object) -> ReplicaStatus:
@@ -188,6 +191,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         ownership=OwnershipReport(ownership.owner, ownership.topic_id, ownership.store_id) if ownership else None,
         warnings={reason: messages[reason.value] for reason in WARNING_REASONS if reason.value in messages},
         log_unavailable_seconds=parsed.log.unavailable_seconds,
+        has_etcd_api="etcd" in parsed.apis,
     )
 
 

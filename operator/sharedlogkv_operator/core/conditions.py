@@ -105,6 +105,7 @@ class Replicas:
         topic_owner: None if no replica has read the owner yet, or if the replicas do not write.
         warnings: problems that replicas report, the gravest first.
         unready: the reason and the message of each replica that has said that it is not ready, by pod.
+        lacks_etcd_api: True if the pod template has the etcd port, and a ready replica is too old to open it.
     """
 
     wanted: int
@@ -121,6 +122,7 @@ class Replicas:
     topic_owner: TopicOwner | None = None
     warnings: tuple[ReplicaWarning, ...] = ()
     unready: Mapping[str, tuple[str, str]] = field(default_factory=dict)
+    lacks_etcd_api: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -59,6 +59,11 @@ SUSPENDED: Final = Finding(
     Reason.SUSPENDED,
     "no replica runs, because spec.suspend is true. The topic stays, even if this resource is deleted now",
 )
+ETCD_UNSUPPORTED: Final = Finding(
+    Reason.ETCD_UNSUPPORTED,
+    "the replicas' image is too old for spec.etcd.enabled, so port 2379 refuses connections; remove spec.image, or set "
+    "it to the operator's version",
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,6 +171,8 @@ def _judge_readiness(outcome: Outcome, topic: Finding, previous: _Previous) -> C
         return rollout.to_condition("Ready", FALSE)
     if replicas.wanted and (outage := _find_write_outage("Ready", replicas, previous)) and outage.status is FALSE:
         return outage
+    if replicas.lacks_etcd_api:
+        return ETCD_UNSUPPORTED.to_condition("Ready", FALSE)
     # Each new spec must be checked against Kafka once. After that, the replicas show whether the topic works.
     if topic.reason in NOT_OBSERVED and not previous.was_true("Ready"):
         return topic.to_condition("Ready", UNKNOWN)

@@ -65,19 +65,14 @@ def build_deployment(resource: Resource, *, topic_id: str, owner: str, default_i
 def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) -> Manifest:
     """Return the Service through which clients reach the ready replicas."""
     service, scheme = resource.spec.service, resource.spec.tls.scheme
-    spec: Manifest = {
-        "type": service.type,
-        "selector": build_selector(resource.identity),
-        "ports": [
-            {
-                "name": scheme,
-                "port": SERVICE_PORTS[scheme],
-                "protocol": "TCP",
-                "targetPort": "http",
-                "appProtocol": scheme,
-            }
-        ],
-    }
+    ports = [
+        {"name": scheme, "port": SERVICE_PORTS[scheme], "protocol": "TCP", "targetPort": "http", "appProtocol": scheme}
+    ]
+    if resource.spec.etcd.enabled:
+        # The target is a name, so that a rollout sends no client to a pod without the port.
+        # There is no appProtocol, because the port has both gRPC and HTTP/1.1.
+        ports.append({"name": "etcd", "port": constants.ETCD_PORT, "protocol": "TCP", "targetPort": "etcd"})
+    spec: Manifest = {"type": service.type, "selector": build_selector(resource.identity), "ports": ports}
     if service.load_balancer_class is not None:
         spec["loadBalancerClass"] = service.load_balancer_class
     # Kubernetes 1.29 refuses the field, and 1.30 has it behind a feature gate (KEP-4444).
@@ -92,6 +87,11 @@ def build_endpoint(resource: Resource) -> str:
     return f"{resource.spec.tls.scheme}://{resource.identity.host}"
 
 
+def build_etcd_endpoint(resource: Resource) -> str | None:
+    """Return the URL of etcd's API inside the cluster, or None if the store does not serve it."""
+    return f"{build_endpoint(resource)}:{constants.ETCD_PORT}" if resource.spec.etcd.enabled else None
+
+
 def build_network_policy(resource: Resource, *, admin_clients: Sequence[JsonObject] | None) -> Manifest:
     """Return the policy for connections to the store's pods. With `admin_clients=None`, the admin port is open."""
     template = resource.spec.pod_template
@@ -103,8 +103,9 @@ def build_network_policy(resource: Resource, *, admin_clients: Sequence[JsonObje
         # A sidecar's port must never open the other two ports. A rule without a number would open all ports.
         if port.get("containerPort") not in (None, constants.PEER_PORT, constants.ADMIN_PORT)
     ]
+    etcd_ports = [{"port": constants.ETCD_PORT}] if resource.spec.etcd.enabled else []
     rules = [
-        *_allow(resource.spec.network_policy.clients, {"port": constants.HTTP_PORT}, *sidecar_ports),
+        *_allow(resource.spec.network_policy.clients, {"port": constants.HTTP_PORT}, *etcd_ports, *sidecar_ports),
         # In every write mode, because pods of the previous mode may still run.
         *_allow([own_pods], {"port": constants.PEER_PORT}),
         *_allow(admin_clients, {"port": constants.ADMIN_PORT}),
@@ -325,6 +326,11 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
     if spec.write_mode is WriteMode.LEADER:
         environment += _build_leader_environment(spec.leader.lease_seconds)
         ports.append({"name": "peer", "containerPort": constants.PEER_PORT, "protocol": "TCP"})
+        # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
+        if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
+            environment.append({"name": constants.ENV_ETCD_PORT, "value": str(constants.ETCD_PORT)})
+            environment.append({"name": constants.ENV_ETCD_ADVERTISE_URLS, "value": etcd_endpoint})
+            ports.append({"name": "etcd", "containerPort": constants.ETCD_PORT, "protocol": "TCP"})
     container: Manifest = {
         "name": constants.CONTAINER,
         "image": image,

@@ -73,6 +73,7 @@ class Reason(Enum):
     LEADERSHIP_REFUSED = "LeadershipRefused"
     ROLLOUT_STALLED = "RolloutStalled"
     MEMORY_TOO_LOW = "MemoryTooLow"
+    ETCD_UNSUPPORTED = "EtcdUnsupported"
     CHILD_CONFLICT = "ChildConflict"
     CHILD_REFUSED = "ChildRefused"
     INTERNAL_ERROR = "InternalError"
@@ -109,6 +110,7 @@ STALLED: Final = frozenset(
         Reason.LEADERSHIP_REFUSED,
         Reason.ROLLOUT_STALLED,
         Reason.MEMORY_TOO_LOW,
+        Reason.ETCD_UNSUPPORTED,
         Reason.CHILD_CONFLICT,
         Reason.CHILD_REFUSED,
         Reason.INTERNAL_ERROR,

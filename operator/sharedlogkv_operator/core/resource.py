@@ -231,6 +231,12 @@ class ServiceSpec(ApiStruct, frozen=True):
     load_balancer_class: str | None = None
 
 
+class EtcdSpec(ApiStruct, frozen=True):
+    """`spec.etcd`."""
+
+    enabled: bool = False
+
+
 class NetworkPolicySpec(ApiStruct, frozen=True):
     """`spec.networkPolicy`."""
 
@@ -318,6 +324,7 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     disruption_budget: DisruptionBudgetSpec = DisruptionBudgetSpec()
     inherited_metadata: InheritedMetadata = InheritedMetadata()
     service: ServiceSpec
+    etcd: EtcdSpec = EtcdSpec()
     network_policy: NetworkPolicySpec
     access: AccessSpec
     tls: TlsSpec

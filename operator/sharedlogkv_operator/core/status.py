@@ -18,7 +18,7 @@ from sharedlogkv_operator.core.conditions import (
     list_raw_conditions,
 )
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.manifests import build_endpoint, build_selector_text
+from sharedlogkv_operator.core.manifests import build_endpoint, build_etcd_endpoint, build_selector_text
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import PartialResource, Resource
 from sharedlogkv_operator.core.text import shorten
@@ -31,7 +31,7 @@ MAX_PLAN_ITEMS: Final = 64
 MIN_LAG_SECONDS: Final = 5
 """A smaller lag is shown as 0."""
 
-KEPT_FIELDS: Final = ("endpoint", "topic", "replicas", "readyReplicas", "replicaSummary")
+KEPT_FIELDS: Final = ("endpoint", "etcdEndpoint", "topic", "replicas", "readyReplicas", "replicaSummary")
 """These fields keep their value if a pass could not observe them."""
 
 
@@ -72,6 +72,9 @@ def build_status(
     }
     if isinstance(resource, Resource):
         status["endpoint"] = build_endpoint(resource)
+        status.pop("etcdEndpoint", None)
+        if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
+            status["etcdEndpoint"] = etcd_endpoint
     if outcome.binding is not None:
         status["topic"] = outcome.binding.to_json()
     if outcome.replicas is not None:

@@ -1,7 +1,8 @@
 """The content of the Secrets that a store owns.
 
 - `<store>-operator`: the CA with its key, and the tokens of the operator and of Prometheus. No pod mounts it.
-- `<store>-admin`: the endpoint, the admin's token and the CA bundle, for applications.
+- `<store>-admin`: the endpoint, the admin's token and the CA bundle, for applications. With etcd's API, it also has
+  the variables of `core.etcdctl`.
 - `<store>-replica`: the certificate, the CA bundle, access.json and the peers' secret. The replicas mount it.
 - One Secret for each user with `secretName`: like `<store>-admin`, with the user's name and token. `<store>-operator`
   records its name before it is created. By this list, the operator finds and deletes the Secrets of removed users.
@@ -38,6 +39,7 @@ from sharedlogkv_operator.core.constants import (
     MONITOR_TOKEN_ENTRY,
     PEER_SECRET_ENTRY,
 )
+from sharedlogkv_operator.core.etcdctl import build_etcdctl_entries, list_unwanted_entries
 from sharedlogkv_operator.core.inherited_metadata import find_secret_changes, inherit_in_new_secret
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import Manifest, build_endpoint, build_labels, build_secret, compute_digest
@@ -105,7 +107,10 @@ class StoreSecrets:
         return USER_ENTRY in get_object(secret, "data") and (is_wanted or name in recorded)
 
     def plan_patch(self, name: str) -> JsonObject | None:
-        """Return the merge patch that adopts a stored Secret and corrects its inherited metadata, or None."""
+        """Return the merge patch that adopts a Secret, corrects its inherited metadata and removes entries, or None.
+
+        Server-side apply would not remove the entries with which the Secret was created or restored.
+        """
         secret = self.live.get(name)
         if secret is None or self.is_foreign(name):
             return None
@@ -115,7 +120,10 @@ class StoreSecrets:
                 **metadata,
                 **get_object(build_adoption_patch("Secret", secret, self.resource.identity), "metadata"),
             }
-        return {"metadata": {**metadata, "resourceVersion": self._get_version(name)}} if metadata else None
+        patch: Manifest = {"metadata": {**metadata, "resourceVersion": self._get_version(name)}}
+        if unwanted := list_unwanted_entries(self.resource).intersection(get_object(secret, "data")):
+            patch["data"] = dict.fromkeys(sorted(unwanted))
+        return patch if metadata or unwanted else None
 
     def plan_write(self, name: str) -> Manifest | None:
         """Return the next version of a Secret in `names`, or None if it is up to date."""
@@ -184,12 +192,15 @@ class StoreSecrets:
         }
 
     def _build_admin_entries(self) -> Entries:
-        return {**self._build_address_entries(), **self._keep_tokens(SecretRole.ADMIN, TOKEN_ENTRY)}
+        return self._build_client_entries("admin", self._keep_tokens(SecretRole.ADMIN, TOKEN_ENTRY)[TOKEN_ENTRY])
 
     def _build_user_entries(self, user: User) -> Entries:
-        token = self._find_token(user) or self.generate_token()
-        address = self._build_address_entries()
-        return {**address, CA_VARIABLE_ENTRY: address[CA_ENTRY], USER_ENTRY: user.name.encode(), TOKEN_ENTRY: token}
+        entries = self._build_client_entries(user.name, self._find_token(user) or self.generate_token())
+        return {**entries, CA_VARIABLE_ENTRY: entries[CA_ENTRY], USER_ENTRY: user.name.encode()}
+
+    def _build_client_entries(self, user: str, token: bytes) -> Entries:
+        etcdctl = build_etcdctl_entries(self.resource, user=user, token=token)
+        return {**self._build_address_entries(), TOKEN_ENTRY: token, **etcdctl}
 
     def _select_users(self) -> dict[str, User]:
         """Return the users that get a Secret, by its name."""

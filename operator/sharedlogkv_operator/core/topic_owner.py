@@ -1,6 +1,7 @@
 """The owner of a topic, as the replicas have read it in the log.
 
-Only a replica that has read the whole log knows the owner. The replica's `core/ownership.py` explains the rules.
+Only a replica that has read the whole log knows the owner. The replica's `core/leadership/ownership.py` explains the
+rules.
 """
 
 from collections.abc import Iterable

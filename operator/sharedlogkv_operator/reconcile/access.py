@@ -179,7 +179,7 @@ class AccessStep:
             if conflict := _find_conflict(secrets, name):
                 problems.append(conflict)
                 continue
-            for write in (self._write_metadata, self._write_entries):
+            for write in (self._write_patch, self._write_entries):
                 try:
                     secrets = await write(secrets, name)
                 except (KubeRefused, KubeUnavailable) as error:
@@ -191,12 +191,12 @@ class AccessStep:
                 problems.append(describe_failure(error, f"the Secret {name} can't be deleted: "))
         return secrets, next(iter(problems), None)
 
-    async def _write_metadata(self, secrets: StoreSecrets, name: str) -> StoreSecrets:
+    async def _write_patch(self, secrets: StoreSecrets, name: str) -> StoreSecrets:
         if (patch := secrets.plan_patch(name)) is None:
             return secrets
         identity = secrets.resource.identity
         await self._kube.merge_patch("Secret", identity.namespace, name, patch)
-        log.info("the metadata of a Secret was written", resource=identity.key, secret=name)
+        log.info("a Secret was patched", resource=identity.key, secret=name)
         stored = await self._kube.get_secret(identity.namespace, name, fresh=True)
         return replace(secrets, live={**secrets.live, name: stored})
 

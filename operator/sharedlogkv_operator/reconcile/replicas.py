@@ -9,6 +9,7 @@ from msgspec import structs
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
+from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import is_owned_or_adoptable
 from sharedlogkv_operator.core.conditions import Finding, Outcome, Replicas
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
@@ -17,7 +18,14 @@ from sharedlogkv_operator.core.leader import Leader, find_deletion_costs, find_l
 from sharedlogkv_operator.core.manifests import (
     build_selector_text,
 )
-from sharedlogkv_operator.core.pods import DELETION_COST, PodView, find_address, view_deployment, view_pods
+from sharedlogkv_operator.core.pods import (
+    DELETION_COST,
+    PodView,
+    find_address,
+    read_template_variables,
+    view_deployment,
+    view_pods,
+)
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.replica_warnings import select_warnings
 from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole, WriteMode
@@ -80,6 +88,7 @@ class ReplicaObserver:
         ready = {
             pod.name: status for pod in pods if pod.is_ready and (status := statuses.get(pod.name)) and status.is_ready
         }
+        has_etcd_port = constants.ENV_ETCD_PORT in read_template_variables(deployment)
         leadership = None
         if write_mode is WriteMode.LEADER:
             leadership = find_leader({name: s.leadership for name, s in statuses.items() if s.leadership is not None})
@@ -98,6 +107,7 @@ class ReplicaObserver:
             topic_owner=await self._find_topic_owner(resource, statuses.values()),
             warnings=select_warnings(_collect_warnings(resource, pods, statuses), ready_pods=ready),
             unready={name: (status.reason, status.message) for name, status in statuses.items() if not status.is_ready},
+            lacks_etcd_api=has_etcd_port and not all(status.has_etcd_api for status in ready.values()),
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:

@@ -69,6 +69,11 @@ ACCEPTED: dict[str, Manifest] = {
     "adoption policy Always": with_topic(adoptionPolicy="Always"),
     "drift policy Warn": with_topic(driftPolicy="Warn"),
     "a leader": {"writeMode": "Leader"},
+    "etcd's API": {"writeMode": "leader", "etcd": {"enabled": True}},
+    "no etcd API, without a leader": {"writeMode": "Leaderless", "etcd": {}},
+    "the interval of etcd's progress": with_template(
+        env=[{"name": "SLKV_REPLICA_ETCD_PROGRESS_SECONDS", "value": "1"}]
+    ),
     "leaderless": {"writeMode": "Leaderless"},
     "read only": {"writeMode": "ReadOnly"},
     "the shortest lease": {"leader": {"leaseSeconds": 2}},
@@ -204,6 +209,10 @@ REFUSED: dict[str, tuple[Manifest, str]] = {
         "must be Retain with writeMode ReadOnly",
     ),
     "another write mode": ({"writeMode": "Anarchy"}, "spec.writeMode: Unsupported value"),
+    **{
+        f"etcd's API with {mode}": ({"writeMode": mode, "etcd": {"enabled": True}}, "needs writeMode Leader")
+        for mode in ("Leaderless", "ReadOnly")
+    },
     "a lease that would flap": ({"leader": {"leaseSeconds": 1}}, "shorter lease can expire"),
     "too long a lease": (
         {"leader": {"leaseSeconds": 61}},

@@ -109,6 +109,13 @@ def test_a_healthy_store_looks_as_in_the_document() -> None:
     assert show(report_on(build_store())) == list_examples(of_plugin=True)[-1][1]
 
 
+def test_the_endpoint_of_etcd_s_api_is_shown_if_the_store_has_one() -> None:
+    store = build_store()
+    store["status"]["etcdEndpoint"] = "https://settings.default.svc:2379"
+    assert "\netcd API   https://settings.default.svc:2379\n" in show(report_on(store))
+    assert build_document(report_on(store), [])["etcdEndpoint"] == "https://settings.default.svc:2379"
+
+
 def test_json_has_camel_case_names_and_times_as_in_kubernetes() -> None:
     document = json.loads(json.dumps(build_document(report_on(build_store()), [])))
     assert (document["writeMode"], document["created"], document["nextSteps"]) == ("Leader", CREATED, [])

@@ -106,6 +106,8 @@ spec:
                     has(self.tls.clientCASecretRef) || !has(self.access.users) ||
                     self.access.users.all(user, !has(user.commonNames))
                   message: commonNames needs tls.clientCASecretRef, the CA that signs the client certificates
+                - rule: "!has(self.etcd) || !self.etcd.enabled || self.writeMode.lowerAscii() == 'leader'"
+                  message: etcd.enabled needs writeMode Leader, because etcd's transactions and leases need a leader
               properties:
                 kafka:
                   type: object
@@ -949,8 +951,8 @@ spec:
                       type: array
                       description: >-
                         Additional environment variables of the replica's container. POD_IP and SLKV_REPLICA_* are
-                        reserved, except for the settings HISTORY_BYTES, KAFKA_CLIENT_ID, LOG_LEVEL, MAX_CONNECTIONS,
-                        READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE.
+                        reserved, except for the settings ETCD_PROGRESS_SECONDS, HISTORY_BYTES, KAFKA_CLIENT_ID,
+                        LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE.
                       maxItems: 64
                       items: &namedItem
                         type: object
@@ -964,10 +966,11 @@ spec:
                       x-kubernetes-validations:
                         - rule: >-
                             self.all(item, item.name != 'POD_IP' && (!item.name.startsWith('SLKV_REPLICA_') ||
-                            item.name.matches('^SLKV_REPLICA_(HISTORY_BYTES|KAFKA_CLIENT_ID|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
+                            item.name.matches('^SLKV_REPLICA_(ETCD_PROGRESS_SECONDS|HISTORY_BYTES|KAFKA_CLIENT_ID|LOG_LEVEL|MAX_CONNECTIONS|(READ|WRITE)_TIMEOUT_SECONDS|ZONE)$')))
                           message: >-
-                            POD_IP and SLKV_REPLICA_* are reserved for the operator, except HISTORY_BYTES, KAFKA_CLIENT_ID,
-                            LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS, WRITE_TIMEOUT_SECONDS and ZONE
+                            POD_IP and SLKV_REPLICA_* are reserved for the operator, except ETCD_PROGRESS_SECONDS,
+                            HISTORY_BYTES, KAFKA_CLIENT_ID, LOG_LEVEL, MAX_CONNECTIONS, READ_TIMEOUT_SECONDS,
+                            WRITE_TIMEOUT_SECONDS and ZONE
                     volumes:
                       type: array
                       description: >-
@@ -1134,6 +1137,16 @@ spec:
                       maxLength: 16
                       enum: [PreferClose, None, preferClose, none, preferclose, PREFERCLOSE, NONE]
                       default: PreferClose
+                etcd:
+                  type: object
+                  description: etcd's v3 API, for etcdctl and all other clients of etcd.
+                  properties:
+                    enabled:
+                      type: boolean
+                      description: >-
+                        Serve gRPC and the JSON gateway on port 2379 of the pods and the Service. tls, access and
+                        networkPolicy apply as on the data port. Needs writeMode Leader. A change replaces the pods.
+                      default: false
                 networkPolicy:
                   type: object
                   description: The NetworkPolicy that limits connections to the replicas.
@@ -1146,8 +1159,8 @@ spec:
                     clients:
                       type: array
                       description: >-
-                        Sources that may reach the data port and the ports of sidecars, as in `from` of a NetworkPolicy.
-                        By default, all sources may. An empty list admits none.
+                        Sources that may reach the data port, the etcd port and the ports of sidecars, as in `from` of a
+                        NetworkPolicy. By default, all sources may. An empty list admits none.
                       maxItems: 64
                       items:
                         type: object
@@ -1304,7 +1317,8 @@ spec:
                           limits: *limits
                 tls:
                   type: object
-                  description: TLS on the data port. The other ports always have TLS, with the operator's certificate.
+                  description: >-
+                    TLS on the data port and the etcd port. The other ports always have TLS, with the operator's certificate.
                   default: {mode: Enabled, caOverlapSeconds: 86400}
                   x-kubernetes-validations:
                     - rule: >-
@@ -1389,6 +1403,9 @@ spec:
                 endpoint:
                   type: string
                   description: URL of the store inside the cluster.
+                etcdEndpoint:
+                  type: string
+                  description: URL of etcd's API inside the cluster. Unset without etcd.enabled.
                 selector:
                   type: string
                   description: Label selector of the replicas' pods, for the scale subresource.

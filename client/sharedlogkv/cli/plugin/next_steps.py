@@ -105,6 +105,7 @@ STEPS: Final = {
     ),
     "RolloutStalled": Step("Solve the problem in the message. The rollout then continues by itself.", _LOGS),
     "MemoryTooLow": Step("Raise spec.resources.limits.memory to the amount in the message.", _EDIT),
+    "EtcdUnsupported": Step("Remove spec.image, or set it to the operator's version.", _EDIT),
     "ChildConflict": Step("Delete or rename the object in the message, or give the store another name."),
     "ChildRefused": Step("Solve the problem in the API server's error: a quota, a policy, or a field of the spec."),
     "InternalError": Step("Report this bug with the traceback from the operator's log.", _OPERATOR),

@@ -110,6 +110,7 @@ class Report:
     deleting: bool
     reconciled: bool
     endpoint: str | None
+    etcd_endpoint: str | None
     replica_summary: str | None
     leader: Leader | None
     topic: Topic
@@ -147,6 +148,7 @@ def build_report(
         deleting="deletionTimestamp" in metadata,
         reconciled=_is_reconciled(resource),
         endpoint=status.get("endpoint"),
+        etcd_endpoint=status.get("etcdEndpoint"),
         replica_summary=status.get("replicaSummary"),
         leader=_find_leader(status, statuses),
         topic=Topic(topic_name, spec["kafka"]["bootstrapServers"], bound.get("id"), bound.get("origin")),

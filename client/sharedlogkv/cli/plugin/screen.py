@@ -64,6 +64,8 @@ def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None
     yield "Store", f"{report.namespace}/{report.name}, write mode {report.write_mode}, age {_age(report.created, now)}"
     yield "Status", _summarize(report)
     yield "Endpoint", report.endpoint
+    if report.etcd_endpoint is not None:
+        yield "etcd API", report.etcd_endpoint
     if report.write_mode == "Leader":
         yield "Leader", _describe_leader(report)
     topic = report.topic
