@@ -68,7 +68,7 @@ $(VENV)/.programs: pyproject.toml constraints.txt
 ##@ Without a cluster
 
 .PHONY: test
-test: ## Run all checks and tests that need no cluster and no root
+test: ## Run the checks and the quick tests that need no cluster and no root
 	@$(PIPELINE) test
 
 .PHONY: check
@@ -127,6 +127,10 @@ recipes: venv ## Run docs/recipes.md with Prometheus, Chromium, curl and flagd's
 	$(BIN)/python -m tests.recipes.programs
 	$(PYTEST) tests/recipes -n 4 --dist loadfile $(ARGS)
 
+.PHONY: test-etcd
+test-etcd: ## Judge etcd's API with the tests and clients of other projects (ETCD_SERVER=etcd judges etcd itself)
+	@$(PIPELINE) test-etcd
+
 .PHONY: fuzz
 fuzz: venv ## Fuzz HTTP, the peers' protocol and the tokens for half an hour each, at the same time (SECONDS=)
 	$(BIN)/python -m tests.fuzz --seconds $(SECONDS) $(ARGS)
@@ -151,7 +155,7 @@ test-rest: ## Run the checks and tests that `make test` leaves out, with the com
 	@$(PIPELINE) test-rest
 
 .PHONY: test-long
-test-long: ## Run what CI leaves out: all nemeses, long fuzzing, other versions, the testbed's own tests
+test-long: ## Run what CI leaves out: the models, slow tests, all nemeses, long fuzzing, other versions
 	@$(PIPELINE) test-long
 
 .PHONY: test-upgrade

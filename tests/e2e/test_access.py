@@ -1,6 +1,7 @@
 """TLS, authentication and authorisation with real kubelets. Credentials and certificates change under load."""
 
 import base64
+import shlex
 import socket
 import ssl
 import time
@@ -17,6 +18,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
+from tests.etcd.support import programs
 from tests.support.certificates import Certificate, create_authority, issue
 from tests.support.cluster.kubectl import ADMIN_PORT, DATA_PORT, PEER_PORT, Cluster, Manifest
 from tests.support.cluster.load import Load
@@ -124,6 +126,36 @@ def run_example(store: Store, file: str) -> str:
     succeeded = "--for=jsonpath={.status.phase}=Succeeded"
     cluster.kubectl("wait", name, succeeded, "--timeout=90s", namespace=namespace, seconds=100)
     return cluster.kubectl("logs", name, namespace=namespace)
+
+
+def check_etcdctl(store: Store, certificate: Certificate) -> None:
+    """Run real etcdctl in the pod of the example, with the token of its Secret and with a client certificate."""
+    cluster, namespace = store.cluster, store.namespace
+    pod = yaml.safe_load((EXAMPLES / "etcdctl.yaml").read_text())
+    (container,) = pod["spec"]["containers"]
+    put = shlex.join(container["command"])
+    container |= {"image": cluster.environment.image, "command": ["sleep", "infinity"]}
+    cluster.apply(pod, namespace=namespace)
+    cluster.kubectl("wait", "pod/etcdctl", "--for=condition=Ready", "--timeout=90s", namespace=namespace, seconds=100)
+
+    def run(script: str, stdin: str = "") -> str:
+        # The outer shell keeps its standard error open, because containerd ends the input when an output closes.
+        script = f"cd /tmp; PATH=/tmp:$PATH; ({script}) 2>&1; exit $?"
+        return cluster.kubectl("exec", "--stdin", "etcdctl", "--", "sh", "-c", script, namespace=namespace, stdin=stdin)
+
+    program = base64.b64encode(programs.require(programs.ETCDCTL).read_bytes()).decode()
+    run("base64 --decode > etcdctl && chmod +x etcdctl", program)  # a testbed can't pull etcd's image
+    wait_until(lambda: run("etcdctl get shop/") == "", what="the Service has endpoints", timeout_seconds=60)
+    assert run(put) == "OK\n"
+    assert "permission denied" in run("! etcdctl get other")
+    assert store.get()["status"]["etcdEndpoint"] in run("etcdctl member list")
+
+    no_login = "unset ETCDCTL_USER ETCDCTL_PASSWORD"
+    assert "user name is empty" in run(f"{no_login}; ! etcdctl get shop/greeting")
+    get = "ETCDCTL_CERT=client.pem ETCDCTL_KEY=client.pem etcdctl get shop/greeting"
+    assert (
+        run(f"{no_login}; cat > client.pem; {get}", certificate.pem + certificate.key_pem) == "shop/greeting\nhello\n"
+    )
 
 
 def test_a_default_store_refuses_strangers_and_serves_the_example_applications(
@@ -235,10 +267,14 @@ def test_replaced_and_expired_certificates_do_not_disturb_other_clients(
     first, renewed = (issue(server_ca, names=[f"{store.name}.{namespace}.svc"]) for _ in range(2))
     cluster.apply_secret("server", {**first.entries, "ca.crt": server_ca.pem}, namespace=namespace)
     cluster.apply_secret("clients", {"ca.crt": client_ca.pem}, namespace=namespace)
+    example = yaml.safe_load((REPOSITORY / "examples/etcd.yaml").read_text())["spec"]
+    (user,) = example["access"]["users"]
+    user["rules"] += build_user("shop", "load-")["rules"]
     store.apply(
         replicas=REPLICAS,
+        etcd=example["etcd"],
         tls={"secretRef": {"name": "server"}, "clientCASecretRef": {"name": "clients"}},
-        access={"users": [build_user("shop", "load-", commonNames=["shop"])]},
+        access={"users": [{**user, "commonNames": ["shop"]}]},
     )
     store.await_ready()
     admin = store.credentials()
@@ -248,6 +284,7 @@ def test_replaced_and_expired_certificates_do_not_disturb_other_clients(
     assert statuses(store, with_certificate(admin, issue(client_ca, "stranger"), tmp_path), "GET /v1/kv") == {401}
     with pytest.raises((ssl.SSLError, ConnectionError)):
         statuses(store, with_certificate(admin, issue(server_ca, "shop"), tmp_path), "GET /v1/kv")
+    check_etcdctl(store, issue(client_ca, "shop"))
 
     with undisturbed_load(store, store.through_service(shop)):
         short_lived = issue(client_ca, "shop", valid_seconds=10)

@@ -1,5 +1,6 @@
 """The store and the folder that "Before you begin" in docs/recipes.md describes."""
 
+import os
 import shutil
 from collections.abc import Iterator
 from contextlib import closing
@@ -30,5 +31,6 @@ def shell(store: SecuredStore, tmp_path: Path) -> Iterator[Shell]:
     (folder / "settings.ca.crt").write_text(store.ca.pem)
     (folder / "settings.curlrc").write_text(f'cacert = settings.ca.crt\nheader = "Authorization: {bearer("admin")}"\n')
     (folder / "token").write_text(f"{token_of('program')}\n")
-    with closing(Shell(folder, url_of(store.replicas[0]))) as shell:
+    environ = {"PATH": f"{programs.FOLDER}:{os.environ['PATH']}", "SLKV_URL": url_of(store.replicas[0])}
+    with closing(Shell(folder, environ)) as shell:
         yield shell

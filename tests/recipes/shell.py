@@ -1,15 +1,15 @@
-"""Reads the commands of docs/recipes.md, and runs them as a reader would."""
+"""Reads the commands of a page of recipes, and runs them as a reader would."""
 
 import os
 import re
 import signal
 import subprocess
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from tests.recipes import programs
 from tests.support.waiting import wait_until
 from tools.commands import run
 from tools.project import REPOSITORY
@@ -17,10 +17,10 @@ from tools.project import REPOSITORY
 WAIT_SECONDS: Final = 45.0
 
 
-def read_commands(heading: str) -> list[str]:
+def read_commands(heading: str, page: str = "docs/recipes.md") -> list[str]:
     """Return the `sh` blocks of the section with this heading."""
-    page = (REPOSITORY / "docs/recipes.md").read_text()
-    (section,) = [part for part in page.split("\n## ") if part.startswith(f"{heading}\n")]
+    text = (REPOSITORY / page).read_text()
+    (section,) = [part for part in text.split("\n## ") if part.startswith(f"{heading}\n")]
     return re.findall(r"^```sh\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 
@@ -44,12 +44,19 @@ class Job:
 
 
 class Shell:
-    """Runs commands with bash in `folder`. Keyword arguments of the methods are further environment variables."""
+    """Runs commands with bash in `folder`. Keyword arguments of the methods are further environment variables.
 
-    def __init__(self, folder: Path, url: str) -> None:
+    Args:
+        folder: the working directory.
+        environ: the environment of all commands.
+        privileges: further options of `setpriv`, such as another user.
+    """
+
+    def __init__(self, folder: Path, environ: Mapping[str, str], privileges: Sequence[str] = ()) -> None:
         self.folder = folder
-        self._environ = {"PATH": f"{programs.FOLDER}:{os.environ['PATH']}", "SLKV_URL": url, "PYTHONUNBUFFERED": "1"}
-        self._bash = ("env", "--chdir", str(folder), "bash", "-euo", "pipefail", "-c")
+        self._environ = {**environ, "PYTHONUNBUFFERED": "1"}
+        setpriv = ("setpriv", *privileges, "--pdeathsig", "KILL")
+        self._bash = (*setpriv, "env", "--chdir", str(folder), "bash", "-euo", "pipefail", "-c")
         self._jobs: list[Job] = []
 
     def run(self, commands: str, **variables: str) -> str:
@@ -61,7 +68,7 @@ class Shell:
         log = self.folder / f"job{len(self._jobs)}.log"
         with log.open("wb") as output:
             process = subprocess.Popen(
-                ["setpriv", "--pdeathsig", "KILL", *self._bash, commands],
+                [*self._bash, commands],
                 env=self._environ | variables,
                 stdin=subprocess.DEVNULL,
                 stdout=output,

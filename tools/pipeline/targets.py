@@ -9,6 +9,7 @@ from tools.project import DEFAULT_IMAGE, REPOSITORY
 
 PYTHON: Final = ".venv/bin/python"
 _LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
+_KUBERNETES_TESTS: Final = "tests/etcd/test_kubernetes.py"
 
 VERSION_TESTS: Final = (
     "tests/integration/log/test_kafka.py",
@@ -30,7 +31,17 @@ WAITING_SYSTEM_TESTS: Final = tuple(
 REPLICA_SYSTEM_TESTS: Final = ("tests/system/kafka", "tests/system/replica")
 """The system tests without an operator. They fill the lane that would otherwise end first."""
 
-COMPILED_TESTS: Final = ("tests/unit/aio", "tests/unit/core", "tests/unit/http_api", "tests/unit/replication")
+LONG_E2E_TESTS: Final = (
+    "tests/e2e/test_autoscaling.py::test_a_throttled_replica_is_replaced_and_a_frozen_replica_is_restarted",
+    "tests/e2e/test_autoscaling.py::test_the_count_holds_while_the_replicas_are_unreachable",
+    "tests/e2e/test_autoscaling_by_others.py::test_the_example_hpa_scales_a_store_by_its_request_rate",
+    "tests/e2e/test_rest.py::test_unchanged_stores_under_light_load_cause_no_writes",
+)
+"""The end-to-end tests that only `make test-long` and `make e2e` run. Each waits for about a minute."""
+
+COMPILED_TESTS: Final = tuple(
+    f"tests/unit/{name}" for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "replication")
+)
 """The quick tests of the modules that mypyc compiles. Only compiled code checks types at run time."""
 
 
@@ -91,6 +102,13 @@ _SYSTEM_PROGRAMS: Final = (
 )
 _BENCH_PROGRAMS: Final = _python("bench prepare", 600, "tests.bench", "prepare")
 _RECIPE_PROGRAMS: Final = _python("recipe programs", 180, "tests.recipes.programs")
+_ETCDCTL: Final = _python("etcdctl", 90, "tests.etcd.support.programs", "etcdctl")
+_ETCD_PROGRAMS: Final = (
+    _ETCDCTL,
+    _python("etcd programs", 360, "tests.etcd.support.programs", "servers", "kubernetes", "coredns"),
+    _python("etcd client programs", 180, "tests.etcd.clients.programs"),
+)
+_ETCD_SUITES: Final = _python("etcd suites", 120, "tests.etcd.support.programs", "etcd")
 
 
 def _build_with_image(options: Options) -> list[Stage]:
@@ -99,11 +117,10 @@ def _build_with_image(options: Options) -> list[Stage]:
 
 
 def _prepare(options: Options) -> Pipeline:
-    # Builds share one lock. So the downloads of `make test`, which may run at the same time, come first.
-    tlc = _python("TLC", 60, "tests.models", "fetch")
+    # Builds share one lock. So the download of `make test`, which may run at the same time, comes first.
     kafka = _python("Kafka", 90, "tests.support.log.kafka_broker", "true")
     images = (*_build_with_image(options), _BROKER_IMAGE, _RELEASE_IMAGES)
-    return [_VENV, tlc, kafka, *images, _COMPILE, _RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS]
+    return [_VENV, kafka, *images, _COMPILE, _RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *_ETCD_PROGRAMS]
 
 
 # --- suites ----------------------------------------------------------------------------------------------------------
@@ -125,8 +142,22 @@ def _chaos(options: Options, *stages: Stage) -> list[Stage]:
     return options.testbed("chaos", brokers=3, hosts=4).around(*stages)
 
 
+def _etcd_kubernetes(options: Options) -> Stage:
+    """Return Kubernetes' storage tests. Some wait only a fraction of a second, so they must run alone."""
+    return options.pytest("etcd kubernetes", 180, _KUBERNETES_TESTS)
+
+
+def _etcd_clients(options: Options) -> Stage:
+    """Return the other judges of etcd's API that CI runs. They have generous deadlines."""
+    return options.pytest("etcd clients", 300, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
+
+
+def _test_etcd(options: Options) -> Pipeline:
+    return [_VENV, _COMPILE, *_ETCD_PROGRAMS, _ETCD_SUITES, options.pytest("etcd", 2000, "tests/etcd")]
+
+
 def _test(_: Options) -> Pipeline:
-    budgets = {"format-check": 10, "lint": 10, "layers": 10, "types": 90, "models": 180, "fuzz-short": 45}
+    budgets = {"format-check": 10, "lint": 10, "layers": 10, "types": 90, "fuzz-short": 45}
     budgets |= {"unit": 120, "property": 120, "integration": 300}
     return [_VENV, *(_make(target, budget_seconds) for target, budget_seconds in budgets.items())]
 
@@ -146,29 +177,31 @@ def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
     Suites that mostly wait run side by side, in two lanes, because CI has two processors. Each has its own testbed, so
-    its faults reach no other suite. Tests that measure time (the marker `exclusive`) and the chaos run have the machine
-    to themselves.
+    its faults reach no other suite. Tests that measure time (the marker `exclusive`), Kubernetes' storage tests and the
+    chaos run have the machine to themselves.
     """
     not_exclusive = ("-m", "not exclusive")
     e2e_testbed = options.testbed("test", nodes=3)
-    e2e = e2e_testbed.inside(options.pytest("e2e", 1320, "tests/e2e", *not_exclusive))
+    e2e_tests = ("tests/e2e", *(f"--deselect={test}" for test in LONG_E2E_TESTS))
+    e2e = e2e_testbed.inside(options.pytest("e2e", 1200, *e2e_tests, *not_exclusive))
     # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
-    e2e_exclusive = e2e_testbed.inside(options.pytest("e2e exclusive", 480, "tests/e2e", "-m", "exclusive or last"))
+    e2e_exclusive = e2e_testbed.inside(options.pytest("e2e exclusive", 360, *e2e_tests, "-m", "exclusive or last"))
     waiting = options.pytest("system waiting", 1000, *WAITING_SYSTEM_TESTS, *not_exclusive)
+    beside_e2e = [*options.testbed("waiting").around(waiting), _etcd_clients(options)]
 
     system_testbed = options.testbed("system")
     elsewhere = (f"--ignore={path}" for path in (*WAITING_SYSTEM_TESTS, *REPLICA_SYSTEM_TESTS))
     system = system_testbed.inside(options.pytest("system", 1200, "tests/system", *elsewhere, *not_exclusive))
     system_exclusive = system_testbed.inside(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive"))
-    demo = [_make("demo", 180), replace(_make("demo-down", 30), cleans_up="demo")]
     replica = options.testbed("replica").around(
         options.pytest("system replica", 420, *REPLICA_SYSTEM_TESTS, *not_exclusive)
     )
-    beside_system = [*replica, *_upgrade(options), *_getting_started(options), *demo]
+    beside_system = [*replica, *_upgrade(options), *_getting_started(options)]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
-        SideBySide([[*e2e_testbed.start(), e2e], options.testbed("waiting").around(waiting)]),
+        _etcd_kubernetes(options),
+        SideBySide([[*e2e_testbed.start(), e2e], beside_e2e]),
         e2e_exclusive,
         *e2e_testbed.stop(),
         SideBySide([[*system_testbed.start(), system], beside_system]),
@@ -183,8 +216,15 @@ def _test_long(options: Options) -> Pipeline:
         _VENV,
         _COMPILE,
         _CHAOS_PROGRAMS,
-        _BUILD,
+        *_build_with_image(options),
+        *_ETCD_PROGRAMS,
+        _ETCD_SUITES,
+        _make("models", 180),
         _compiled(_with_broker(options.pytest("all compiled", 600, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile"))),
+        options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow"),
+        *options.testbed("test", nodes=3).around(options.pytest("e2e long", 480, *LONG_E2E_TESTS)),
+        _make("demo", 180),
+        replace(_make("demo-down", 30), cleans_up="demo"),
         _make("verify-testbed", 1200),
         _make("test-versions", 2400),
         *_chaos(options, options.pytest("chaos checkers", 300, "tests/chaos", "-m", "slow"), _chaos_run(())),
@@ -212,6 +252,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "prepare": _prepare,
     "test-rest": _test_rest,
     "test-long": _test_long,
+    "test-etcd": _test_etcd,
     "test-upgrade": lambda options: [_VENV, *_build_with_image(options), _RELEASE_IMAGES, *_upgrade(options)],
     "system": lambda options: [
         _VENV,
@@ -222,6 +263,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "e2e": lambda options: [
         _VENV,
         *_build_with_image(options),
+        _ETCDCTL,
         *options.testbed("test", nodes=3).around(options.pytest("e2e", 1500, "tests/e2e")),
     ],
     "getting-started": lambda options: [_VENV, *_build_with_image(options), _BROKER_IMAGE, *_getting_started(options)],
@@ -256,11 +298,12 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         _COMPILE,
         *_stages_without_cluster(options),
         *_SYSTEM_PROGRAMS,
+        _ETCDCTL,
         _without_faults(options, "system"),
         _without_faults(options, "e2e"),
     ],
     "system": lambda options: [_VENV, *_SYSTEM_PROGRAMS, _without_faults(options, "system")],
-    "e2e": lambda options: [_VENV, _without_faults(options, "e2e")],
+    "e2e": lambda options: [_VENV, _ETCDCTL, _without_faults(options, "e2e")],
     "bench": lambda options: [_VENV, _COMPILE, _BENCH_PROGRAMS, _bench_run(options)],
 }
 """The targets that can run without a testbed."""

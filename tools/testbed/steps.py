@@ -63,7 +63,6 @@ apt-get install --yes --no-install-recommends -o DPkg::Lock::Timeout=600 "$@"
 def plan(*, with_helm: bool = False) -> tuple[Step, ...]:
     """Returns every step of a testbed, in order; helm is only for tests of the chart."""
     pause = _go_step("pause", "./pause")
-    etcd = _go_step("etcd", "./etcd", usual_seconds=60)
     certificate = Step("certificates", layout.PKI, certificates.make, (layout.HERE / "certificates.py",))
     jars, storage = kafka_plan()
     java = (toolchain.identify_java(), *kafka.MACHINE_OPTIONS)
@@ -71,7 +70,7 @@ def plan(*, with_helm: bool = False) -> tuple[Step, ...]:
     pause_image = Step("pause image", images.PAUSE_ARCHIVE, images.build_pause, after=(pause,), queue="images")
     seed = Step("node images", layout.SEED, _seed_nodes, after=(pause_image, base_image()), queue="images")
     api_server = (_api_server(),) if layout.VERSIONS else ()
-    programs = (pause, etcd, *_cluster_programs(), *api_server, *((helm(),) if with_helm else ()))
+    programs = (pause, etcd(), *_cluster_programs(), *api_server, *((helm(),) if with_helm else ()))
     return (*programs, certificate, jars, storage, classes, base_image(), pause_image, seed)
 
 
@@ -98,6 +97,12 @@ def kafka_plan() -> tuple[Step, Step]:
     jars = Step(f"{_KAFKA} jars", layout.JARS, fetch, (settings,), usual_seconds=20)
     users = json.dumps(layout.KAFKA_USERS)
     return jars, Step(f"{_KAFKA} storage", layout.KAFKA_FORMATTED, kafka.format_storage, (users,), (jars,))
+
+
+def etcd() -> Step:
+    """Returns the step that compiles etcd; it needs no root."""
+    # Without cgo, as the programs of tests/etcd, which find most of their packages in Go's cache then.
+    return _go_step("etcd", "./etcd", usual_seconds=60, env={"CGO_ENABLED": "0"})
 
 
 def helm() -> Step:
@@ -128,13 +133,19 @@ def _api_server() -> Step:
 
 
 def _go_step(
-    name: str, package: str, link_flags: str = "", *, after: tuple[Step, ...] = (), usual_seconds: int = 5
+    name: str,
+    package: str,
+    link_flags: str = "",
+    *,
+    after: tuple[Step, ...] = (),
+    usual_seconds: int = 5,
+    env: dict[str, str] | None = None,
 ) -> Step:
     """Returns the step that compiles a program from a package of the module in `go/`."""
     options = f"-ldflags=-s -w {link_flags}".rstrip()
 
     def make(new: Path) -> None:
-        _run_go("build", "-v", options, "-o", new, package, log=log_of(name))
+        _run_go("build", "-v", options, "-o", new, package, log=log_of(name), env=env)
 
     inputs = (*_go_inputs(package), _GO_FLAGS, options)
     output = layout.BIN / Path(package).name

@@ -33,7 +33,7 @@ def run_with_failure(pipeline, failing):
 
 
 def test_the_tests_for_newcomers_need_no_testbed():
-    checks = ["venv", "format-check", "lint", "layers", "types", "models", "fuzz-short"]
+    checks = ["venv", "format-check", "lint", "layers", "types", "fuzz-short"]
     assert list(commands_of(plan("test"))) == [*checks, "unit", "property", "integration"]
 
 
@@ -46,6 +46,27 @@ def test_each_suite_is_in_a_target_of_the_pipeline():
     text = " ".join([*made, *map(" ".join, commands)])
     suites = {path.relative_to(REPOSITORY).parts[1] for path in REPOSITORY.glob("tests/*/**/test_*.py")}
     assert {suite for suite in suites if f"tests/{suite}" not in text} == set()
+
+
+def test_the_long_tests_have_what_the_rest_leaves_out():
+    rest, long = commands_of(plan("test-rest")), commands_of(plan("test-long"))
+    deselected = {word.partition("=")[2] for command in rest.values() for word in command if "--deselect=" in word}
+    assert deselected == {word for word in long["e2e long"] if "::" in word}
+    assert ("not slow" in rest["etcd clients"], "slow" in long["etcd slow"]) == (True, True)
+    assert "models" in long
+
+
+@pytest.mark.parametrize("table", [TARGETS, OWN_CLUSTER_TARGETS])
+@pytest.mark.parametrize("target", ["test-rest", "e2e"])
+def test_etcdctl_is_built_before_the_end_to_end_tests(table, target):
+    names = list(commands_of(plan(target, table=table)))
+    assert names.index("etcdctl") < names.index("e2e")
+
+
+def test_the_rest_builds_nothing_for_etcd_s_api_that_was_not_prepared():
+    builds = {name for name, command in commands_of(plan("test-rest")).items() if "tests.etcd." in " ".join(command)}
+    assert builds
+    assert builds <= commands_of(plan("prepare")).keys()
 
 
 def test_the_rest_includes_the_upgrade_tests():
@@ -67,7 +88,7 @@ def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"chaos", "e2e exclusive", "system exclusive"} <= alone
+    assert {"chaos", "e2e exclusive", "etcd kubernetes", "system exclusive"} <= alone
 
 
 def test_lanes_run_at_the_same_time():
@@ -86,7 +107,7 @@ def test_a_failure_stops_what_follows_but_for_the_clean_up():
     results = run_with_failure(plan("test-rest"), "system waiting")
     assert (results["system waiting"], results["waiting down"]) == ("FAILED", "ok")
     assert ("test up" in results) == ("test down" in results)
-    assert not {"e2e exclusive", "chaos down", "demo-down"} & results.keys()
+    assert not {"etcd clients", "e2e exclusive", "chaos down"} & results.keys()
 
 
 def test_a_testbed_that_failed_to_come_up_is_removed():
@@ -134,6 +155,8 @@ def test_the_selected_tests_exist():
         for path in (*targets.VERSION_TESTS, *targets.WAITING_SYSTEM_TESTS, *targets.COMPILED_TESTS)
         if not (REPOSITORY / path).exists()
     ] == []
+    for path, name in (test.split("::") for test in targets.LONG_E2E_TESTS):
+        assert f"def {name}(" in (REPOSITORY / path).read_text()
 
 
 def test_a_testbed_is_not_taken_down_while_another_run_works_on_it(tmp_path: Path) -> None:

@@ -1,0 +1,244 @@
+"""Starts real etcd or our replicas on loopback, behind one interface."""
+
+import enum
+import hashlib
+import json
+import os
+import subprocess
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+from types import MappingProxyType
+from typing import Final
+
+from tests.bench.programs import free_port
+from tests.etcd.support import programs
+from tests.etcd.support.health import wait_until_healthy
+from tests.support.certificates import client_context, create_authority, issue
+from tests.support.replica.process import ENVIRONMENT
+from tools.commands import run
+from tools.project import REPOSITORY
+from tools.replica_program import replica_program
+
+ROOT: Final = "root"
+"""The common name of the client certificate."""
+_NOTHING: Final[Mapping[str, str]] = MappingProxyType({})
+
+
+class Server(enum.Enum):
+    """The implementation of etcd's API that a test runs against."""
+
+    ETCD = "etcd"
+    REPLICA = "replica"
+
+
+def chosen_server() -> Server:
+    """Return the server that the variable `ETCD_SERVER` names. The default is the replica."""
+    return Server(os.environ.get("ETCD_SERVER") or Server.REPLICA.value)
+
+
+def python_with_replica(module: str) -> tuple[str, ...]:
+    """Return the words that run a module of the tests. It imports the compiled replica if there is one."""
+    return ("env", f"--chdir={REPOSITORY}", *replica_program()[:-1], module)
+
+
+class Tls:
+    """PEM files of a CA, and of a certificate for `localhost` and 127.0.0.1 that suits servers and clients.
+
+    Attributes:
+        context: the context of a client that trusts the CA and presents the certificate.
+    """
+
+    def __init__(self, folder: Path) -> None:
+        authority = create_authority()
+        certificate = issue(authority, ROOT)
+        self.ca_file, self.certificate_file, self.key_file = folder / "ca.crt", folder / "tls.crt", folder / "tls.key"
+        self.ca_file.write_text(authority.pem)
+        self.certificate_file.write_text(certificate.pem)
+        self.key_file.write_text(certificate.key_pem)
+        self.context = client_context(authority, certificate=certificate)
+
+
+class MemberEnded(Exception):
+    """A member has ended during its start. The message has its output."""
+
+
+class Member:
+    """One process of a cluster.
+
+    Attributes:
+        url: its client URL.
+        log: the file with its output.
+    """
+
+    def __init__(self, command: Sequence[str], variables: Mapping[str, str], *, url: str, log: Path) -> None:
+        self.url = url
+        self.log = log
+        self._command = ["setpriv", "--pdeathsig", "KILL", *command]
+        self._environ = {**ENVIRONMENT, **variables}
+        self.start()
+
+    @property
+    def port(self) -> int:
+        return int(self.url.rpartition(":")[2])
+
+    def start(self) -> None:
+        """Start the process, or start it again. Do not wait until it is healthy."""
+        with self.log.open("ab") as output:
+            self.process = subprocess.Popen(
+                self._command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=self._environ
+            )
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
+    def require_running(self) -> None:
+        if self.process.poll() is not None:
+            raise MemberEnded(f"exit status {self.process.returncode}:\n{self.log.read_text()[-3000:]}")
+
+    def admin_url(self) -> str:
+        """Return the URL of a replica's admin port."""
+        lines = (json.loads(line) for line in self.log.read_text().splitlines() if '"replica started"' in line)
+        return f"http://127.0.0.1:{list(lines)[-1]['admin_port']}"
+
+
+@dataclass(frozen=True)
+class Cluster:
+    """A running cluster. `users` has the password of each user."""
+
+    server: Server
+    members: Sequence[Member]
+    tls: Tls | None
+    users: Mapping[str, str]
+
+    @property
+    def url(self) -> str:
+        """The client URL of the first member."""
+        return self.members[0].url
+
+    @property
+    def urls(self) -> list[str]:
+        return [member.url for member in self.members]
+
+    def wait_until_healthy(self, *members: Member) -> None:
+        """Return when these members, or else all, have a leader."""
+        for member in members or self.members:
+            wait_until_healthy(member.url, self.tls.context if self.tls else None, member.require_running)
+
+    def etcdctl(self, *words: str, stdin: str = "", member: Member | None = None) -> str:
+        """Run etcdctl as the first user, and return its output. Raises `CommandFailed` if it fails."""
+        login = [f"--user={name}:{password}" for name, password in self.users.items()][:1]
+        return run(*self.etcdctl_command(member), *login, *words, stdin=stdin)
+
+    def etcdctl_command(self, member: Member | None = None) -> list[str]:
+        """Return the words that run etcdctl against one member or all, without a password."""
+        endpoints = member.url if member else ",".join(self.urls)
+        words = [str(programs.require(programs.ETCDCTL)), f"--endpoints={endpoints}"]
+        if tls := self.tls:
+            words += [f"--cacert={tls.ca_file}", f"--cert={tls.certificate_file}", f"--key={tls.key_file}"]
+        return [*words, "--dial-timeout=30s", "--command-timeout=30s"]
+
+    def leader(self) -> Member:
+        """Return the running member that leads. Raises `AssertionError` if there is not exactly one."""
+        leaders = [member for member in self.members if member.process.poll() is None and self._leads(member)]
+        assert len(leaders) == 1, f"{len(leaders)} members lead"
+        return leaders[0]
+
+    def _leads(self, member: Member) -> bool:
+        if self.server is Server.ETCD:
+            (endpoint,) = json.loads(self.etcdctl("endpoint", "status", "--write-out=json", member=member))
+            return bool(endpoint["Status"].get("leader") == endpoint["Status"]["header"]["member_id"])
+        # Every replica names itself as the leader on the etcd port.
+        login = ["--oauth2-bearer", next(iter(self.users.values()))] if self.users else []
+        status = run("curl", "--silent", "--fail", *login, f"{member.admin_url()}/status")
+        return bool(json.loads(status)["leader"]["leaseHolds"])
+
+
+@contextmanager
+def running_cluster(
+    folder: Path,
+    server: Server | None = None,
+    *,
+    size: int = 1,
+    tls: bool = False,
+    users: Mapping[str, str] = _NOTHING,
+    flags: Sequence[str] = (),
+    variables: Mapping[str, str] = _NOTHING,
+) -> Iterator[Cluster]:
+    """Start an empty cluster, yield it when it is healthy, and kill it.
+
+    Args:
+        folder: a new or empty folder for the data and the output.
+        server: the implementation. The default is `chosen_server()`.
+        size: the number of members.
+        tls: serve https. Clients need no certificate.
+        users: passwords by name. If there are users, clients must log in. Each user has all rights.
+        flags: further flags of etcd. See `launcher.py` for their effect on a replica.
+        variables: further environment variables, such as `SLKV_REPLICA_HISTORY_BYTES`.
+    """
+    server = server or chosen_server()
+    folder.mkdir(parents=True, exist_ok=True)
+    files = Tls(folder) if tls else None
+    if files:
+        flags = [f"--cert-file={files.certificate_file}", f"--key-file={files.key_file}", *flags]
+    if users and server is Server.REPLICA:
+        variables = {"SLKV_REPLICA_ACCESS_FILE": str(_write_access_file(folder, users)), **variables}
+    ports = _free_ports(2 * size)
+    peers = {f"member-{number}": f"http://127.0.0.1:{ports.pop()}" for number in range(size)}
+    with ExitStack() as stack:
+        members = []
+        for name in peers:
+            url = f"{'https' if tls else 'http'}://127.0.0.1:{ports.pop()}"
+            command = [*_program(server), f"--data-dir={folder / name}", *_addresses(name, url, peers), *flags]
+            members.append(Member(command, variables, url=url, log=folder / f"{name}.out"))
+            stack.callback(members[-1].kill)
+        cluster = Cluster(server, members, files, users)
+        cluster.wait_until_healthy()
+        if users and server is Server.ETCD:
+            _enable_auth(cluster)
+        yield cluster
+
+
+def _program(server: Server) -> Sequence[str]:
+    if server is Server.REPLICA:
+        return python_with_replica("tests.etcd.support.launcher")
+    return str(programs.require(programs.ETCD)), "--unsafe-no-fsync", "--log-level=warn"
+
+
+def _free_ports(count: int) -> set[int]:
+    ports: set[int] = set()
+    while len(ports) < count:
+        ports.add(free_port())
+    return ports
+
+
+def _addresses(name: str, url: str, peers: Mapping[str, str]) -> list[str]:
+    return [
+        f"--name={name}",
+        f"--listen-client-urls={url}",
+        f"--advertise-client-urls={url}",
+        f"--listen-peer-urls={peers[name]}",
+        f"--initial-advertise-peer-urls={peers[name]}",
+        f"--initial-cluster={','.join(f'{member}={peer}' for member, peer in peers.items())}",
+    ]
+
+
+def _write_access_file(folder: Path, users: Mapping[str, str]) -> Path:
+    rules = [{"prefix": "", "actions": ["read", "write", "admin"]}]
+    entries = [
+        {"name": name, "tokenHashes": [hashlib.sha256(password.encode()).hexdigest()], "rules": rules}
+        for name, password in users.items()
+    ]
+    path = folder / "access.json"
+    path.write_text(json.dumps({"users": entries}))
+    return path
+
+
+def _enable_auth(cluster: Cluster) -> None:
+    etcdctl = cluster.etcdctl_command()
+    for name, password in {ROOT: os.urandom(8).hex(), **cluster.users}.items():  # etcd demands the user root
+        run(*etcdctl, "user", "add", f"{name}:{password}")
+        run(*etcdctl, "user", "grant-role", name, "root")
+    run(*etcdctl, "auth", "enable")

@@ -1,0 +1,65 @@
+"""The Go test suites of other projects."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+ETCD_TESTS: Final = "go.etcd.io/etcd/tests/v3"
+
+_START_SERVER: Final = """
+"$ETCD_PROGRAM" --data-dir="$PWD/data" >server.out 2>&1 &
+until grep --silent "ready to serve client requests" server.out; do kill -0 $! || exit 1; sleep 0.05; done
+"$@"
+"""
+_WITH_SERVER: Final = ("sh", "-c", _START_SERVER, "sh")
+"""Runs a command with a server at etcd's default address."""
+
+
+@dataclass(frozen=True)
+class Suite:
+    """The tests of one Go package.
+
+    Attributes:
+        name: the name of its program, and of its tables in `left_out.toml`.
+        package: the import path.
+        passes: the number of its tests that must pass, without subtests.
+        skipped_subtests: the number of its subtests that skip themselves, whatever the server is.
+        depends_on: for a test that needs the state which earlier tests leave in the process, the names of these.
+        tags: the build tags.
+        wrapper: words to put before its program.
+    """
+
+    name: str
+    package: str
+    passes: int
+    skipped_subtests: int = 0
+    depends_on: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    tags: str = ""
+    wrapper: tuple[str, ...] = ()
+
+
+KUBERNETES: Final = (
+    Suite("kubernetes-etcd3", "k8s.io/apiserver/pkg/storage/etcd3", 73),
+    Suite(
+        "kubernetes-cacher",
+        "k8s.io/apiserver/pkg/storage/cacher",
+        141,
+        skipped_subtests=8,
+        depends_on={
+            "TestWatchListIsSynchronisedWhenNoEventsFromStoreReceived": [
+                "TestWaitUntilWatchCacheFreshAndForceAllEvents"
+            ]
+        },
+    ),
+)
+COREDNS: Final = Suite("coredns", "github.com/coredns/coredns/plugin/etcd", 8, tags="etcd", wrapper=_WITH_SERVER)
+COMMON: Final = Suite("common", f"{ETCD_TESTS}/common", 19, tags="e2e")
+INTEGRATION: Final = (
+    Suite("clientv3", f"{ETCD_TESTS}/integration/clientv3", 62),
+    Suite("clientv3-concurrency", f"{ETCD_TESTS}/integration/clientv3/concurrency", 10),
+    Suite("clientv3-connectivity", f"{ETCD_TESTS}/integration/clientv3/connectivity", 20),
+    Suite("clientv3-lease", f"{ETCD_TESTS}/integration/clientv3/lease", 63),
+    Suite("clientv3-naming", f"{ETCD_TESTS}/integration/clientv3/naming", 6),
+    Suite("clientv3-recipes", f"{ETCD_TESTS}/integration/clientv3/experimental/recipes", 20),
+    Suite("server", f"{ETCD_TESTS}/integration", 88),
+)
