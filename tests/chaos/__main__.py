@@ -19,7 +19,7 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos import linearizability, wall_clock
 from tests.chaos.answers import check_answers
 from tests.chaos.history import operations, read

@@ -14,8 +14,8 @@ from typing import Any, Final, cast
 
 from sharedlogkv_replica import __main__ as program
 from sharedlogkv_replica import app
-from sharedlogkv_replica.core.completeness import Completeness, Moment
 from sharedlogkv_replica.core.control_records import ProducerIdentity
+from sharedlogkv_replica.core.reads.completeness import Completeness, Moment
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter

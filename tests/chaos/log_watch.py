@@ -19,6 +19,7 @@ from confluent_kafka import Consumer, KafkaError, Message, TopicPartition
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
     Claim,
+    Compaction,
     ControlRecord,
     LeaderNumbering,
     OffsetNumbering,
@@ -31,7 +32,7 @@ from sharedlogkv_replica.core.control_records import (
 )
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.log.base import REV_HEADER
-from tests.chaos.robustness.topic import LEASE_KEY_PREFIX, TopicHistory
+from tests.chaos.robustness.topic import COMPACTION_KEY, LEASE_KEY_PREFIX, TopicHistory
 from tests.support.waiting import wait_until
 
 _POLL_SECONDS: Final = 0.2
@@ -73,7 +74,14 @@ def check_fence(seen: Sequence[Seen]) -> list[str]:
                     found.append(f"the resignation of term {of} is at {entry.offset}, in term {_words(terms)}")
                 elif len(terms) == 1:
                     terms[claim.producer.producer_id] = _OVER
-            case ProducerOpened() | LeaderNumbering() | OffsetNumbering() | Ownership() | UnreachableReport():
+            case (
+                ProducerOpened()
+                | LeaderNumbering()
+                | OffsetNumbering()
+                | Ownership()
+                | UnreachableReport()
+                | Compaction()
+            ):
                 pass
     return found
 
@@ -169,6 +177,8 @@ class LogWatch:
             return
         if key.startswith(LEASE_KEY_PREFIX):
             self.history.add_lease_record(key, value, read_at=now)
+        elif key == COMPACTION_KEY and value:
+            self.history.add_compaction(value)
         elif is_reserved(key):
             record = decode_control_record(key, value)
             if record is not None:

@@ -6,7 +6,7 @@ Clients of the old log must never get data of the new one. No write that has rea
 import asyncio
 from typing import Final
 
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
 from tests.chaos.answers import check_answers
 from tests.chaos.history import Recorder, operations

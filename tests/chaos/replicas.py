@@ -24,6 +24,7 @@ from tools.testbed import layout
 
 OWNER: Final = "testbed/chaos/store"
 PEER_PORT: Final = 8081
+ETCD_PORT: Final = 2379
 HISTORY_BYTES: Final = 1 << 20
 """Size of each replica's history. It is small, so that some watches and past reads get a 410 `history-gone`."""
 
@@ -64,6 +65,7 @@ class Setting:
             secret.write_text("shared by the replicas of one run\n")
             flags += ["--peer-port", str(PEER_PORT), "--peer-address", f"{address}:{PEER_PORT}"]
             flags += ["--peer-secret-file", str(secret), "--lease-seconds", str(self.lease_seconds)]
+            flags += ["--etcd-port", str(ETCD_PORT), "--etcd-progress-seconds", "0.2"]  # its watches last 0.5 s
         return flags
 
 

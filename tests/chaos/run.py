@@ -6,14 +6,16 @@ import shutil
 import time
 import uuid
 from collections.abc import Callable, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
 from typing import Final
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.answers import check_answers
+from tests.chaos.etcd_traffic.driver import etcd_traffic
+from tests.chaos.etcd_traffic.judge import judge_etcd_traffic
 from tests.chaos.final_state import Map, check_maps, check_nothing_lost
 from tests.chaos.history import Operation, Recorder, acknowledged, operations
 from tests.chaos.linearizability import check_linearizability
@@ -23,8 +25,8 @@ from tests.chaos.nemeses.table import NEMESES, Nemesis
 from tests.chaos.nemesis_runner import Report, order, run_nemeses
 from tests.chaos.planned_requests import ABILITIES
 from tests.chaos.recreation import recreate_the_log
-from tests.chaos.replicas import Replica, Setting
-from tests.chaos.robustness.judge import judge
+from tests.chaos.replicas import ETCD_PORT, Replica, Setting
+from tests.chaos.robustness.judge import Judgement, judge
 from tests.chaos.robustness.observations import Observations
 from tests.chaos.robustness.traffic import robustness_traffic
 from tests.chaos.samples import Samples
@@ -167,11 +169,14 @@ async def _run_load(options: Options, scene: Scene, nemeses: Sequence[Nemesis], 
     until = None if options.seconds is None else time.monotonic() + options.seconds
     samples = Samples()
     collectors = [partial(samples.collect, replica, scene.clients) for replica in [*scene.replicas, scene.spare]]
+    endpoints = [f"{replica.address}:{ETCD_PORT}" for replica in scene.replicas]
     async with robustness_traffic(scene, seed=options.seed) as seen, workload, in_background(*collectors):
+        # Before a store's first write, each claim raises its revision. etcd's model has no such step.
         await scene.until_steady()
-        await run_nemeses(scene, order(nemeses, scene.chance, until=until), report)
-        if report.breaches:
-            await scene.fault("heal")
+        async with etcd_traffic(scene.folder, endpoints) if scene.has_leader else nullcontext():
+            await run_nemeses(scene, order(nemeses, scene.chance, until=until), report)
+            if report.breaches:
+                await scene.fault("heal")
     report.facts.append(f"{samples.comparisons} comparisons of two replicas at one revision")
     report.breaches += samples.differences
     if not samples.comparisons and not report.breaches:  # a failed nemesis may end the run before the first sample
@@ -214,9 +219,12 @@ def _check_log(scene: Scene, history: Sequence[Operation], report: Report) -> No
 
 
 def _check_robustness(scene: Scene, seen: Observations, report: Report) -> None:
-    """Check transactions, lists, watches and leases. `scene.watch` must have read the whole log."""
+    """Check transactions, lists, watches, leases and etcd's traffic. `scene.watch` must have read the whole log."""
     replicas = [replica.name for replica in scene.replicas]
     judgement = judge(seen, scene.watch.history, report.folder, replicas=replicas, has_leader=scene.has_leader)
+    if scene.has_leader:
+        over_grpc = judge_etcd_traffic(report.folder, scene.watch.history)
+        judgement = Judgement(judgement.breaches + over_grpc.breaches, judgement.counts | over_grpc.counts)
     report.judged = judgement.counts
     report.facts.append("judged: " + ", ".join(f"{count} {kind}" for kind, count in judgement.counts.items()))
     report.breaches += judgement.breaches

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import Final, TypeVar
 
 from sharedlogkv_replica.core.control_records import Claim, Resignation
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.history import Recorder
 from tests.chaos.log_watch import LogWatch
 from tests.chaos.replicas import Replica, leaders

@@ -64,7 +64,7 @@ class RecordedRun:
                     topic.add_record(0, key, value, rev.encode(), read_at=ns(second))
                 else:
                     topic.add_lease_record(
-                        LEASE_KEY_PREFIX + key.encode(), b"{}" if value else None, read_at=ns(second)
+                        LEASE_KEY_PREFIX + key.encode(), b'{"ttl":2}' if value else None, read_at=ns(second)
                     )
         return judge(self.seen, topic, folder, replicas=["one", "two"], has_leader=True)
 

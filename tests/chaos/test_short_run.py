@@ -13,7 +13,7 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos import linearizability, wall_clock
 from tests.chaos.__main__ import RESULTS, conclude
 from tests.chaos.faulty_replica import command
@@ -28,6 +28,7 @@ _SHOWN = 3
 STALE_READ = re.compile(
     r"operation \d+ \(linearizable read .*\): its token \d+ lacks \d+, which was acknowledged before"
 )
+STALE_RANGE = re.compile(r"etcd's validator rejects \S+/grpc-\d+: linearization: Failure: illegal")
 LOST_KEY = re.compile(
     r"operation \d+ \(eventual read of session.*\): below its token \d+ there is \d+, and no client has deleted it"
 )
@@ -91,6 +92,7 @@ async def test_replicas_whose_linearizable_reads_are_stale_are_caught(environmen
     breaches = await breaches_of(environment, say, fault="stale-reads", nemeses=["pause-leader"])
     assert any(STALE_READ.fullmatch(breach) for breach in breaches), breaches
     assert any(re.match(r"key \S+ is violated", breach) for breach in breaches), breaches
+    assert any(STALE_RANGE.fullmatch(breach) for breach in breaches), breaches
 
 
 @pytest.mark.slow

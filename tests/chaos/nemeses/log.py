@@ -7,9 +7,9 @@ from functools import partial
 from typing import Final
 
 from sharedlogkv_replica.core.control_records import Resignation, encode_control_record, term_of
-from sharedlogkv_replica.core.readiness import Reason
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Entry, Offset
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.final_state import Map, check_maps, leased_keys, replay
 from tests.chaos.http_client import HTTP_PORT
 from tests.chaos.replicas import OWNER, Replica

@@ -5,7 +5,7 @@ import signal
 import time
 from typing import Final
 
-from sharedlogkv_replica.core.control_records import Resignation
+from sharedlogkv_replica.core.control_records import BatchHeader, Resignation
 from tests.chaos.history import End
 from tests.chaos.replicas import Replica
 from tests.chaos.scene import NoEffect, Scene
@@ -47,19 +47,20 @@ async def kill_before_acknowledgement(scene: Scene) -> None:
     whose client got no answer.
     """
     for _ in range(_KILLS):
-        victim, mark = await scene.victim(), scene.recorder.mark
+        victim, term, mark = await scene.victim(), scene.watch.term, scene.recorder.mark
         follower = await _in_sync_follower(scene)
         scene.note(f"SIGSTOP broker {follower}, SIGKILL {victim.name} while appends wait for it")
         await scene.fault("broker-pause", follower)
         try:
             await _until_silent(scene, seconds=0.5)
             victim.signal(signal.SIGKILL)
+            killed_at = time.monotonic_ns()
         finally:
             await scene.fault("broker-resume", follower)
         victim.start()
         await scene.until_steady()
-        landed = _landed_in_doubt(scene, mark)
-        scene.note(f"  {len(landed)} writes without an answer are in the log")
+        landed = _count_late_writes(scene, term, killed_at) if scene.has_leader else len(_landed_in_doubt(scene, mark))
+        scene.note(f"  {landed} writes without an answer are in the log")
         if landed:
             return
     raise NoEffect("no write without an answer is in the log")
@@ -75,9 +76,19 @@ async def _until_silent(scene: Scene, *, seconds: float) -> None:
     await scene.until_effect(silent, "writes that wait", seconds=20)
 
 
+def _count_late_writes(scene: Scene, term: int | None, killed_at: int) -> int:
+    """Return the number of records of a term that became readable only after its leader was killed.
+
+    A leader has one batch in flight. It may have no write of a single-key client, so all its records count.
+    """
+    late = (entry.record for entry in list(scene.watch.seen) if entry.at > killed_at)
+    return sum(record.records for record in late if isinstance(record, BatchHeader) and record.term == term)
+
+
 def _landed_in_doubt(scene: Scene, mark: int) -> list[End]:
     """Return the writes behind the mark that have an unknown outcome, and whose value is in the log."""
-    written = {value.rpartition("-")[2] for value in scene.watch.values.copy()}  # numbers of operations
+    # The values of the single-key clients end with the number of the operation.
+    written = {value.rpartition("-")[2] for value in scene.watch.values.copy() if "-" in value}
     return [end for end in scene.recorder.writes_ended("info", since=mark) if str(end.operation) in written]
 
 

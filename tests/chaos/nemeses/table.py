@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.nemeses import brokers, clocks, log, network, processes, producer_ids, resources, starts
 from tests.chaos.scene import Scene
 

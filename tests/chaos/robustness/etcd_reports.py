@@ -42,11 +42,13 @@ class EtcdHistory:
         operations: values of `porcupine.Operation`. The operations of each client are in the order of time.
         watches: values of `model.WatchOperation`, by client.
         persisted: values of `model.EtcdRequest`, in log order.
+        has_unique_revisions: True if each revision changes only one key.
     """
 
     operations: list[Document] = field(default_factory=list)
     watches: defaultdict[int, list[Document]] = field(default_factory=lambda: defaultdict(list))
     persisted: list[Document] = field(default_factory=list)
+    has_unique_revisions: bool = False
 
 
 def build_histories(seen: Observations, topic: TopicHistory) -> Iterator[tuple[str, EtcdHistory]]:
@@ -135,11 +137,11 @@ class _Translator:
                 if put.lease in self._topic.granted_at:
                     leases.setdefault(put.lease, grant_sent_at.get(put.lease, txn.sent_at))
         for lease, sent_at in leases.items():
-            grant = {"Type": "leaseGrant", "LeaseGrant": {"LeaseID": _lease_id(lease)}}
+            grant = {"Type": "leaseGrant", "LeaseGrant": {"LeaseID": encode_lease(lease)}}
             self._add_operation(None, sent_at, self._topic.granted_at[lease], grant, {"Persisted": True})
         for commit in self._group.commits:
             if commit.ended_lease in leases:
-                revoke = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": _lease_id(commit.ended_lease)}}
+                revoke = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": encode_lease(commit.ended_lease)}}
                 self._add_operation(
                     None, leases[commit.ended_lease], commit.read_at, revoke, self._persisted(commit.revision)
                 )
@@ -262,7 +264,7 @@ class _Translator:
 def _encode_step(step: Step) -> Document:
     match step:
         case PutStep(key, value, lease):
-            put = {"Key": key, "Value": {"Value": value}, "LeaseID": _lease_id(lease)}
+            put = {"Key": key, "Value": {"Value": value}, "LeaseID": encode_lease(lease)}
             return {"Type": "put-operation", "Put": put}
         case DeleteStep(key):
             return {"Type": "delete-operation", "Delete": {"Key": key}}
@@ -274,5 +276,6 @@ def _encode_range(keys: Keys) -> Document:
     return {"Start": keys.key, "End": keys.key[:-1] + chr(ord(keys.key[-1]) + 1) if keys.is_prefix else ""}
 
 
-def _lease_id(lease: str | None) -> int:
+def encode_lease(lease: str | None) -> int:
+    """Return etcd's number for the id of a lease; 0 for None."""
     return int.from_bytes(bytes.fromhex(lease), signed=True) if lease else 0

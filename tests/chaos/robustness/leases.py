@@ -20,7 +20,7 @@ def check_leases(seen: Observations, topic: TopicHistory) -> list[str]:
     return [
         *_check_not_early(seen, topic),
         *_check_keys_go_together(topic),
-        *(f"lease {lease} has not ended" for lease in topic.granted_at if lease not in topic.lease_ends),
+        *(f"lease {lease} has not ended" for lease in sorted(topic.short_leases) if lease not in topic.lease_ends),
     ]
 
 
@@ -76,7 +76,8 @@ def _check_keys_go_together(topic: TopicHistory) -> Iterator[str]:
                     commit.revision > end.revision or change.item in topic.items_at(group_of(change.key), end.revision)
                 ):
                     yield f"{change.key} outlasts its lease {lease}, which ended by revision {end.revision}"
-        if lease := commit.ended_lease:
+        lease = commit.ended_lease
+        if lease and (lease not in topic.long_leases or commit.revision in topic.revocations):
             items = topic.items_at(group_of(commit.changes[0].key), commit.revision)
             if left := [item.key for item in items if item.lease == lease]:
                 yield f"revision {commit.revision} deletes keys of lease {lease}, but not {left}"

@@ -4,6 +4,7 @@
 itself, so a mistake in the replica's decoder does not hide a mistake in its encoder.
 """
 
+import json
 from bisect import bisect_right
 from collections import defaultdict
 from dataclasses import dataclass, field
@@ -12,6 +13,8 @@ from typing import Final
 from tests.chaos.robustness.observations import Item, group_of
 
 LEASE_KEY_PREFIX: Final = b"\x00E"
+COMPACTION_KEY: Final = b"\x00Slkv/compact"
+_LONG_TTL_SECONDS: Final = 3600
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +52,7 @@ class Commit:
         """The lease that ended with this commit; None for a client's write.
 
         Every transaction of a client that writes has a put. So only the end of a lease deletes leased keys without one.
+        This does not hold for `TopicHistory.long_leases`.
         """
         if any(change.item for change in self.changes):
             return None
@@ -71,6 +75,9 @@ class TopicHistory:
         commits: the transactions, in log order.
         granted_at: time at which the record of each lease was read, in ns.
         lease_ends: the leases that have ended.
+        long_leases: the leases of etcd's traffic. They outlast a run, and clients delete single keys of them.
+        revocations: the leases whose keys were deleted at their end, by the revision of the deletion.
+        compactions: for each `Compact` of etcd's API, the store's revision at that time and the compacted one.
         foreign_groups: groups of keys that another program has written while a leader numbered the revisions.
         breaches: descriptions of gaps and repetitions in a leader's revisions.
     """
@@ -78,6 +85,9 @@ class TopicHistory:
     commits: list[Commit] = field(default_factory=list)
     granted_at: dict[str, int] = field(default_factory=dict)
     lease_ends: dict[str, LeaseEnd] = field(default_factory=dict)
+    long_leases: set[str] = field(default_factory=set)
+    revocations: dict[int, str] = field(default_factory=dict)
+    compactions: list[tuple[int, int]] = field(default_factory=list)
     foreign_groups: set[str] = field(default_factory=set)
     breaches: list[str] = field(default_factory=list)
     _changes: defaultdict[str, dict[str, list[tuple[int, KeyChange]]]] = field(
@@ -91,6 +101,11 @@ class TopicHistory:
         """Revision of the last transaction; 0 without one."""
         return self.commits[-1].revision if self.commits else 0
 
+    @property
+    def short_leases(self) -> set[str]:
+        """The granted leases that must end during a run."""
+        return set(self.granted_at) - self.long_leases
+
     def add_batch_header(self, revision: int) -> None:
         """Begin a leader's batch, after which the store has `revision`."""
         if self.commits and self._batch_revision not in (None, self.revision):
@@ -102,8 +117,16 @@ class TopicHistory:
         lease = key.removeprefix(LEASE_KEY_PREFIX).decode()
         if value is None:
             self.lease_ends.setdefault(lease, LeaseEnd(read_at, self._batch_revision or 0))
+            if not self._is_new_batch and self.commits and self.commits[-1].ended_lease == lease:
+                self.revocations[self.revision] = lease
         else:
             self.granted_at.setdefault(lease, read_at)
+            if json.loads(value)["ttl"] >= _LONG_TTL_SECONDS:
+                self.long_leases.add(lease)
+
+    def add_compaction(self, value: bytes) -> None:
+        """Add the record of a `Compact`."""
+        self.compactions.append((self.revision, json.loads(value)["revision"]))
 
     def add_record(self, offset: int, key: str, value: str | None, rev: bytes | None, *, read_at: int) -> None:
         """Add a record of a user key.

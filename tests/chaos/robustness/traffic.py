@@ -61,7 +61,7 @@ async def robustness_traffic(scene: Scene, *, seed: int) -> AsyncIterator[Observ
             clients_leases = {request.lease for request in seen.lease_requests}
             await _settle(
                 scene,
-                lambda: topic.lease_ends.keys() >= clients_leases | topic.granted_at.keys(),
+                lambda: topic.lease_ends.keys() >= clients_leases | topic.short_leases,
                 "the end of all leases",
             )
             # The validator checks the effect of a write only through later reads, so read each group once more.

@@ -11,7 +11,7 @@ from tests.support.go_program import build_go, cached
 from tools.commands import run
 
 SOURCE: Final = Path(__file__).with_name("go")
-PROGRAM: Final = cached("sharedlogkv-chaos/validate")
+PROGRAM: Final = cached("sharedlogkv-chaos/robustness")
 FOLDER_NAME: Final = "etcd"
 """Name of the folder with the validator's input and output, in the folder of a run."""
 
@@ -40,6 +40,7 @@ def write_history(history: EtcdHistory, folder: Path) -> None:
     """Write a history into a new folder, in the layout that etcd's `report.LoadClientReports` reads."""
     folder.mkdir(parents=True)
     (folder / "persisted.json").write_text(json.dumps(history.persisted))
+    (folder / "traffic.json").write_text(json.dumps({"expectuniquerevision": history.has_unique_revisions}))
     _write_lines(folder / "client-0/operations.json", history.operations)  # Each operation names its own client.
     for client, watches in history.watches.items():
         _write_lines(folder / f"client-{client}/watch.json", watches)
@@ -51,7 +52,7 @@ def validate(folders: Sequence[Path]) -> Validation:
     Raises:
         CommandFailed: the program was not built, or a folder has no history.
     """
-    run(str(PROGRAM), *map(str, folders), timeout_seconds=3600.0)
+    run(str(PROGRAM), "validate", *map(str, folders), timeout_seconds=3600.0)
     verdicts = {folder: json.loads((folder / "verdict.json").read_text()) for folder in folders}
     return Validation(
         operations=sum(verdict["operations"] for verdict in verdicts.values()),

@@ -3,7 +3,7 @@
 import random
 from typing import Any
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.history import Recorder
 from tests.chaos.scene import Scene
 

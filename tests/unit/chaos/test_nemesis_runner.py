@@ -19,7 +19,7 @@ from sharedlogkv_replica.core.control_records import (
     Term,
 )
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.__main__ import conclude
 from tests.chaos.history import End, EndKind, Invocation, Recorder
 from tests.chaos.log_watch import Seen

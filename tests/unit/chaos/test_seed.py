@@ -3,7 +3,7 @@
 import itertools
 import random
 
-from sharedlogkv_replica.core.write_mode import WriteMode
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.nemeses.table import NEMESES
 from tests.chaos.nemesis_runner import order
 from tests.chaos.planned_requests import ABILITIES, plan_requests
