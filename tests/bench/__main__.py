@@ -1,6 +1,6 @@
 """`make bench`: measures a replica and comparable programs (its peers) on this machine.
 
-    python -m tests.bench prepare               install and build what is needed: wrk, nginx, the load generator
+    python -m tests.bench prepare               install and build what is needed: wrk, nginx, the load generators
     python -m tests.bench run                   measure everything
     python -m tests.bench run reads failover    measure some
     python -m tests.bench run --check           and exit with 1 when a target is missed
@@ -24,6 +24,8 @@ from pathlib import Path
 from tests.bench import (
     consistent_reads,
     cpu_per_request,
+    etcd_api,
+    etcd_benchmark,
     failover,
     follower_reads,
     footprint,
@@ -54,6 +56,7 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "transactions": transactions.measure,
     "watch-latency": watches.measure_latency,
     "watch-fan-out": watches.measure_fan_out,
+    "etcd-api": etcd_api.measure,
     "cpu-per-request": cpu_per_request.measure,
     "stalls": stalls.measure,
     "consistent-reads": consistent_reads.measure,
@@ -84,8 +87,9 @@ def _prepare(_: argparse.Namespace) -> int:
     if missing:
         print(f"bench: installing what Debian calls {' and '.join(missing)}", flush=True)
         subprocess.run([_INSTALLER, *missing], check=True)
-    print("bench: building the load generator", flush=True)
+    print("bench: building the load generators", flush=True)
     load.build()
+    etcd_benchmark.build()
     return 0
 
 

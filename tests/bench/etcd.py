@@ -35,6 +35,7 @@ class Etcd(Program):
         options: Further options of the command line.
         member: Its name and ports.
         others: The other members of its cluster.
+        core: The processor that it must stay on; None for any.
     """
 
     def __init__(
@@ -44,6 +45,7 @@ class Etcd(Program):
         *,
         member: Member | None = None,
         others: Sequence[Member] = (),
+        core: int | None = None,
     ) -> None:
         member = member or Member()
         self.port = member.port
@@ -60,7 +62,7 @@ class Etcd(Program):
         quota = f"--quota-backend-bytes={8 << 30}"
         data = f"--data-dir={folder / member.name}"
         command = [require_program("etcd"), data, *addresses, quota, "--log-level=warn", *options]
-        super().__init__("etcd", command, log=folder / f"{member.name}.log")
+        super().__init__("etcd", command, log=folder / f"{member.name}.log", core=core)
 
     def await_ready(self) -> float:
         """Wait until the member accepts requests, and return the seconds waited."""
@@ -87,12 +89,13 @@ class EtcdCluster:
         folder: For the data and the output.
         options: Further options of the command line.
         size: Number of members.
+        core: The processor that they must stay on; None for any.
     """
 
-    def __init__(self, folder: Path, options: Sequence[str] = (), *, size: int) -> None:
+    def __init__(self, folder: Path, options: Sequence[str] = (), *, size: int, core: int | None = None) -> None:
         members = [Member(f"member-{number}") for number in range(1, size + 1)]
         self._members = [
-            Etcd(folder, options, member=member, others=[other for other in members if other is not member])
+            Etcd(folder, options, member=member, others=[other for other in members if other is not member], core=core)
             for member in members
         ]
         self._stack = ExitStack()
@@ -120,6 +123,11 @@ class EtcdCluster:
     def url(self) -> str:
         """The addresses of all members in the load generator's format."""
         return ",".join(member.url for member in self._members)
+
+    @property
+    def etcd_ports(self) -> list[int]:
+        """The client ports of all members."""
+        return [member.port for member in self._members]
 
     def leader(self) -> Etcd:
         """Return the member that leads.

@@ -26,6 +26,11 @@ class Group:
         size: Number of replicas.
         core: The processor that they must stay on; None for any.
         program: The command that starts a replica; by default the site's.
+        has_etcd_port: The replicas also serve etcd's API.
+
+    Attributes:
+        replicas: The processes.
+        etcd_ports: Their ports for etcd's API, if they have any.
     """
 
     def __init__(
@@ -37,16 +42,19 @@ class Group:
         size: int,
         core: int | None = None,
         program: Sequence[str] | None = None,
+        has_etcd_port: bool = False,
     ) -> None:
         secret_file = site.folder / f"{name}.secret"
         secret_file.write_text(secrets.token_urlsafe(32))
         access = ["--access-file", str(write_open_access_file(site.folder / f"{name}.access.json"))]
+        self.etcd_ports = [free_port() for _ in range(size)] if has_etcd_port else []
+        etcd = [[f"--etcd-port={port}"] for port in self.etcd_ports] or [[]] * size
         self.replicas = [
             Replica(
                 site,
                 topic,
                 name=f"{name}-{number}",
-                options=access + _peer_options(str(secret_file)),
+                options=access + _peer_options(str(secret_file)) + etcd[number - 1],
                 core=core,
                 program=program,
             )

@@ -13,7 +13,7 @@ from typing import Final
 
 import uvloop
 
-from sharedlogkv_replica.core.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import LeaseId
 from tests.bench.figures import Figure, Target
 from tests.bench.heavy_clients import HeavyClients
