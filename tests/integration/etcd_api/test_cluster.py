@@ -2,10 +2,12 @@
 
 import pytest
 
+from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 from tests.support.replica.etcd import connect, refused, serving_etcd
+from tests.support.replica.tls_port import TlsPort
 
 pytestmark = pytest.mark.asyncio
 
@@ -66,6 +68,20 @@ async def test_the_health_follows_the_readiness():
         store.replica.begin_stop()
         assert (await client.call("Health/Check")).status == pb.HealthCheckResponse.NOT_SERVING
         assert await refused(client.call("Health/Check", service="other")) == (5, "unknown service")
+
+
+@pytest.mark.parametrize("has_tls", [False, True])
+async def test_a_new_connection_of_grpc_waits_for_the_end_of_the_replay(has_tls, tmp_path):
+    async with serving_etcd(tls=TlsPort(tmp_path) if has_tls else None) as store:
+        state = store.replica.state
+        serving, state.readiness = state.readiness, Readiness(False, Reason.REPLAYING, "")
+        client, gateway = await connect(store), await connect(store, "gateway")
+        answer = await client.open("Put", pb.PutRequest(key=b"a", value=bytes(100_000)))
+        for _ in range(3):
+            assert await refused(gateway.call("Status")) == (14, "etcdserver: server stopped")
+        assert answer.queue.empty()
+        state.readiness = serving
+        assert (await answer.receive()).header.revision == 2
 
 
 async def test_calls_that_need_a_leader_end_without_one_and_others_go_on():
