@@ -64,6 +64,7 @@ COMPILED = (
     "etcd_api/kv",
     "etcd_api/leases",
     "etcd_api/pacing",
+    "etcd_api/range_stream",
     "etcd_api/requests",
     "etcd_api/responses",
     "etcd_api/runner",

@@ -23,6 +23,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     BranchResult,
     Compact,
     Put,
+    RaiseRevision,
     ReadLeaseTtl,
     Transaction,
     check_transaction,
@@ -141,11 +142,12 @@ def _run(before, after, step, transaction):
 
 
 def draw_etcd_transaction(random: Random, model) -> Transaction:
-    """Return a valid transaction with a `Branch`, a `Compact` or a `ReadLeaseTtl`."""
+    """Return a valid transaction with a `Branch`, a `Compact`, a `RaiseRevision` or a `ReadLeaseTtl`."""
     user = random.choices(("ada", "bob"), (9, 1))[0]
     while True:
         compact, read_ttl = Compact(model.revision + random.randint(-8, 1)), ReadLeaseTtl(draw_lease(random, model))
-        operation = random.choices((draw_branch(random, model), compact, read_ttl), (18, 1, 1))[0]
+        raising = RaiseRevision(model.revision + random.choice((-1, 0, 1, 1000)))
+        operation = random.choices((draw_branch(random, model), compact, read_ttl, raising), (36, 2, 2, 1))[0]
         transaction = Transaction((operation,), user=user)
         try:
             check_transaction(transaction)

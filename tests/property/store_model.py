@@ -21,6 +21,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     Operation,
     OperationResult,
     Put,
+    RaiseRevision,
     ReadLeaseTtl,
     RevokeLease,
     Transaction,
@@ -161,6 +162,9 @@ class StoreModel:
                 return LeaseState(state.ttl_seconds, state.remaining_seconds)
             case Compact(revision):
                 self._compact(revision)
+            case RaiseRevision(revision) if revision > self.revision:
+                self.revision = self.compact_revision = revision
+                self.states = self.states | {revision: self.keys}
             case RevokeLease(lease_id):
                 self.find_lease(lease_id, transaction)
                 self._end_lease(lease_id)

@@ -50,12 +50,14 @@ OWNERSHIP_KEY: Final = b"\x00S"
 UNREACHABLE_KEY: Final = b"\x00U"
 COMPACTION_KEY: Final = EXTENSION_PREFIX + b"compact"
 
-LEADER_VERSION: Final = 3
+LEADER_VERSION: Final = 4
 """Version of the rules that a leader follows. A claim without a version has version 1."""
 ZERO_BYTE_KEYS_VERSION: Final = 2
 CHECKPOINTS_VERSION: Final = 2
 ETCD_API_VERSION: Final = 3
 """The first versions that know keys with a leading zero byte, checkpoints of leases, and etcd's operations."""
+RAISE_REVISION_VERSION: Final = 4
+"""The first version that knows the operation `RaiseRevision`."""
 
 Term = NewType("Term", int)
 """Number of a leader's term: the offset of its claim. Terms increase along the log, and no two leaders share one."""

@@ -9,8 +9,8 @@ The log says how its changes are numbered, so all replicas agree:
 
 The first leader counts from the offset of its claim, and later leaders continue the count. Each change takes at least
 one offset, so a leader's revision is never above the offset of its record. Therefore revisions also increase when
-offsets number the changes again. Exception: after a copy or a take-over, revisions may be above the offsets. Then the
-committer refuses writes in the write mode `Leaderless`.
+offsets number the changes again. Exception: after a copy, a take-over or an import from etcd, revisions may be above
+the offsets. Then the committer refuses writes in the write mode `Leaderless`.
 
 A leader writes the revision into a Kafka header of the record, `slkv-rev`. Key and value stay plain. The header is
 text:

@@ -75,10 +75,12 @@ class EtcdApi:
         health = HealthHandlers(service.state)
         table: list[tuple[Method, Permission | Audience]] = [
             (unary("/etcdserverpb.KV/Range", kv.range), READER),
+            (server_stream("/etcdserverpb.KV/RangeStream", kv.range_stream, is_long=False), READER),
             (unary("/etcdserverpb.KV/Put", kv.put), WRITER),
             (unary("/etcdserverpb.KV/DeleteRange", kv.delete_range), WRITER),
             (unary("/etcdserverpb.KV/Txn", kv.txn), READER_OR_WRITER),
             (unary("/etcdserverpb.KV/Compact", kv.compact), WRITER_OF_ALL),
+            (unary("/sharedlogkv.Migration/RaiseRevision", kv.raise_revision), WRITER_OF_ALL),
             (bidirectional_stream("/etcdserverpb.Watch/Watch", watch.watch), READER),
             (unary("/v3lockpb.Lock/Lock", lock.lock, is_long=True), WRITER),
             (unary("/v3lockpb.Lock/Unlock", lock.unlock), WRITER),

@@ -55,6 +55,7 @@ _SERVICES: Final = {
         "election/campaign": "Campaign", "election/proclaim": "Proclaim", "election/leader": "Leader",
         "election/observe": "Observe", "election/resign": "Resign",
     },
+    "sharedlogkv.Migration": {"sharedlogkv/raise-revision": "RaiseRevision"},
 }  # fmt: skip
 """The methods of each service, by their paths below `_PREFIXES`."""
 _PREFIXES: Final = ("/v3/", "/v3beta/")

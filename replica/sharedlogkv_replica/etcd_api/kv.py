@@ -1,4 +1,4 @@
-"""etcd's service `KV`: `Range`, `Put`, `DeleteRange`, `Txn` and `Compact`.
+"""etcd's service `KV`, and our own method `RaiseRevision`.
 
 Most ranges and puts have no options. The size of such a request shows this, which is faster than reading each field.
 """
@@ -8,14 +8,23 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.writes.branch_rules import only_reads
 from sharedlogkv_replica.core.writes.branches import Branch, NestedResult
-from sharedlogkv_replica.core.writes.transactions import BranchResult, Compact, Put, TransactionResult
+from sharedlogkv_replica.core.writes.transactions import (
+    MAX_RAISED_REVISION,
+    BranchResult,
+    Compact,
+    Put,
+    RaiseRevision,
+    TransactionResult,
+)
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api import requests
 from sharedlogkv_replica.etcd_api.encoding import measure_field
 from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.range_stream import RangeStream
 from sharedlogkv_replica.etcd_api.responses import send_key, send_result
 from sharedlogkv_replica.etcd_api.runner import AfterBranch, AfterWrite, Runner
 from sharedlogkv_replica.grpc_server.call import RpcCall
+from sharedlogkv_replica.grpc_server.status import OUT_OF_RANGE, StatusError
 from sharedlogkv_replica.service.deletions import Deletion
 from sharedlogkv_replica.service.service import Service
 
@@ -49,6 +58,12 @@ class KvHandlers:
         else:
             branch = Branch((), (requests.parse_range(request, is_in_txn=False),))
             self._runner.read(call, branch, self._after_step, is_linearizable=is_linearizable)
+
+    def range_stream(self, call: RpcCall, message: bytes) -> None:
+        """Read a range, and send it in chunks."""
+        request = _parse_range(message)
+        stream = RangeStream(call, requests.parse_range(request, is_in_txn=False), self._headers, self._runner)
+        stream.read_page(is_linearizable=not request.serializable)
 
     def put(self, call: RpcCall, message: bytes) -> None:
         """Write a key. Without options, send the HTTP API's `Put`, which a leader of an older release also knows."""
@@ -96,6 +111,13 @@ class KvHandlers:
         """Refuse reads and watches below a revision. The response comes when this replica refuses them."""
         revision = pb.CompactionRequest.FromString(message).revision
         self._runner.write(call, Compact(revision), functools.partial(self._await_compaction, revision))
+
+    def raise_revision(self, call: RpcCall, message: bytes) -> None:
+        """Raise the store's revision, so that it can continue the revisions of an etcd."""
+        revision = pb.RaiseRevisionRequest.FromString(message).revision
+        if not 0 < revision <= MAX_RAISED_REVISION:
+            raise StatusError(OUT_OF_RANGE, f"the revision {revision} is not between 1 and {MAX_RAISED_REVISION}")
+        self._runner.write(call, RaiseRevision(revision), self._respond_with_header)
 
     def _await_compaction(self, revision: int, call: RpcCall, result: TransactionResult) -> None:
         wait = self._service.reads.begin_after_compaction(revision)

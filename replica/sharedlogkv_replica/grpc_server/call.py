@@ -68,9 +68,9 @@ def unary(path: str, answer: Callable[["RpcCall", bytes], None], *, is_long: boo
     return Method(path, answer, client_streams=False, server_streams=False, is_long=is_long)
 
 
-def server_stream(path: str, answer: Callable[["RpcCall", bytes], None]) -> Method:
+def server_stream(path: str, answer: Callable[["RpcCall", bytes], None], *, is_long: bool = True) -> Method:
     """Return a method with one request and any number of responses."""
-    return Method(path, answer, client_streams=False, server_streams=True, is_long=True)
+    return Method(path, answer, client_streams=False, server_streams=True, is_long=is_long)
 
 
 def bidirectional_stream(path: str, start: Callable[["RpcCall"], object]) -> Method:

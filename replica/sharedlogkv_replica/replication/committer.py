@@ -560,7 +560,7 @@ class Committer:
             raise LogRefused(f"{state.ownership.refusal}")
         revisions = state.revisions
         if batch.writes and revisions.is_numbered_by_leader and revisions.revision > state.position:
-            raise LogRefused("after a copy or take-over, the revisions are above the offsets; use writeMode Leader")
+            raise LogRefused("after a copy, take-over or import, revisions are above the offsets; use writeMode Leader")
 
     def _append_timeout(self, batch: SentBatch) -> float:
         """Return the timeout in seconds. The constants at the top of this module explain the three cases."""

@@ -26,6 +26,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     Operation,
     OperationResult,
     Put,
+    RaiseRevision,
     ReadLeaseTtl,
     Transaction,
     TransactionResult,
@@ -44,7 +45,7 @@ def require_rights(guard: Guard, call: Call, transaction: Transaction) -> None:
             require_branch_rights(guard, call, operation)
         elif isinstance(operation, (Put, Delete, Get)):
             guard.require(call, Action.READ if isinstance(operation, Get) else Action.WRITE, _range_of(operation))
-        elif isinstance(operation, Compact):
+        elif isinstance(operation, (Compact, RaiseRevision)):
             guard.require_permission(call, WRITER_OF_ALL)
         elif isinstance(operation, ReadLeaseTtl):
             guard.require_permission(call, READER_OR_WRITER)

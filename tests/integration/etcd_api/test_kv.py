@@ -7,17 +7,9 @@ import pytest
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
-from tests.support.replica.etcd import ALL_KEYS, connect, delete, get, put, refused, serving_etcd, txn
+from tests.support.replica.etcd import ALL_KEYS, connect, delete, fill, get, put, refused, serving_etcd, txn
 
 pytestmark = pytest.mark.asyncio
-
-
-async def fill(client, count, *, value=b"v", prefix=b"k"):
-    """Write keys in transactions, and return them in order."""
-    keys = [b"%b%05d" % (prefix, number) for number in range(count)]
-    for at in range(0, count, 128):
-        await client.call("Txn", success=[put(key, value) for key in keys[at : at + 128]])
-    return keys
 
 
 async def test_both_apis_show_the_same_keys_and_revisions(store, client):
@@ -184,3 +176,15 @@ async def test_the_size_of_a_request_follows_the_limit_of_values(protocol):
         client = await connect(store, protocol)
         await client.call("Put", key=b"a", value=bytes(1400))
         assert await refused(client.call("Put", key=b"a", value=bytes(1500))) == (3, "etcdserver: request is too large")
+
+
+async def test_a_raised_revision_is_continued_and_never_lowered(client):
+    await client.call("Put", key=b"a", value=b"1")
+    assert [(await client.call("RaiseRevision", revision=each)).header.revision for each in (900, 5)] == [900, 900]
+    assert (await client.call("Put", key=b"a", value=b"2")).header.revision == 901
+    assert (await client.call("Range", key=b"a", revision=900)).kvs[0].value == b"1"
+    compacted = 11, "etcdserver: mvcc: required revision has been compacted"
+    assert await refused(client.call("Range", key=b"a", revision=899)) == compacted
+    for revision in (0, -1, 2**52 + 1):
+        out_of_range = 11, f"the revision {revision} is not between 1 and {2**52}"
+        assert await refused(client.call("RaiseRevision", revision=revision)) == out_of_range

@@ -89,6 +89,8 @@ EXPECTED_CALLS = {
     "Leader": (READERS, {"name": b"shop"}),
     "Observe": (READERS, {"name": b"shop"}),
     "LeaseRevoke": (OWNERS, {"ID": LEASE}),
+    "RangeStream": (READERS, {"key": KEY.encode()}),
+    "RaiseRevision": ({"all-keys", "admin"}, {"revision": 1}),
     "Compact": ({"all-keys", "admin"}, {"revision": LEASE}),  # any rising number
     "Defragment": ({"all-keys", "admin"}, {}),
     "Hash": ({"all-keys", "admin"}, {}),

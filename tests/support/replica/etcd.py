@@ -19,6 +19,7 @@ from tests.support.replica.http import LOOPBACK, request, serving
 
 _TABLE = """
 etcdserverpb.KV/Range             Range            kv/range
+etcdserverpb.KV/RangeStream       RangeStream      -
 etcdserverpb.KV/Put               Put              kv/put
 etcdserverpb.KV/DeleteRange       DeleteRange      kv/deleterange
 etcdserverpb.KV/Txn               Txn              kv/txn
@@ -44,6 +45,7 @@ v3electionpb.Election/Proclaim    Proclaim         election/proclaim
 v3electionpb.Election/Resign      Resign           election/resign
 v3electionpb.Election/Leader      Leader           election/leader
 v3electionpb.Election/Observe     Leader           election/observe
+sharedlogkv.Migration/RaiseRevision RaiseRevision  sharedlogkv/raise-revision
 grpc.health.v1.Health/Check       HealthCheck      -
 grpc.health.v1.Health/Watch       HealthCheck      -
 """
@@ -56,7 +58,8 @@ class MethodInfo:
     def __init__(self, path, messages, gateway_path):
         self.name = path.rpartition(".")[2] if "Health" in path else path.rpartition("/")[2]
         self.path = f"/{path}"
-        self.request, self.response = getattr(pb, f"{messages}Request"), getattr(pb, f"{messages}Response")
+        self.request = getattr(pb, f"{messages.removesuffix('Stream')}Request")
+        self.response = getattr(pb, f"{messages}Response")
         self.gateway_path = None if gateway_path == "-" else f"/v3/{gateway_path}"
 
 
@@ -80,6 +83,14 @@ def delete(key, **fields):
 
 def txn(**fields):
     return pb.RequestOp(request_txn=fields)
+
+
+async def fill(client, count, *, value=b"v", prefix=b"k"):
+    """Write keys in transactions, and return them in order."""
+    keys = [b"%b%05d" % (prefix, number) for number in range(count)]
+    for at in range(0, count, 128):
+        await client.call("Txn", success=[put(key, value) for key in keys[at : at + 128]])
+    return keys
 
 
 async def refused(answer):
@@ -166,6 +177,13 @@ class GrpcClient(_Client):
         self._calls[stream] = info, bytearray(), responses.queue
         self._send()
         return responses
+
+    @contextlib.contextmanager
+    def paused(self):
+        """Read nothing from the connection during the block."""
+        self._writers[0].transport.pause_reading()
+        yield
+        self._writers[0].transport.resume_reading()
 
     async def _start(self):
         if self._context is not None:

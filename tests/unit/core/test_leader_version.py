@@ -7,7 +7,15 @@ from sharedlogkv_replica.core.leadership.leader_version import find_missing_feat
 from sharedlogkv_replica.core.records import LeaseId, Offset
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.branches import Branch
-from sharedlogkv_replica.core.writes.transactions import Compact, Delete, GrantLease, Put, ReadLeaseTtl, Transaction
+from sharedlogkv_replica.core.writes.transactions import (
+    Compact,
+    Delete,
+    GrantLease,
+    Put,
+    RaiseRevision,
+    ReadLeaseTtl,
+    Transaction,
+)
 
 LEASE = LeaseId("694d77aa9e38260f")
 DELETE_ALL = Delete(b"", is_prefix=True)
@@ -32,6 +40,7 @@ def find_lowest_version(operation, store):
         (Put(b"key", bytes(11)), 3),
         (Branch(), 3),
         (Compact(5), 3),
+        (RaiseRevision(5), 4),
         (ReadLeaseTtl(LEASE), 3),
     ],
     ids=repr,

@@ -41,6 +41,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     LeaseState,
     OperationResult,
     Put,
+    RaiseRevision,
     ReadLeaseTtl,
     RequestId,
     RequestMismatch,
@@ -112,6 +113,7 @@ WRITES = [
     ),
     Transaction((ExpireLease(LEASE),)),
     Transaction((Compact(LAST_REVISION),)),
+    Transaction((RaiseRevision(LAST_REVISION),)),
     Transaction((ReadLeaseTtl(LEASE),)),
     Transaction((Branch((WIDEST_COMPARE,), (WIDEST_RANGE, Update(b"k", b"v", LEASE)), (Branch(), DeleteRange(b"a"))),)),
 ]

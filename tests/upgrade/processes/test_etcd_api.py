@@ -17,6 +17,7 @@ ETCD_PORT = 2379
 LARGE = bytes(1500 << 10)
 """A value above the limit of the HTTP API."""
 LONG_SECONDS = 30
+RAISED_REVISION = 10**9
 
 
 @pytest.fixture
@@ -72,6 +73,7 @@ def check_old_leader_gets_only_what_it_knows(store):
     assert call(patient, "kv/range", key=encode(b"plain"))["count"] == "1"
     refusals = [
         create(impatient, b"refused"),
+        call(impatient, "sharedlogkv/raise-revision", revision=2 * RAISED_REVISION),
         call(impatient, "kv/put", key=encode(b"refused"), value=encode(LARGE)),
         call(impatient, "kv/compaction", revision=call(patient, "kv/range", key=encode(b"a"))["header"]["revision"]),
     ]
@@ -82,6 +84,7 @@ def check_old_leader_gets_only_what_it_knows(store):
 
 def use_the_new_operations(follower):
     """Send large requests and get a large result through a follower. Return the revision of the `Compact`."""
+    assert "header" in call(follower, "sharedlogkv/raise-revision", revision=RAISED_REVISION)
     assert call(follower, "lease/grant", ID=-5, TTL=9_000_000_000)["ID"] == "-5"
     assert call(follower, "lease/timetolive", ID=-5)["grantedTTL"] == "9000000000"
     for number in range(5):
@@ -130,3 +133,4 @@ def test_the_new_operations_wait_for_a_new_leader_and_their_data_survives_a_roll
     patient.kill()
     start(patient)
     check_compacted(patient, compacted)
+    assert int(call(patient, "kv/put", key=encode(b"last"))["header"]["revision"]) > compacted > RAISED_REVISION

@@ -53,7 +53,7 @@ def read_key(view: KeyView, query: Range, revision: Revision) -> RangeResult:
     found = view.get_visible(key)
     if found is None:
         return RangeResult(revision, [], 0)
-    if query.count_only or (_has_filters(query) and not _passes_filters(query, found[0])):
+    if query.count_only or (has_filters(query) and not _passes_filters(query, found[0])):
         return RangeResult(revision, [], 1)
     return RangeResult(revision, [(key, found[0], b"" if query.keys_only else found[1])], 1)
 
@@ -108,7 +108,7 @@ class RangeScan:
         query = self._query
         target: SortTarget = query.sort_target
         limit: int = query.limit
-        has_filters, keys_only = _has_filters(query), query.keys_only
+        is_filtered, keys_only = has_filters(query), query.keys_only
         is_in_key_order = target == SortTarget.KEY and not query.is_descending
         items, run, visited = self._items, list[_Ranked](), 0
         self._next_key = None
@@ -117,7 +117,7 @@ class RangeScan:
                 self._next_key = key
                 break
             visited += 1
-            if found is None or (has_filters and not _passes_filters(query, found[0])):
+            if found is None or (is_filtered and not _passes_filters(query, found[0])):
                 continue
             item = (key, found[0], b"" if keys_only else found[1])
             if not is_in_key_order:
@@ -144,7 +144,8 @@ class RangeScan:
         return len(items) - count_before < STEP_KEYS or 0 < query.limit < len(items)
 
 
-def _has_filters(query: Range) -> bool:
+def has_filters(query: Range) -> bool:
+    """Return whether `query` selects keys by their revisions."""
     return bool(
         query.min_mod_revision or query.max_mod_revision or query.min_create_revision or query.max_create_revision
     )

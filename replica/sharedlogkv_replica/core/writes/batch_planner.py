@@ -58,6 +58,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     Operation,
     OperationResult,
     Put,
+    RaiseRevision,
     ReadLeaseTtl,
     RequestId,
     RequestMismatch,
@@ -190,6 +191,10 @@ class BatchPlanner:
                 if outcome is None:
                     return None
                 succeeded, steps = outcome
+            elif isinstance(first, RaiseRevision):
+                results = (None,)
+                if first.revision > self.revision:
+                    draft.write_compaction(Revision(first.revision))
             else:
                 results = tuple([self._run(operation, transaction) for operation in operations])
             if draft.leases_that_lost_keys:
@@ -203,6 +208,8 @@ class BatchPlanner:
             return None
         if draft.has_changed_keys:
             self.revision = Revision(self.revision + 1)
+        elif isinstance(first, RaiseRevision):
+            self.revision = Revision(max(self.revision, first.revision))
         if request is not None:
             self._requests[request.id] = RecordedRequest(self.revision, request.id, request.fingerprint, succeeded)
             self._requests_bytes += request_bytes
@@ -244,8 +251,8 @@ class BatchPlanner:
             return self._get(operation)
         elif isinstance(operation, Compact):
             self._compact(operation.revision)
-        elif isinstance(operation, Branch):
-            raise InvalidTransaction("a branch must be the only operation of its transaction")
+        elif isinstance(operation, (Branch, RaiseRevision)):
+            raise InvalidTransaction(f"a {type(operation).__name__} must be the only operation of its transaction")
         else:
             return self._run_on_lease(operation, transaction)
         return None

@@ -19,6 +19,8 @@ from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.errors import InvalidTransaction, TransactionTooLarge
 
 REQUEST_ID_LIMIT_BYTES: Final = 128
+MAX_RAISED_REVISION: Final = 1 << 52
+"""Limit of `RaiseRevision`. It leaves room below 2^53, from which on many parsers of JSON round numbers."""
 
 
 class Condition(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -122,12 +124,18 @@ class ReadLeaseTtl(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=1
     lease: LeaseId
 
 
+class RaiseRevision(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=16):
+    """If the store is below `revision`, skip to this revision and `Compact` there. The result is None."""
+
+    revision: int
+
+
 LeaseOperation: TypeAlias = (
     GrantLease | KeepLeaseAlive | DescribeLease | ReadLeaseTtl | RevokeLease | ExpireLease | CheckpointLease
 )
 
-Operation: TypeAlias = Put | Delete | Get | Branch | Compact | LeaseOperation
-"""A `Branch` must be the only operation of its transaction, whose result is then a `BranchResult`."""
+Operation: TypeAlias = Put | Delete | Get | Branch | Compact | RaiseRevision | LeaseOperation
+"""A `Branch` or a `RaiseRevision` must be the only operation of its transaction. A `Branch` has a `BranchResult`."""
 
 
 class RequestId(msgspec.Struct, frozen=True, array_like=True, gc=False):
