@@ -129,7 +129,10 @@ require (
 	sigs.k8s.io/yaml v1.6.0
 )
 
-require go.uber.org/automaxprocs v1.6.0 // indirect
+require (
+	go.etcd.io/etcd/etcdutl/v3 v3.6.4 // indirect
+	go.uber.org/automaxprocs v1.6.0 // indirect
+)
 
 // CoreDNS asks for later versions, but its plugin for etcd does not use these modules.
 replace (

@@ -1,6 +1,8 @@
 """Builds the Go programs of the judges into the user's cache.
 
-    python -m tests.etcd.support.programs [PART ...]    the parts are etcdctl, servers, kubernetes, coredns and etcd
+    python -m tests.etcd.support.programs [PART ...]
+
+The parts are etcdctl, servers, kubernetes, newest-kubernetes, coredns and etcd.
 
 No test of another project is changed. Only the package that starts its servers is replaced, in a copy of the module.
 """
@@ -9,8 +11,9 @@ import os
 import shutil
 import sys
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
@@ -24,6 +27,7 @@ FOLDER: Final = cached("sharedlogkv-tests/etcd")
 ETCD: Final = layout.BIN / "etcd"
 ETCDCTL: Final = FOLDER / "etcdctl"
 """Statically linked, so that it also runs in a pod."""
+ETCDUTL: Final = FOLDER / "etcdutl"
 COREDNS: Final = FOLDER / "coredns"
 FORKED_REPLICA: Final = FOLDER / "forked-replica"
 FIXTURES: Final = FOLDER / "etcd-fixtures"
@@ -45,6 +49,18 @@ _SERVER_TESTS: Final = (
 """The test files of etcd's package `integration` that use its API. The others test its Raft, storage and members."""
 
 
+@dataclass(frozen=True)
+class _Versions:
+    """A file with the versions of Go modules, and the Go that they need."""
+
+    modfile: Path = MODULE / "go.mod"
+    go: tuple[int, int] = toolchain.GO_VERSION
+
+
+_TESTBED: Final = _Versions()
+_NEWEST: Final = _Versions(MODULE / "newest.mod", toolchain.NEWEST_GO_VERSION)
+
+
 def require(program: Path) -> Path:
     """Return the path of a program. Raises `AssertionError` if it is not built."""
     assert program.exists(), f"{program} is missing: python -m tests.etcd.support.programs"
@@ -62,19 +78,20 @@ def build_etcdctl() -> None:
 
 
 def build_servers() -> None:
-    """Build etcd, and the program that starts a forked replica."""
+    """Build etcd, etcdutl, and the program that starts a forked replica."""
     if build.find_outdated([steps.etcd()]):
         build.build([steps.etcd()], running=machine.instances())
+    _compile("build", "-o", str(ETCDUTL), "go.etcd.io/etcd/etcdutl/v3")
     _compile("build", "-o", str(FORKED_REPLICA), "./etcd")
 
 
-def build_kubernetes_tests() -> None:
+def build_kubernetes_tests(chosen: Sequence[suites.Suite], versions: _Versions) -> None:
     """Build Kubernetes' storage tests."""
-    with _copy_of("go.etcd.io/etcd/server/v3") as (server, option):
+    with _copy_of("go.etcd.io/etcd/server/v3", versions) as (server, with_copy):
         shutil.rmtree(server / "embed")
         shutil.copytree(MODULE / "embed", server / "embed")
-        for suite in suites.KUBERNETES:
-            _build_suite(suite, option)
+        for suite in chosen:
+            _build_suite(suite, with_copy)
 
 
 def build_coredns() -> None:
@@ -86,7 +103,7 @@ def build_coredns() -> None:
 def build_etcd_tests() -> None:
     """Build etcd's own tests."""
     _build_suite(suites.COMMON)
-    with _copy_of(suites.ETCD_TESTS) as (tests, option):
+    with _copy_of(suites.ETCD_TESTS, _TESTBED) as (tests, with_copy):
         for folder in ("fixtures", "integration/fixtures-expired"):
             shutil.copytree(tests / folder, FIXTURES / folder, dirs_exist_ok=True)
         framework = tests / "framework/integration"
@@ -96,39 +113,42 @@ def build_etcd_tests() -> None:
             if file.name.removesuffix("_test.go") not in _SERVER_TESTS:
                 file.unlink()
         for suite in suites.INTEGRATION:
-            _build_suite(suite, option)
+            _build_suite(suite, with_copy)
 
 
 @contextmanager
-def _copy_of(module: str) -> Iterator[tuple[Path, str]]:
-    """Yield a writable copy of a module, and the option with which Go uses the copy."""
-    _go("mod", "download", module)
+def _copy_of(module: str, versions: _Versions) -> Iterator[tuple[Path, _Versions]]:
+    """Yield a writable copy of a module, and the versions with which Go uses the copy."""
+    _go(versions, "mod", "download", module)
+    original = _go(versions, "list", "-m", "-f={{.Dir}}", module).strip()
     with tempfile.TemporaryDirectory() as scratch:
         copy = Path(scratch, "module")
-        run("cp", "--recursive", "--no-preserve=mode", _go("list", "-m", "-f={{.Dir}}", module).strip(), str(copy))
-        for name in ("go.mod", "go.sum"):
-            shutil.copy(MODULE / name, scratch)
-        _go("mod", "edit", f"-replace={module}={copy}", f"{scratch}/go.mod")
-        yield copy, f"-modfile={scratch}/go.mod"
+        run("cp", "--recursive", "--no-preserve=mode", original, str(copy))
+        shutil.copy(versions.modfile.with_suffix(".sum"), scratch)
+        with_copy = _Versions(Path(shutil.copy(versions.modfile, scratch)), versions.go)
+        _go(with_copy, "mod", "edit", f"-replace={module}={copy}")
+        yield copy, with_copy
 
 
-def _build_suite(suite: suites.Suite, *options: str) -> None:
-    _compile("test", "-c", "-vet=off", f"-tags={suite.tags}", *options, "-o", str(program_of(suite)), suite.package)
+def _build_suite(suite: suites.Suite, versions: _Versions = _TESTBED) -> None:
+    options = ("-c", "-vet=off", f"-tags={suite.tags}", "-o", str(program_of(suite)))
+    _compile("test", *options, suite.package, versions=versions)
 
 
-def _compile(command: str, *words: str) -> None:
-    _go(command, *toolchain.GO_FLAGS, "-ldflags=-s -w", *words)
+def _compile(command: str, *words: str, versions: _Versions = _TESTBED) -> None:
+    _go(versions, command, *toolchain.GO_FLAGS, "-ldflags=-s -w", *words)
 
 
-def _go(*words: str) -> str:
-    environ = {**os.environ, "GOGC": "400", "CGO_ENABLED": "0"}
-    return run(str(toolchain.go()), "-C", str(MODULE), *words, environ=environ, timeout_seconds=3600)
+def _go(versions: _Versions, *words: str) -> str:
+    environ = {**os.environ, "GOGC": "400", "CGO_ENABLED": "0", "GOFLAGS": f"-modfile={versions.modfile}"}
+    return run(str(toolchain.go(versions.go)), "-C", str(MODULE), *words, environ=environ, timeout_seconds=3600)
 
 
 PARTS: Final = {
     "etcdctl": build_etcdctl,
     "servers": build_servers,
-    "kubernetes": build_kubernetes_tests,
+    "kubernetes": lambda: build_kubernetes_tests(suites.KUBERNETES, _TESTBED),
+    "newest-kubernetes": lambda: build_kubernetes_tests(suites.NEWEST_KUBERNETES, _NEWEST),
     "coredns": build_coredns,
     "etcd": build_etcd_tests,
 }

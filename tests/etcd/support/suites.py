@@ -38,6 +38,9 @@ class Suite:
     wrapper: tuple[str, ...] = ()
 
 
+_CACHER_DEPENDENCIES: Final = {
+    "TestWatchListIsSynchronisedWhenNoEventsFromStoreReceived": ["TestWaitUntilWatchCacheFreshAndForceAllEvents"]
+}
 KUBERNETES: Final = (
     Suite("kubernetes-etcd3", "k8s.io/apiserver/pkg/storage/etcd3", 73),
     Suite(
@@ -45,13 +48,14 @@ KUBERNETES: Final = (
         "k8s.io/apiserver/pkg/storage/cacher",
         141,
         skipped_subtests=8,
-        depends_on={
-            "TestWatchListIsSynchronisedWhenNoEventsFromStoreReceived": [
-                "TestWaitUntilWatchCacheFreshAndForceAllEvents"
-            ]
-        },
+        depends_on=_CACHER_DEPENDENCIES,
     ),
 )
+NEWEST_KUBERNETES: Final = (
+    Suite("newest-kubernetes-etcd3", "k8s.io/apiserver/pkg/storage/etcd3", 78, skipped_subtests=3),
+    Suite("newest-kubernetes-cacher", "k8s.io/apiserver/pkg/storage/cacher", 112, depends_on=_CACHER_DEPENDENCIES),
+)
+"""The same packages, in the version of `go/newest.mod`."""
 COREDNS: Final = Suite("coredns", "github.com/coredns/coredns/plugin/etcd", 8, tags="etcd", wrapper=_WITH_SERVER)
 COMMON: Final = Suite("common", f"{ETCD_TESTS}/common", 19, tags="e2e")
 INTEGRATION: Final = (

@@ -17,6 +17,7 @@ import (
 // Config has the settings of a server. Only Name, Dir and WatchProgressNotifyInterval have an effect.
 type Config struct {
 	Name, Dir, InitialCluster                                                string
+	QuotaBackendBytes                                                        int64
 	UnsafeNoFsync                                                            bool
 	ListenPeerUrls, AdvertisePeerUrls, ListenClientUrls, AdvertiseClientUrls []url.URL
 	ZapLoggerBuilder                                                         func(*Config) error

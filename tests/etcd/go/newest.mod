@@ -1,0 +1,5 @@
+module sharedlog.dev/etcd-judges
+
+go 1.27.0
+
+require k8s.io/apiserver v0.38.0
