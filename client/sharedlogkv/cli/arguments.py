@@ -1,6 +1,7 @@
 """The command line. In `kubectl slkv`, each command takes the store's name as its first argument."""
 
 import argparse
+import functools
 import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NoReturn, TypeVar
@@ -8,6 +9,7 @@ from typing import Any, Final, NoReturn, TypeVar
 from sharedlogkv import __version__
 from sharedlogkv.cli import completion, serve
 from sharedlogkv.cli.text import escape_text, unescape_bytes
+from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_word
 
 _T = TypeVar("_T")
@@ -25,6 +27,8 @@ KUBECTL_OPTIONS: Final = {
 }
 """The options that `kubectl slkv` passes to kubectl, in addition to `--namespace`."""
 
+MIGRATION_COMMANDS: Final = ("import-etcd", "export-etcd")
+
 _CREDENTIAL_FILES: Final = {
     "token-file": ("SLKV_TOKEN_FILE", "file with the token"),
     "ca-file": ("SLKV_CA_FILE", "PEM file with the CAs that verify the store"),
@@ -34,6 +38,7 @@ _CREDENTIAL_FILES: Final = {
 _DATA_COMMANDS: Final = (
     *("get", "put", "del", "ls", "txn", "watch", "history", "lock"),
     *(f"lease {verb}" for verb in ("grant", "keepalive", "show", "revoke", "ls")),
+    *MIGRATION_COMMANDS,
 )
 _KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
 _EXIT_STATUSES: Final = (
@@ -138,6 +143,10 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
     add(leases, "lease show", "print the remaining time and the keys of a lease", _add_lease_id)
     add(leases, "lease revoke", "end a lease, and delete its keys", _add_lease_id)
     add(leases, "lease ls", "list your leases")
+    add_import = functools.partial(_add_migration, etcd_option="--from", store_option=None if is_plugin else "--to")
+    add_export = functools.partial(_add_migration, etcd_option="--to", store_option=None if is_plugin else "--from")
+    add(commands, "import-etcd", "copy all keys and leases of an etcd into an empty store", add_import)
+    add(commands, "export-etcd", "copy all keys and leases of a store into an empty etcd", add_export)
     add(commands, "status", "show the store's state, and what to do" if is_plugin else "show whether each URL serves")
     if not is_plugin:
         _add_local_commands(commands)
@@ -298,6 +307,25 @@ def _add_lease_id(command: argparse.ArgumentParser) -> None:
 
 def _add_once(command: argparse.ArgumentParser) -> None:
     command.add_argument("--once", action="store_true", help="renew the lease once, and end")
+
+
+def _add_migration(command: argparse.ArgumentParser, *, etcd_option: str, store_option: str | None) -> None:
+    add = command.add_argument
+    urls: dict[str, Any] = {"metavar": "URL", "type": _parse_urls, "required": True}
+    add(etcd_option, dest="etcd_urls", **urls, help="etcd's client URL, or several with commas")
+    if store_option:
+        add(store_option, dest="store_urls", **urls, help="the URL of the store's etcd port; it replaces --url")
+    add("--etcd-ca-file", metavar="FILE", help="PEM file with the CAs that verify etcd")
+    add("--etcd-cert-file", metavar="FILE", help="PEM file with a client certificate for etcd")
+    add("--etcd-key-file", metavar="FILE", help="PEM file with the key of that certificate")
+    add("--etcd-user", metavar="NAME", help="a user of etcd, if its authentication is enabled")
+    add("--etcd-password-file", metavar="FILE", help="file with the password of that user")
+
+
+def _parse_urls(text: str) -> list[str]:
+    if not split_list(text):
+        raise argparse.ArgumentTypeError("it must not be empty")
+    return split_list(text)
 
 
 def _parse_key(text: str) -> bytes:

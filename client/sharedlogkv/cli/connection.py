@@ -66,7 +66,7 @@ def parse_connection(arguments: argparse.Namespace, environ: Mapping[str, str]) 
     """Return the connection of `slkv`. A file takes precedence over SLKV_TOKEN and SLKV_CA."""
     if arguments.url is not None and not split_list(arguments.url):  # as in `--url "$UNSET"`
         raise CommandFailed("the store's URL is empty; check --url and SLKV_URL", ExitStatus.USAGE)
-    urls = split_list(arguments.url or require_local_store())
+    urls = getattr(arguments, "store_urls", None) or split_list(arguments.url or require_local_store())
     token = build_token_reader(arguments.token_file) or _parse_token(
         os.fsencode(environ.get("SLKV_TOKEN", "")), "SLKV_TOKEN"
     )

@@ -6,9 +6,11 @@ import contextlib
 from collections.abc import Mapping
 
 from sharedlogkv.cli import streams
+from sharedlogkv.cli.arguments import MIGRATION_COMMANDS
 from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.connection import parse_connection, translate_error
 from sharedlogkv.cli.endpoint_status import show_endpoints
+from sharedlogkv.cli.migration.command import migrate
 from sharedlogkv.cli.plugin.discovery import connect
 from sharedlogkv.cli.plugin.status import show_store
 from sharedlogkv.cli.plugin.store_list import show_stores
@@ -46,5 +48,9 @@ async def _run(arguments: argparse.Namespace, environ: Mapping[str, str], *, is_
         await (show_store(arguments) if is_plugin else show_endpoints(parse_connection(arguments, environ), arguments))
         return
     connecting = connect(arguments) if is_plugin else contextlib.nullcontext(parse_connection(arguments, environ))
-    async with connecting as connection, connection.build_store() as store:
-        await COMMANDS[arguments.command](store, arguments)
+    async with connecting as connection:
+        if arguments.command in MIGRATION_COMMANDS:
+            await migrate(connection, arguments)
+        else:
+            async with connection.build_store() as store:
+                await COMMANDS[arguments.command](store, arguments)

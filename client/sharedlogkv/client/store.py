@@ -89,7 +89,7 @@ class Store:
             raise ValueError("key_file is given without cert_file; a client certificate needs both")
         if timeout_seconds <= 0:
             raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be greater than 0")
-        tls = _build_tls_context(ca, ca_file, cert_file, key_file)
+        tls = build_tls_context(ca, ca_file, cert_file, key_file)
         self._transport = Transport(
             [
                 complete_store_url(url, has_tls_files=tls is not None, has_token=bool(bearer_token))
@@ -377,9 +377,10 @@ class Store:
         return Election(self, name)
 
 
-def _build_tls_context(
+def build_tls_context(
     ca: str | None, ca_file: _Path | None, cert_file: _Path | None, key_file: _Path | None
 ) -> ssl.SSLContext | None:
+    """Return the context for these arguments of `Store`; None if the default context will do."""
     if not ca and ca_file is None and cert_file is None:
         return None
     authorities = Content("the CA given as text (SLKV_CA)", ca.encode(errors="replace")) if ca else None

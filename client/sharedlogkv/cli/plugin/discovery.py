@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from typing import Final
 
-from sharedlogkv.cli.arguments import KUBECTL_OPTIONS
+from sharedlogkv.cli.arguments import KUBECTL_OPTIONS, MIGRATION_COMMANDS
 from sharedlogkv.cli.connection import Connection, build_token_reader
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
@@ -19,6 +19,7 @@ from sharedlogkv.inputs.saved import to_utf8
 
 RESOURCE: Final = "sharedlogkvs.sharedlog.dev"
 DATA_PORT: Final = 8080
+ETCD_PORT: Final = 2379
 RETRY_SECONDS: Final = 1.0
 
 
@@ -121,15 +122,18 @@ async def find_store(arguments: Namespace) -> StoreResource:
 
 @contextlib.asynccontextmanager
 async def connect(arguments: Namespace) -> AsyncIterator[Connection]:
-    """Yield a connection to the data port of a ready replica."""
+    """Yield a connection to a ready replica, at the port that the command needs."""
     store = await find_store(arguments)
     spec = store.manifest["spec"]
     has_tls = spec.get("tls", {}).get("mode", "").lower() != "disabled"
     needs_token = spec.get("access", {}).get("mode", "").lower() != "open" and arguments.cert_file is None
+    pod_port = ETCD_PORT if arguments.command in MIGRATION_COMMANDS else DATA_PORT
+    if pod_port == ETCD_PORT and not spec.get("etcd", {}).get("enabled"):
+        raise CommandFailed(f"the store {store.name} has no etcd port; set spec.etcd.enabled to true")
     pod = await _choose_pod(store)
     async with (
         store.load_credentials(arguments, needs_token=needs_token, needs_ca=has_tls) as credentials,
-        _keep_forwarding(store, pod) as port,
+        _keep_forwarding(store, pod, pod_port) as port,
     ):
         yield Connection(
             urls=[f"{'https' if has_tls else 'http'}://{LOOPBACK}:{port}"],
@@ -154,16 +158,16 @@ async def _choose_pod(store: StoreResource) -> str:
 
 
 @contextlib.asynccontextmanager
-async def _keep_forwarding(store: StoreResource, pod: str) -> AsyncIterator[int]:
+async def _keep_forwarding(store: StoreResource, pod: str, pod_port: int) -> AsyncIterator[int]:
     """Yield a local port that leads to `pod`, and to another pod once kubectl ends. The client retries meanwhile."""
-    async with store.kubectl.forward(pod, DATA_PORT) as first:
+    async with store.kubectl.forward(pod, pod_port) as first:
 
         async def replace_forwards() -> None:
             await first.ended
             while True:
                 with contextlib.suppress(CommandFailed):
                     other = await _choose_pod(store)
-                    async with store.kubectl.forward(other, DATA_PORT, local_port=first.port) as forward:
+                    async with store.kubectl.forward(other, pod_port, local_port=first.port) as forward:
                         await forward.ended
                 await asyncio.sleep(RETRY_SECONDS)
 

@@ -1,0 +1,1 @@
+"""`slkv import-etcd` and `slkv export-etcd`."""
