@@ -9,7 +9,7 @@ from pathlib import Path
 
 from tools.project import DEFAULT_IMAGE
 
-from . import build, fault, images, layout, lifecycle, machine, requirements, steps
+from . import build, fault, images, layout, lifecycle, machine, requirements, steps, storage
 from .build import Step
 from .errors import TestbedError
 from .layout import Instance
@@ -87,7 +87,7 @@ def _make(plan: Sequence[Step]) -> int:
 
 def _up(instance: Instance, options: argparse.Namespace) -> int:
     machine.require_outside()
-    lifecycle.up(instance, Size(options.nodes, options.brokers, options.hosts))
+    lifecycle.up(instance, Size(options.nodes, options.brokers, options.hosts, options.storage))
     return 0
 
 
@@ -148,6 +148,8 @@ def _parser() -> argparse.ArgumentParser:
     up.add_argument("--brokers", type=_count, default=1, metavar="N", help="brokers, 0 to 9 (default: 1)")
     text = "hosts on which nothing runs but what `sh --host` starts, 0 to 9 (default: 0)"
     up.add_argument("--hosts", type=_count, default=0, metavar="N", help=text)
+    text = "where the control plane keeps its state: in etcd (the default), or in a store on a Kafka of its own"
+    up.add_argument("--storage", choices=storage.ENDPOINTS, default=storage.ETCD, help=text)
     add("down", _down, "Stop an instance and remove all of its files")
     load = add("load", _load, "Import an image on every node")
     text = f"an OCI archive, or the tag of an image that `image` has built (default: {DEFAULT_IMAGE})"

@@ -2,32 +2,26 @@
 
 import json
 
-from . import api, layout
+from . import api, layout, storage
 from .api import Json
 from .hosts import Hosts
 from .state import Size
 
 NODE_GRACE_SECONDS = 16  # without a heartbeat for so long, a node is NotReady (Kubernetes' own default is 50)
 _TOLERATION_SECONDS = 5  # a pod stays bound to a lost node for so long (Kubernetes' own default is 300)
-_ETCD_URL = "http://127.0.0.1:2379"
 
 
 def start_api_server(hosts: Hosts) -> None:
-    """Starts etcd and the API server; `await_api_server` tells when they answer."""
-    data = hosts.instance.run / layout.CONTROL_PLANE
-    data.mkdir()
-    urls = [f"--listen-client-urls={_ETCD_URL}", f"--advertise-client-urls={_ETCD_URL}"]
-    urls += ["--listen-peer-urls=http://127.0.0.1:2380"]
-    # No fsync: `down` throws the data away, and one disk under several etcds and brokers is slow.
-    options = [f"--data-dir={data / 'etcd'}", "--unsafe-no-fsync", "--log-level=warn", *urls]
-    hosts.spawn(layout.CONTROL_PLANE, "etcd", ["etcd", *options])
-    hosts.spawn(layout.CONTROL_PLANE, "kube-apiserver", [str(layout.API_SERVER), *_api_server_options()])
+    """Starts the API server and its storage; `await_api_server` tells when it answers."""
+    kind = hosts.state.size.storage
+    storage.start_empty(hosts, kind)
+    options = [f"--etcd-servers={storage.ENDPOINTS[kind]}", *_api_server_options()]
+    hosts.spawn(layout.CONTROL_PLANE, "kube-apiserver", [str(layout.API_SERVER), *options])
 
 
 def _api_server_options() -> list[str]:
     pki = layout.PKI
     return [
-        f"--etcd-servers={_ETCD_URL}",
         f"--secure-port={layout.API_PORT}",
         f"--advertise-address={layout.CONTROL_PLANE_IP}",
         f"--service-cluster-ip-range={layout.SERVICE_NET}",

@@ -8,7 +8,7 @@ import signal
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from . import control_plane, kafka, layout, network, node
+from . import control_plane, kafka, layout, network, node, storage
 from .errors import TestbedError
 from .hosts import Hosts
 
@@ -95,11 +95,11 @@ def _freeze(*, frozen: bool) -> Act:
     return lambda hosts, arguments: hosts.freeze(_known(hosts, _node(arguments)), frozen=frozen)
 
 
-def _set_variable(hosts: Hosts, arguments: list[str]) -> None:
-    process, (name, is_assignment, value) = arguments[0], arguments[1].partition("=")
+def _parse_assignment(text: str) -> tuple[str, str]:
+    name, is_assignment, value = text.partition("=")
     if not name or not is_assignment:
-        raise TestbedError(f"{arguments[1]!r} is not of the form NAME=VALUE")
-    hosts.set_variable(process, name, value)
+        raise TestbedError(f"{text!r} is not of the form NAME=VALUE")
+    return name, value
 
 
 def _process(arguments: list[str]) -> str:
@@ -138,17 +138,28 @@ FAULTS: dict[str, Fault] = {
     ),
     "apiserver-stop": Fault("", "SIGKILL the API server", _signal(_api_server, _KILL)),
     "apiserver-start": Fault("", "start the API server again; returns when it is ready", _start_api_server),
+    "storage-new": Fault(
+        "etcd|store",
+        "start an empty etcd or store, in place of an earlier one",
+        lambda hosts, arguments: storage.start_empty(hosts, arguments[0]),
+    ),
     "cut": Fault("HOST HOST", "no packet between two hosts (cp, client, nodeN, kafkaN, hostN)", _cut),
     "drop": Fault("HOST HOST", "no packet from the first host to the second one", _drop),
     "heal": Fault("[HOST]", "undo partitions, cuts and drops: those of one host, or all", _heal),
     "proc-kill": Fault(
         "PROCESS", "SIGKILL a process that `status` lists, such as kubelet-node1", _signal(_process, _KILL)
     ),
+    "proc-stop": Fault("PROCESS", "SIGTERM it; returns when it has ended", _signal(_process, _TERM)),
     "proc-start": Fault("PROCESS", "start it again", lambda hosts, arguments: hosts.start(arguments[0])),
     "proc-env": Fault(
         "PROCESS NAME=VALUE",
         "set an environment variable from the next start on; an empty value removes it",
-        _set_variable,
+        lambda hosts, arguments: hosts.set_variable(arguments[0], *_parse_assignment(arguments[1])),
+    ),
+    "proc-option": Fault(
+        "PROCESS NAME=VALUE",
+        "set the option --NAME from the next start on",
+        lambda hosts, arguments: hosts.set_option(arguments[0], *_parse_assignment(arguments[1])),
     ),
     "proc-pause": Fault("PROCESS", "SIGSTOP it", _signal(_process, _STOP)),
     "proc-resume": Fault("PROCESS", "SIGCONT it", _signal(_process, _CONT)),
@@ -157,4 +168,4 @@ FAULTS: dict[str, Fault] = {
 
 def describe() -> str:
     """The table as the help shows it."""
-    return "\n".join(f"  {f'{name} {fault.arguments}':24}{fault.help}" for name, fault in FAULTS.items())
+    return "\n".join(f"  {f'{name} {fault.arguments}':32}{fault.help}" for name, fault in FAULTS.items())

@@ -101,6 +101,11 @@ class Hosts:
         if value:
             env[variable] = value
 
+    def set_option(self, name: str, option: str, value: str) -> None:
+        """Sets `--OPTION=VALUE` in the command line of a remembered program, from its next start on."""
+        process, prefix = self._process(name), f"--{option}="
+        process.command = [*(word for word in process.command if not word.startswith(prefix)), prefix + value]
+
     def signal(self, name: str, number: signal.Signals) -> None:
         """Signals a program; after SIGKILL and SIGTERM, waits until it has ended.
 

@@ -18,7 +18,7 @@ _LOGIN = "org.apache.kafka.common.security"
 STARTED = b"Kafka Server started"
 # The quick compiler alone halves the processor time of a start. For benchmarks set it to an empty string.
 _JAVA_OPTS = os.environ.get("TESTBED_JAVA_OPTS", "-XX:TieredStopAtLevel=1").split()
-_FOR_FAULT_TESTS = """
+FOR_FAULT_TESTS = """
 # So that a test which lowers producer.id.expiration.ms need not wait for ten minutes.
 producer.id.expiration.check.interval.ms=500
 # The chaos run needs compaction between its faults.
@@ -51,7 +51,7 @@ def properties(number: int, *, brokers: int, data: Path) -> str:
     plain, sasl, mutual = layout.KAFKA_PORT, layout.KAFKA_SASL_PORT, layout.KAFKA_MUTUAL_PORT
     voters = ",".join(f"{n}@{layout.broker_ip(n)}:9095" for n in range(1, brokers + 1))
     users = " ".join(f'user_{user}="{password}"' for user, password in layout.KAFKA_USERS.items())
-    return f"""{common_properties(number, brokers=brokers, data=data)}{_FOR_FAULT_TESTS}
+    return f"""{common_properties(number, brokers=brokers, data=data)}{FOR_FAULT_TESTS}
 # Tests of zones read from the nearest broker, with the settings of docs/sizing.md.
 broker.rack={layout.zone(number)}
 replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector
@@ -117,13 +117,18 @@ def write_storage(folder: Path, number: int) -> None:
 def start(hosts: Hosts, number: int, *, brokers: int) -> None:
     """Starts a new broker, whose host must run; `await_started` tells when it accepts connections."""
     name = layout.broker_name(number)
-    data = hosts.instance.run / name
-    write_storage(data, number)
-    settings = hosts.instance.run / f"{name}.properties"
-    settings.write_text(properties(number, brokers=brokers, data=data))
+    settings = properties(number, brokers=brokers, data=hosts.instance.run / name)
+    spawn(hosts, number, host=name, name=name, settings=settings)
+
+
+def spawn(hosts: Hosts, number: int, *, host: str, name: str, settings: str) -> None:
+    """Starts a new broker as the process `name`. Its `settings` must keep the data in the run folder of that name."""
+    write_storage(hosts.instance.run / name, number)
+    path = hosts.instance.run / f"{name}.properties"
+    path.write_text(settings)
     # Classes from an archive halve the start once more; a JVM that can't use it loads them from the jars.
     command = java(f"-XX:SharedArchiveFile={layout.KAFKA_CLASSES}", "-Xshare:auto")
-    hosts.spawn(name, name, [*command, "kafka.Kafka", str(settings)])
+    hosts.spawn(host, name, [*command, "kafka.Kafka", str(path)])
 
 
 def await_started(hosts: Hosts, number: int) -> None:

@@ -147,6 +147,16 @@ def host_ip(number: int) -> str:
     return f"198.18.0.{30 + number}"
 
 
+def store_host(number: int) -> str:
+    """A host of the store that holds the control plane's state."""
+    return f"store{number}"
+
+
+def store_ip(number: int) -> str:
+    """The address of such a host."""
+    return f"198.18.0.{40 + number}"
+
+
 def zone(number: int) -> str:
     """The zone of a node, and the rack of a broker, of this number."""
     return f"zone-{'abcdefghi'[number - 1]}"

@@ -53,7 +53,7 @@ def _start(instance: Instance, size: Size) -> None:
     hosts = Hosts(instance, State(size))
     nodes, brokers = range(1, size.nodes + 1), range(1, size.brokers + 1)
     _start_hosts(hosts)
-    tell("hosts created; etcd, kube-apiserver, containerd and Kafka starting")
+    tell(f"hosts created; {size.storage}, kube-apiserver, containerd and Kafka starting")
     control_plane.await_api_server(hosts)
     tell("kube-apiserver ready")
     _start_cluster(hosts)

@@ -11,16 +11,18 @@ from .processes import ProcessId
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """How many nodes, brokers and plain hosts a testbed has; each may be 0."""
+    """How many nodes, brokers and plain hosts a testbed has; each may be 0. `storage` is what it started on."""
 
     nodes: int
     brokers: int
     hosts: int = 0
+    storage: str = "etcd"
 
     def __str__(self) -> str:
         """The size as people say it."""
         hosts = f", and {self.hosts} plain host{'s'[: self.hosts != 1]}" if self.hosts else ""
-        return f"{self.nodes} node{'s'[: self.nodes != 1]} and {self.brokers} broker{'s'[: self.brokers != 1]}{hosts}"
+        counts = f"{self.nodes} node{'s'[: self.nodes != 1]} and {self.brokers} broker{'s'[: self.brokers != 1]}{hosts}"
+        return counts if self.storage == "etcd" else f"{counts}, on a {self.storage}"
 
 
 @dataclass(slots=True)
