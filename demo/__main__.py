@@ -1,8 +1,10 @@
 """`make demo` shows the store on this machine, and then the operator on a real cluster.
 
-    python3 -m demo           show both parts
-    python3 -m demo cluster   show the second part, on the cluster that the environment names
-    python3 -m demo remove    remove what the demo left
+    python3 -m demo                 show both parts
+    python3 -m demo cluster         show the second part, on the cluster that the environment names
+    python3 -m demo kubernetes      show a hosted control plane (`make demo-kubernetes`)
+    python3 -m demo control-plane   the same, on the cluster that the environment names
+    python3 -m demo remove          remove what the demos left
 
 The cluster of part two is built during part one. This program uses only the standard library, because it starts before
 there is a virtual environment.
@@ -12,18 +14,27 @@ import os
 import signal
 import subprocess
 import sys
-from contextlib import ExitStack
+from collections.abc import Iterator, Sequence
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from types import FrameType
 
-from demo import cluster_story
-from demo.cluster_build import TESTBED, TESTBED_NAME, ClusterBuild, obstacle_to_cluster
+from demo import cluster_story, control_plane_story
+from demo.cluster_build import (
+    HOSTING_COMMANDS,
+    HOSTING_TESTBED,
+    HOSTING_TESTBED_NAME,
+    TESTBED,
+    TESTBED_NAME,
+    ClusterBuild,
+    obstacle_to_cluster,
+)
 from demo.cluster_story import CURL, OPERATOR_NAMESPACE, STORE, ClusterStory
 from demo.replica_story import NAMES, ReplicaStory
 from demo.replicas import replicas_in_temporary_folder
 from demo.terminal import DemoFailed, Terminal, require_programs
 from tools.diagnosis import sections
-from tools.environment import EnvironmentIncomplete, has_own_cluster, parse_environment
+from tools.environment import Environment, EnvironmentIncomplete, has_own_cluster, parse_environment
 from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 
 LOGS = Path("build/demo")
@@ -61,26 +72,60 @@ def show() -> None:
         terminal.say("Part two: the operator on a Kubernetes cluster.")
         if build:
             build.follow()
-            inside = [*TESTBED, "sh", sys.executable, "-m", "demo", "cluster"]
-            status = subprocess.run(inside, check=False).returncode
-            if status:  # the program inside has said why
-                sys.exit(status)
+            _run_or_exit([*TESTBED, "sh", sys.executable, "-m", "demo", "cluster"])
         else:
             show_cluster()
     print_next_steps(own_cluster=own_cluster)
 
 
 def show_cluster() -> None:
-    """Show part two on the cluster that the environment names.
+    """Show part two on the cluster that the environment names."""
+    environment = parse_environment(os.environ)
+    namespace = "default" if environment.testbed else OWN_NAMESPACE
+    with _open_terminal(environment, namespace) as terminal:
+        ClusterStory(terminal, environment, namespace=namespace).tell()
+
+
+def show_kubernetes() -> None:
+    """Show a hosted control plane, on the user's cluster or on a testbed."""
+    LOGS.mkdir(parents=True, exist_ok=True)
+    commands = [f"{control_plane_story.PORT_FORWARD} &", f"{control_plane_story.TENANT_KUBECTL} get configmaps"]
+    if has_own_cluster(os.environ):
+        show_control_plane()
+    elif obstacle := obstacle_to_cluster():
+        raise DemoFailed(f"this machine cannot run a cluster: {obstacle}; CONTRIBUTING.md says how to use your own")
+    else:
+        with reserve_testbeds([HOSTING_TESTBED_NAME]), ClusterBuild(LOGS / "hosting.log", HOSTING_COMMANDS) as build:
+            build.follow()
+            _run_or_exit([*HOSTING_TESTBED, "sh", sys.executable, "-m", "demo", "control-plane"])
+        commands.insert(0, f"{' '.join(HOSTING_TESTBED)} sh    # a shell with kubectl and the cluster")
+    print("\nThe control plane keeps running. Use it:\n", *commands, sep="\n  ")
+    print("\nRemove it: make demo-down")
+
+
+def show_control_plane() -> None:
+    """Show a hosted control plane on the cluster that the environment names."""
+    require_programs(*control_plane_story.PROGRAMS)
+    environment = parse_environment(os.environ)
+    with _open_terminal(environment, control_plane_story.NAMESPACE) as terminal:
+        control_plane_story.ControlPlaneStory(terminal, environment).tell()
+
+
+def _run_or_exit(command: Sequence[str]) -> None:
+    if status := subprocess.run(command, check=False).returncode:  # the program has said why
+        sys.exit(status)
+
+
+@contextmanager
+def _open_terminal(environment: Environment, namespace: str) -> Iterator[Terminal]:
+    """Yield a terminal for the cluster.
 
     Raises:
         DemoFailed: The message names a file with the objects, events and logs of the cluster.
     """
-    environment = parse_environment(os.environ)
-    namespace = "default" if environment.testbed else OWN_NAMESPACE
     with Terminal({"KUBECONFIG": environment.kubeconfig}) as terminal:
         try:
-            ClusterStory(terminal, environment, namespace=namespace).tell()
+            yield terminal
         except DemoFailed as error:
             log = LOGS / "diagnosis.log"
             found = sections(environment, namespace=namespace, operator_namespace=OPERATOR_NAMESPACE)
@@ -106,16 +151,21 @@ def print_next_steps(*, own_cluster: bool) -> None:
 
 
 def remove() -> None:
-    """Remove what the demo left. On a user's cluster, the operator and the topic stay."""
-    for saved in (f"{STORE}.curlrc", f"{STORE}.ca.crt"):
+    """Remove what the demos left. On a user's cluster, the operator, the topics and the tenant's keys stay."""
+    for saved in (f"{STORE}.curlrc", f"{STORE}.ca.crt", control_plane_story.KUBECONFIG):
         Path(saved).unlink(missing_ok=True)
     if not has_own_cluster(os.environ):
+        _run_or_exit([*HOSTING_TESTBED, "down"])
         os.execvp(TESTBED[0], [*TESTBED, "down"])
     environment = parse_environment(os.environ)
     with Terminal({"KUBECONFIG": environment.kubeconfig}) as terminal:
         terminal.run(f"kubectl delete namespace {OWN_NAMESPACE} --ignore-not-found")
+        terminal.run(
+            f"{control_plane_story.KUBECTL} delete --filename {control_plane_story.EXAMPLE} --ignore-not-found"
+        )
     print(
-        f"The topic {OWN_NAMESPACE}.{STORE} and the operator are still there.\n"
+        f"The topic {OWN_NAMESPACE}.{STORE} and the operator are still there. After `make demo-kubernetes`, so are its "
+        f"topic and the namespace {control_plane_story.NAMESPACE}, which has the key that decrypts this topic.\n"
         f"To remove the operator and every store of this cluster: kubectl delete --filename {cluster_story.MANIFEST}"
     )
 
@@ -124,15 +174,16 @@ def main() -> int:
     """Do what the command line asks, and return the exit status."""
     signal.signal(signal.SIGTERM, _interrupt)
     argument = sys.argv[1] if len(sys.argv) > 1 else ""
-    action = {"cluster": show_cluster, "remove": remove}.get(argument, show)
+    inner_actions = {"cluster": show_cluster, "control-plane": show_control_plane}
+    action = {**inner_actions, "kubernetes": show_kubernetes, "remove": remove}.get(argument, show)
     try:
         action()
     except (DemoFailed, EnvironmentIncomplete, TestbedInUse) as error:
         print(f"\nThe demo stopped: {error}", file=sys.stderr)
         return 1
     except KeyboardInterrupt:
-        if action is not show_cluster:  # `show` runs `show_cluster` as a program, and prints this message itself
-            print("\nInterrupted. `make demo` continues with what is built; `make demo-down` removes what it started.")
+        if argument not in inner_actions:  # the outer program prints this message itself
+            print("\nInterrupted. The next run continues with what is built; `make demo-down` removes what it started.")
         return 130
     return 0
 

@@ -4,18 +4,35 @@ import os
 import shlex
 import signal
 import subprocess
+import sys
 import time
+from collections.abc import Sequence
 from pathlib import Path
 from types import TracebackType
 from typing import Self
 
 from demo.terminal import DemoFailed, last_line
+from tools import api_server_image
 from tools.project import DEFAULT_IMAGE
 
 TESTBED_NAME = "demo"
 TESTBED = ("tools/testbed/testbed", "--name", TESTBED_NAME)
-NODES = 2
-BROKERS = 1
+COMMANDS = (
+    (*TESTBED, "build", "--any-image", "--replace"),
+    (*TESTBED, "up", "--nodes", "2", "--brokers", "1"),
+    (*TESTBED, "load", DEFAULT_IMAGE),
+)
+
+# The hosted control plane has another testbed, because its example needs three brokers.
+HOSTING_TESTBED_NAME = "hosting"
+HOSTING_TESTBED = ("tools/testbed/testbed", "--name", HOSTING_TESTBED_NAME)
+HOSTING_COMMANDS = (
+    (*HOSTING_TESTBED, "build", "--any-image", "--replace"),
+    (sys.executable, "-m", api_server_image.__name__),
+    (*HOSTING_TESTBED, "up", "--nodes", "1", "--brokers", "3"),
+    (*HOSTING_TESTBED, "load", DEFAULT_IMAGE),
+    (*HOSTING_TESTBED, "load", api_server_image.TAG),
+)
 
 
 def obstacle_to_cluster() -> str | None:
@@ -31,18 +48,15 @@ class ClusterBuild:
 
     Args:
         log: The file for the output.
+        commands: The commands that do this.
     """
 
-    def __init__(self, log: Path) -> None:
+    def __init__(self, log: Path, commands: Sequence[Sequence[str]] = COMMANDS) -> None:
         self._log = log
+        self._commands = commands
 
     def __enter__(self) -> Self:
-        commands = (
-            ("build", "--any-image", "--replace"),
-            ("up", "--nodes", str(NODES), "--brokers", str(BROKERS)),
-            ("load", DEFAULT_IMAGE),
-        )
-        script = " && ".join(shlex.join([*TESTBED, *command]) for command in commands)
+        script = " && ".join(map(shlex.join, self._commands))
         with self._log.open("w") as file:
             # A process group of its own, so that all of it can be ended together.
             self._process = subprocess.Popen(

@@ -23,6 +23,31 @@ REPLICAS = 3
 KEYS = 100
 
 
+def install_operator(terminal: Terminal, environment: Environment) -> None:
+    """Install the operator, unless the user's cluster has it already."""
+    image = environment.image
+    operator = f"kubectl --namespace {OPERATOR_NAMESPACE}"
+    terminal.say("Install the operator.")
+    is_installed = bool(terminal.run_quietly(f"{operator} get {OPERATOR} --ignore-not-found --output name"))
+    if is_installed and not environment.testbed:
+        terminal.run(f"{operator} get {OPERATOR}")
+        return
+    apply = "kubectl apply --server-side --filename"
+    (listed_image,) = re.findall(r"^ +image: (\S+)$", Path(MANIFEST).read_text(), re.MULTILINE)
+    if image == listed_image:
+        terminal.run(f"{apply} {MANIFEST}")
+    else:
+        terminal.run(f"sed 's|{listed_image}|{image}|' {MANIFEST} | {apply} -")
+    if is_installed:  # its pods may run an earlier build of the same image
+        terminal.run_quietly(f"{operator} rollout restart {OPERATOR}")
+    terminal.run(f"{operator} rollout status {OPERATOR} --timeout=10m")
+
+
+def create_namespace(terminal: Terminal, name: str) -> None:
+    """Create a namespace, unless it exists."""
+    terminal.run_quietly(f"kubectl create namespace {name} --dry-run=client --output yaml | kubectl apply --filename -")
+
+
 class ClusterStory:
     """The steps, in order.
 
@@ -47,7 +72,7 @@ class ClusterStory:
         Raises:
             DemoFailed: The operator or the store did not do what it promises.
         """
-        self._install_operator()
+        install_operator(self._terminal, self._environment)
         self._create_store()
         self._put_and_get()
         self._read_own_writes()
@@ -55,30 +80,11 @@ class ClusterStory:
         self._lose_leader()
         self._scale()
 
-    def _install_operator(self) -> None:
-        terminal, image = self._terminal, self._environment.image
-        operator = f"kubectl --namespace {OPERATOR_NAMESPACE}"
-        terminal.say("Install the operator.")
-        is_installed = bool(terminal.run_quietly(f"{operator} get {OPERATOR} --ignore-not-found --output name"))
-        if is_installed and not self._environment.testbed:
-            terminal.run(f"{operator} get {OPERATOR}")
-            return
-        apply = "kubectl apply --server-side --filename"
-        (listed_image,) = re.findall(r"^ +image: (\S+)$", Path(MANIFEST).read_text(), re.MULTILINE)
-        if image == listed_image:
-            terminal.run(f"{apply} {MANIFEST}")
-        else:
-            terminal.run(f"sed 's|{listed_image}|{image}|' {MANIFEST} | {apply} -")
-        if is_installed:  # its pods may run an earlier build of the same image
-            terminal.run_quietly(f"{operator} rollout restart {OPERATOR}")
-        terminal.run(f"{operator} rollout status {OPERATOR} --timeout=10m")
-
     def _create_store(self) -> None:
         terminal, kubectl = self._terminal, self._kubectl
         terminal.say("Create a store. The operator makes a Kafka topic and a Deployment of three replicas.")
         if self._namespace != "default":
-            create = f"kubectl create namespace {self._namespace} --dry-run=client --output yaml"
-            terminal.run_quietly(f"{create} | kubectl apply --filename -")
+            create_namespace(terminal, self._namespace)
         terminal.run(f"cat {EXAMPLE}")
         replace = f"sed 's/{EXAMPLE_KAFKA}/{self._environment.kafka}/' {EXAMPLE}"
         terminal.run(f"{replace} | {kubectl} apply --filename -")
