@@ -85,6 +85,17 @@ groups:
         annotations:
           summary: Replica {{ $labels.namespace }}/{{ $labels.pod }} refuses reads because it is overloaded.
           runbook_url: docs/operations.md#sharedlogkvreadsrefused
+      # Only replicas with clients of etcd's API count. A take-over shortens the history too, but only for 10 minutes.
+      - alert: SharedLogKVHistoryShort
+        expr: |
+          slkv_replica_history_oldest_revision > slkv_replica_revision offset 10m
+          and on (namespace, pod) slkv_replica_etcd_calls_total
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Replica {{ $labels.namespace }}/{{ $labels.pod }} remembers less than 10 minutes of changes.
+          runbook_url: docs/operations.md#sharedlogkvhistoryshort
       - alert: SharedLogKVCertificateExpiring
         expr: |
           min by (namespace, pod) (

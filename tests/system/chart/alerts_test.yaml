@@ -190,6 +190,43 @@ tests:
               runbook_url: docs/operations.md#sharedlogkvreadsrefused
     promql_expr_test: *alone
 
+  - name: SharedLogKVHistoryShort fires for 9 minutes of history, but not for 11, a take-over, or only HTTP clients
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_replica_revision{namespace="shop", pod="short"}
+        values: 2000+100x60
+      - series: slkv_replica_history_oldest_revision{namespace="shop", pod="short"}
+        values: 1100+100x60
+      - series: slkv_replica_etcd_calls_total{namespace="shop", pod="short", method="KV/Txn", code="OK"}
+        values: 1+1x60
+      - series: slkv_replica_revision{namespace="shop", pod="long"}
+        values: 2000+100x60
+      - series: slkv_replica_history_oldest_revision{namespace="shop", pod="long"}
+        values: 900+100x60
+      - series: slkv_replica_etcd_calls_total{namespace="shop", pod="long", method="KV/Txn", code="OK"}
+        values: 1+1x60
+      - series: slkv_replica_revision{namespace="shop", pod="taken-over"}
+        values: 2000+100x60
+      - series: slkv_replica_history_oldest_revision{namespace="shop", pod="taken-over"}
+        values: 0x9 3000x50
+      - series: slkv_replica_etcd_calls_total{namespace="shop", pod="taken-over", method="KV/Txn", code="OK"}
+        values: 1+1x60
+      - series: slkv_replica_revision{namespace="shop", pod="only-http"}
+        values: 2000+100x60
+      - series: slkv_replica_history_oldest_revision{namespace="shop", pod="only-http"}
+        values: 1100+100x60
+    alert_rule_test:
+      - {alertname: SharedLogKVHistoryShort, eval_time: 24m, exp_alerts: []}
+      - alertname: SharedLogKVHistoryShort
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, pod: short}
+            exp_annotations:
+              summary: Replica shop/short remembers less than 10 minutes of changes.
+              runbook_url: docs/operations.md#sharedlogkvhistoryshort
+    promql_expr_test: *alone
+
   - name: SharedLogKVCertificateExpiring fires in time, and alone
     interval: 1m
     input_series:
