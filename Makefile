@@ -48,8 +48,12 @@ help: ## List the targets
 demo: ## Show the store on this machine, then the operator on a cluster, which keeps running
 	@$(PYTHON) -m demo
 
+.PHONY: demo-kubernetes
+demo-kubernetes: ## Show a hosted Kubernetes control plane whose only state is one Kafka topic
+	@$(PYTHON) -m demo kubernetes
+
 .PHONY: demo-down
-demo-down: ## Remove the demo's cluster (on your own cluster: the demo's namespace)
+demo-down: ## Remove the demos' clusters (on your own cluster: their stores)
 	$(PYTHON) -m demo remove
 
 ##@ Set up
@@ -169,6 +173,10 @@ system: ## Run the tests against a real API server, and against brokers that fai
 .PHONY: e2e
 e2e: ## Run the tests of the real images on a real cluster
 	@$(PIPELINE) e2e
+
+.PHONY: test-kubernetes
+test-kubernetes: ## Test a Kubernetes control plane on a store: a move, conformance, faults, and our end-to-end tests
+	@$(PIPELINE) test-kubernetes
 
 .PHONY: getting-started
 getting-started: ## Run the commands of docs/getting-started.md on an empty cluster

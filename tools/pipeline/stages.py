@@ -63,6 +63,7 @@ class Testbed:
         hosts: The number of its plain hosts.
         image: The image to load on its nodes.
         keep: Leave it running at the end.
+        storage: Where its control plane keeps its state: `etcd` or `store`.
     """
 
     __test__ = False  # for pytest
@@ -73,12 +74,14 @@ class Testbed:
     hosts: int
     image: str
     keep: bool
+    storage: str = "etcd"
 
     def start(self) -> list[Stage]:
         """Return the stages that start it. An instance of an earlier run goes first: its operator would interfere."""
         size = ("--nodes", str(self.nodes), "--brokers", str(self.brokers), "--hosts", str(self.hosts))
         load = [self._stage("load", 60, "load", self.image)] if self.nodes else []
-        return [self._stage("clear", 30, "down"), self._stage("up", 90, "up", *size), *load]
+        up = self._stage("up", 90, "up", *size, "--storage", self.storage)
+        return [self._stage("clear", 30, "down"), up, *load]
 
     def inside(self, stage: Stage) -> Stage:
         """Return the stage that runs the command of `stage` in the testbed."""

@@ -59,9 +59,9 @@ class Options:
     image: str
     keep: bool
 
-    def testbed(self, name: str, *, nodes: int = 0, brokers: int = 1, hosts: int = 0) -> Testbed:
+    def testbed(self, name: str, *, nodes: int = 0, brokers: int = 1, hosts: int = 0, storage: str = "etcd") -> Testbed:
         """Return a testbed with these settings."""
-        return Testbed(name, nodes, brokers, hosts, self.image, self.keep)
+        return Testbed(name, nodes, brokers, hosts, self.image, self.keep, storage)
 
     def pytest(self, name: str, budget_seconds: float, *words: str) -> Stage:
         """Return a stage that runs pytest."""
@@ -108,7 +108,11 @@ _ETCD_PROGRAMS: Final = (
     _python("etcd programs", 360, "tests.etcd.support.programs", "servers", "kubernetes", "coredns"),
     _python("etcd client programs", 180, "tests.etcd.clients.programs"),
 )
-_ETCD_SUITES: Final = _python("etcd suites", 120, "tests.etcd.support.programs", "etcd")
+_ETCD_SUITES: Final = _python("etcd suites", 480, "tests.etcd.support.programs", "etcd", "newest-kubernetes")
+_CONTROL_PLANE_PROGRAMS: Final = (
+    _python("API server image", 30, "tools.api_server_image"),
+    _python("API server load", 60, "tests.control_plane.programs", "load"),
+)
 
 
 def _build_with_image(options: Options) -> list[Stage]:
@@ -120,7 +124,9 @@ def _prepare(options: Options) -> Pipeline:
     # Builds share one lock. So the download of `make test`, which may run at the same time, comes first.
     kafka = _python("Kafka", 90, "tests.support.log.kafka_broker", "true")
     images = (*_build_with_image(options), _BROKER_IMAGE, _RELEASE_IMAGES)
-    return [_VENV, kafka, *images, _COMPILE, _RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *_ETCD_PROGRAMS]
+    programs = (_RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *_ETCD_PROGRAMS, *_CONTROL_PLANE_PROGRAMS)
+    # Each lane compiles the replica, which keeps only one processor busy.
+    return [_VENV, kafka, _BUILD, SideBySide([images, [_COMPILE, *programs]])]
 
 
 # --- suites ----------------------------------------------------------------------------------------------------------
@@ -144,7 +150,7 @@ def _chaos(options: Options, *stages: Stage) -> list[Stage]:
 
 def _etcd_kubernetes(options: Options) -> Stage:
     """Return Kubernetes' storage tests. Some wait only a fraction of a second, so they must run alone."""
-    return options.pytest("etcd kubernetes", 180, _KUBERNETES_TESTS)
+    return options.pytest("etcd kubernetes", 180, _KUBERNETES_TESTS, "-m", "not slow")
 
 
 def _etcd_clients(options: Options) -> Stage:
@@ -154,6 +160,34 @@ def _etcd_clients(options: Options) -> Stage:
 
 def _test_etcd(options: Options) -> Pipeline:
     return [_VENV, _COMPILE, *_ETCD_PROGRAMS, _ETCD_SUITES, options.pytest("etcd", 2000, "tests/etcd")]
+
+
+def _control_plane_smoke(options: Options) -> list[Stage]:
+    smoke = options.pytest("control plane", 180, "tests/control_plane", "-m", "not slow")
+    return options.testbed("smoke", nodes=1, brokers=3).around(smoke)
+
+
+def _control_plane_long(options: Options) -> Pipeline:
+    """Return the long tests of a control plane on a store. The conformance tests also run on etcd, for comparison."""
+    conformance = [
+        options.testbed(f"conform{storage}", nodes=2, storage=storage).around(
+            options.pytest(f"conformance on {storage}", 900, "tests/control_plane/test_conformance.py")
+        )
+        for storage in ("etcd", "store")
+    ]
+    faults = options.pytest("control plane faults", 1500, "tests/control_plane/test_faults.py", "--capture=no")
+    e2e = options.pytest("e2e on store", 1800, "tests/e2e")
+    return [
+        _python("conformance program", 900, "tests.control_plane.programs", "conformance"),
+        SideBySide(conformance),
+        *options.testbed("faults", nodes=1, storage="store").around(faults),
+        *options.testbed("onstore", nodes=3, storage="store").around(e2e),
+    ]
+
+
+def _test_kubernetes(options: Options) -> Pipeline:
+    builds = (_VENV, _COMPILE, *_build_with_image(options), _ETCDCTL, *_CONTROL_PLANE_PROGRAMS)
+    return [*builds, *_control_plane_smoke(options), *_control_plane_long(options)]
 
 
 def _test(_: Options) -> Pipeline:
@@ -196,7 +230,7 @@ def _test_rest(options: Options) -> Pipeline:
     replica = options.testbed("replica").around(
         options.pytest("system replica", 420, *REPLICA_SYSTEM_TESTS, *not_exclusive)
     )
-    beside_system = [*replica, *_upgrade(options), *_getting_started(options)]
+    beside_system = [*replica, *_upgrade(options), *_getting_started(options), *_control_plane_smoke(options)]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
@@ -219,11 +253,14 @@ def _test_long(options: Options) -> Pipeline:
         *_build_with_image(options),
         *_ETCD_PROGRAMS,
         _ETCD_SUITES,
+        *_CONTROL_PLANE_PROGRAMS,
         _make("models", 180),
         _compiled(_with_broker(options.pytest("all compiled", 600, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile"))),
         options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow"),
         *options.testbed("test", nodes=3).around(options.pytest("e2e long", 480, *LONG_E2E_TESTS)),
+        *_control_plane_long(options),
         _make("demo", 180),
+        _make("demo-kubernetes", 180),
         replace(_make("demo-down", 30), cleans_up="demo"),
         _make("verify-testbed", 1200),
         _make("test-versions", 2400),
@@ -253,6 +290,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "test-rest": _test_rest,
     "test-long": _test_long,
     "test-etcd": _test_etcd,
+    "test-kubernetes": _test_kubernetes,
     "test-upgrade": lambda options: [_VENV, *_build_with_image(options), _RELEASE_IMAGES, *_upgrade(options)],
     "system": lambda options: [
         _VENV,
