@@ -23,6 +23,7 @@ from pathlib import Path
 
 from tests.bench import (
     consistent_reads,
+    control_plane,
     cpu_per_request,
     etcd_api,
     etcd_benchmark,
@@ -44,6 +45,7 @@ from tests.bench.errors import BenchError
 from tests.bench.figures import Figure, format_table, unmet
 from tests.bench.programs import find_program
 from tests.bench.site import Site
+from tests.control_plane import programs as control_plane_programs
 from tools.commands import CommandFailed, run
 from tools.replica_program import replica_program, require_compiled
 
@@ -57,6 +59,8 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "watch-latency": watches.measure_latency,
     "watch-fan-out": watches.measure_fan_out,
     "etcd-api": etcd_api.measure,
+    "kubernetes": control_plane.measure,
+    "kubernetes-large": control_plane.measure_large,
     "cpu-per-request": cpu_per_request.measure,
     "stalls": stalls.measure,
     "consistent-reads": consistent_reads.measure,
@@ -90,6 +94,7 @@ def _prepare(_: argparse.Namespace) -> int:
     print("bench: building the load generators", flush=True)
     load.build()
     etcd_benchmark.build()
+    control_plane_programs.build("load")
     return 0
 
 

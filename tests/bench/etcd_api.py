@@ -23,6 +23,7 @@ from tests.bench.programs import CLIENT_CORE, SERVER_CORE
 from tests.bench.site import Site
 from tests.support.replica.client import ReplicaClient
 
+S = TypeVar("S")
 T = TypeVar("T")
 Side = EtcdCluster | Group
 
@@ -37,7 +38,7 @@ PUT_TARGET: Final = Target("ratio", "at least", 1.5)
 
 _CROWD: Final = ("--conns=100", "--clients=1000")
 _KEY: Final = "greeting"
-_BROKER_WARM_UP_SECONDS: Final = 15.0
+BROKER_WARM_UP_SECONDS: Final = 15.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,7 +86,7 @@ def measure(site: Site) -> Iterator[Figure]:
     """Yield the figures of puts, ranges and watches, each as soon as it is measured."""
     for size in (1, 3):
         yield _measure_puts(site, size)
-    with _run_sides(site, "etcd-cpu", size=1, core=SERVER_CORE) as sides:
+    with run_sides(site, "etcd-cpu", size=1, core=SERVER_CORE) as sides:
         for side in sides:
             _put_key(side)
         for case in CPU_CASES:
@@ -93,7 +94,7 @@ def measure(site: Site) -> Iterator[Figure]:
 
 
 @contextmanager
-def _run_sides(site: Site, name: str, *, size: int, core: int | None = None) -> Iterator[tuple[EtcdCluster, Group]]:
+def run_sides(site: Site, name: str, *, size: int, core: int | None = None) -> Iterator[tuple[EtcdCluster, Group]]:
     folder = site.folder / name
     folder.mkdir()
     topic = site.create_topic(copies=size)
@@ -106,7 +107,7 @@ def _run_sides(site: Site, name: str, *, size: int, core: int | None = None) -> 
         yield etcd, ours
 
 
-def _run_pairs(sides: tuple[Side, Side], run: Callable[[Side], T]) -> list[tuple[T, T]]:
+def run_pairs(sides: tuple[S, S], run: Callable[[S], T]) -> list[tuple[T, T]]:
     """Return the results of etcd and of our side in each pair."""
     etcd, ours = sides
     pairs = [{side: run(side) for side in (sides[::-1] if number % 2 else sides)} for number in range(1 + PAIRS)]
@@ -118,10 +119,10 @@ def _measure_puts(site: Site, size: int) -> Figure:
     site.say(f"{PAIRS} pairs: {title}")
     keys = ("--key-size=8", "--sequential-keys", f"--key-space-size={PUTS}")
     arguments = ("put", *keys, f"--val-size={VALUE_BYTES}", f"--total={PUTS}", *_CROWD)
-    with _run_sides(site, name, size=size) as (etcd, ours):
+    with run_sides(site, name, size=size) as (etcd, ours):
         # Few connections make many batches, so that the brokers' JVMs compile their code. See `puts`.
-        load.drive(ours.url, "put", connections=4, seconds=_BROKER_WARM_UP_SECONDS)
-        pairs = _run_pairs((etcd, ours), lambda side: etcd_benchmark.run(side.etcd_ports, arguments, results=PUTS))
+        load.drive(ours.url, "put", connections=4, seconds=BROKER_WARM_UP_SECONDS)
+        pairs = run_pairs((etcd, ours), lambda side: etcd_benchmark.run(side.etcd_ports, arguments, results=PUTS))
     return compare_loads(pairs, name=name, title=title, target=PUT_TARGET)
 
 
@@ -144,7 +145,7 @@ def _measure_cpu(site: Site, sides: tuple[Side, Side], case: CpuCase) -> Figure:
         driven = etcd_benchmark.run(side.etcd_ports, case.arguments, results=case.results, core=CLIENT_CORE)
         return case.results / (side.cpu_seconds() - before), driven
 
-    peer_runs, our_runs = zip(*_run_pairs(sides, run), strict=True)
+    peer_runs, our_runs = zip(*run_pairs(sides, run), strict=True)
     peers, ours = ([rate for rate, _ in runs] for runs in (peer_runs, our_runs))
     return Figure(
         name=case.name,
