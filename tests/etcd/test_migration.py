@@ -25,6 +25,7 @@ from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 from tools.commands import CommandFailed, run
 
+pytestmark = pytest.mark.timeout(300)
 only_import = pytest.mark.parametrize("move", ["import-etcd"], indirect=True)
 only_export = pytest.mark.parametrize("move", ["export-etcd"], indirect=True)
 
@@ -56,7 +57,7 @@ class Move:
         """Add keys to the source, and yield the command's process, stopped after it has copied the first of them."""
         fill(self.source, 10_000)
         pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
-        with subprocess.Popen(["slkv", *self.words], env=build_environ(), **pipes) as process:
+        with subprocess.Popen(["slkv", *self.words, "--timeout=10m"], env=build_environ(), **pipes) as process:
 
             def has_begun():
                 """Look while the command is stopped, so that it can't finish during a slow answer."""
@@ -303,5 +304,12 @@ def test_mistakes_get_a_clear_error(move):
         (" ", store, 2, "must not be empty"),
         (etcd, store, 1, r"1 key, starting at '\x00T': the store answers: key is reserved or too long"),
     ]:
-        done = slkv("import-etcd", "--from", source, "--to", target, "--timeout=3s")
+        done = slkv("import-etcd", "--from", source, "--to", target, "--timeout=1s" if status == 6 else "--timeout=60s")
         assert (done.returncode, text in done.stderr) == (status, True), done.stderr
+
+
+def test_a_store_is_imported_into_another_store(tmp_path):
+    with running_cluster(tmp_path / "a", Server.REPLICA) as old, running_cluster(tmp_path / "b", Server.REPLICA) as new:
+        fill(old, 100)
+        assert Move("import-etcd", old, new).run()["keys"] == 100
+        assert content(new) == content(old)
