@@ -160,9 +160,8 @@ def remove() -> None:
     environment = parse_environment(os.environ)
     with Terminal({"KUBECONFIG": environment.kubeconfig}) as terminal:
         terminal.run(f"kubectl delete namespace {OWN_NAMESPACE} --ignore-not-found")
-        terminal.run(
-            f"{control_plane_story.KUBECTL} delete --filename {control_plane_story.EXAMPLE} --ignore-not-found"
-        )
+        if terminal.run_quietly(f"kubectl get namespace {control_plane_story.NAMESPACE} --ignore-not-found"):
+            terminal.run(control_plane_story.REMOVE)
     print(
         f"The topic {OWN_NAMESPACE}.{STORE} and the operator are still there. After `make demo-kubernetes`, so are its "
         f"topic and the namespace {control_plane_story.NAMESPACE}, which has the key that decrypts this topic.\n"

@@ -48,7 +48,7 @@ class ClusterBuild:
 
     Args:
         log: The file for the output.
-        commands: The commands that do this.
+        commands: The commands that build and start the testbed.
     """
 
     def __init__(self, log: Path, commands: Sequence[Sequence[str]] = COMMANDS) -> None:

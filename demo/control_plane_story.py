@@ -14,6 +14,7 @@ NAMESPACE = "sharedlogkv-demo-tenant"
 KUBECONFIG = f"{NAMESPACE}.kubeconfig"
 STORE = "tenant-store"
 KUBECTL = f"kubectl --namespace {NAMESPACE}"
+REMOVE = f"{KUBECTL} delete --filename {EXAMPLE} --ignore-not-found"
 PORT_FORWARD = f"{KUBECTL} port-forward service/tenant-apiserver 16443:443"
 TENANT_KUBECTL = f"kubectl --kubeconfig {KUBECONFIG} --server https://localhost:16443"
 
@@ -70,7 +71,7 @@ class ControlPlaneStory:
         terminal.say("Delete all pods of the store. The new pods read the topic, and the objects are still there.")
         terminal.run(f"{KUBECTL} delete pods --selector sharedlog.dev/store={STORE}")
         terminal.run(f"{KUBECTL} rollout status deployment/{STORE} --timeout=10m")
-        terminal.run_quietly(f"until {TENANT_KUBECTL} get --raw /readyz; do sleep 1; done")
+        terminal.run_quietly(f"until {TENANT_KUBECTL} get --raw /readyz; do ((SECONDS < 300)) || exit; sleep 1; done")
         terminal.run(f"{KUBECTL} get pods")
         terminal.run(get)
         expect(terminal.run_quietly(f"{get} --output json") == before, "the objects have not changed")

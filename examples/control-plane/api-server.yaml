@@ -48,10 +48,10 @@ spec:
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
             periodSeconds: 2
             failureThreshold: 150
+          # While the store or Kafka is down, the API server still serves its cache, and a restart would not help.
           readinessProbe:
-            httpGet: {path: /readyz, port: https, scheme: HTTPS}
+            httpGet: {path: "/readyz?exclude=etcd&exclude=etcd-readiness", port: https, scheme: HTTPS}
             timeoutSeconds: 5
-          # A restart does not help while the store or Kafka is down, and it would end all watches.
           livenessProbe:
             httpGet: {path: "/livez?exclude=etcd", port: https, scheme: HTTPS}
             timeoutSeconds: 15

@@ -123,7 +123,7 @@ def _run(options: argparse.Namespace) -> int:
         )
         try:
             site.warm_up()
-            for name in options.measurements or MEASUREMENTS:
+            for name in options.measurements or _list_default_measurements():
                 say(f"== {name} (load of the machine: {os.getloadavg()[0]:.1f})")
                 for figure in MEASUREMENTS[name](site):
                     figures.append(figure)
@@ -136,6 +136,11 @@ def _run(options: argparse.Namespace) -> int:
     for figure in missed:
         print(f"target missed: {figure.title}", file=sys.stderr)
     return 1 if missed and options.check else 0
+
+
+def _list_default_measurements() -> list[str]:
+    """Return all measurements. Outside a testbed, leave out those that need its API server and its certificates."""
+    return [name for name in MEASUREMENTS if "TESTBED" in os.environ or not name.startswith("kubernetes")]
 
 
 def describe_machine(python: Path) -> str:

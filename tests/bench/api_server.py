@@ -22,7 +22,7 @@ class ApiServer(Program):
         self._url, self._kubeconfig = f"https://127.0.0.1:{port}", folder / f"{port}.kubeconfig"
         kubeconfig = json.loads(api.kubeconfig("admin"))
         kubeconfig["clusters"][0]["cluster"]["server"] = self._url
-        # The API server would verify a client certificate anew for each request, with an eighth of its time.
+        # The load uses a token, because verifying a certificate for each request would slow down the API server.
         token, tokens = uuid.uuid4().hex, folder / f"{port}.tokens"
         tokens.write_text(f"{token},admin,admin,system:masters\n")
         kubeconfig["users"][0]["user"] = {"token": token}

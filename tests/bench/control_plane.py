@@ -47,7 +47,7 @@ def measure(site):
         for server in (on_etcd, on_ours):
             server.drive("create", "-secrets", f"-count={LISTED_OBJECTS}", namespace=_LISTED_NAMESPACE)
         for rate, target in ((500, _NOT_MUCH_LONGER), (100, None)):
-            title = f"p99 of {rate} writes a second, beside watches and lists"
+            title = f"p99 of a write, with {rate} a second offered, beside watches and lists"
             yield compare(f"write-{rate}", title, "ms", target, functools.partial(_write_beside_lists, site, rate))
 
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from demo.control_plane_story import EXAMPLE, KUBECONFIG, NAMESPACE, STORE, ControlPlaneStory
+from demo.control_plane_story import EXAMPLE, KUBECONFIG, NAMESPACE, REMOVE, STORE, ControlPlaneStory
 from demo.terminal import Terminal
 from tests.etcd.support.cluster import Server, running_cluster
 from tests.support.replica.cli import build_environ
@@ -32,6 +32,7 @@ def test_a_hosted_control_plane_outlasts_all_pods_of_its_store(environment, clus
 
     check_a_renewal_keeps_the_keys(cluster)
     check_the_plugin_exports_the_store(workplace)
+    run(*REMOVE.split())
 
 
 def check_a_renewal_keeps_the_keys(cluster):

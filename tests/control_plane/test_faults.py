@@ -17,7 +17,7 @@ CONTROLLER_MANAGER = "kube-controller-manager"
 
 
 def await_renewal(cluster):
-    """Return the holder of the controller manager's lease, after its next renewal. Each process has another name."""
+    """Return the holder of the controller manager's lease, after its next renewal. A restart changes the holder."""
 
     def read():
         return cluster.get("lease", CONTROLLER_MANAGER, namespace="kube-system")["spec"]

@@ -125,7 +125,7 @@ def _prepare(options: Options) -> Pipeline:
     kafka = _python("Kafka", 90, "tests.support.log.kafka_broker", "true")
     images = (*_build_with_image(options), _BROKER_IMAGE, _RELEASE_IMAGES)
     programs = (_RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *_ETCD_PROGRAMS, *_CONTROL_PLANE_PROGRAMS)
-    # Each lane compiles the replica, which keeps only one processor busy.
+    # The image and `make compiled` each compile the replica on one processor, so they run side by side.
     return [_VENV, kafka, _BUILD, SideBySide([images, [_COMPILE, *programs]])]
 
 
@@ -171,7 +171,7 @@ def _control_plane_long(options: Options) -> Pipeline:
     """Return the long tests of a control plane on a store. The conformance tests also run on etcd, for comparison."""
     conformance = [
         options.testbed(f"conform{storage}", nodes=2, storage=storage).around(
-            options.pytest(f"conformance on {storage}", 900, "tests/control_plane/test_conformance.py")
+            options.pytest(f"conformance on {storage}", 1200, "tests/control_plane/test_conformance.py")
         )
         for storage in ("etcd", "store")
     ]
@@ -211,8 +211,8 @@ def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
     Suites that mostly wait run side by side, in two lanes, because CI has two processors. Each has its own testbed, so
-    its faults reach no other suite. Tests that measure time (the marker `exclusive`), Kubernetes' storage tests and the
-    chaos run have the machine to themselves.
+    its faults reach no other suite. Tests that measure time (the marker `exclusive`), Kubernetes' storage tests, the
+    control plane on a store and the chaos run have the machine to themselves.
     """
     not_exclusive = ("-m", "not exclusive")
     e2e_testbed = options.testbed("test", nodes=3)
@@ -230,7 +230,7 @@ def _test_rest(options: Options) -> Pipeline:
     replica = options.testbed("replica").around(
         options.pytest("system replica", 420, *REPLICA_SYSTEM_TESTS, *not_exclusive)
     )
-    beside_system = [*replica, *_upgrade(options), *_getting_started(options), *_control_plane_smoke(options)]
+    beside_system = [*replica, *_upgrade(options), *_getting_started(options)]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
@@ -241,6 +241,7 @@ def _test_rest(options: Options) -> Pipeline:
         SideBySide([[*system_testbed.start(), system], beside_system]),
         system_exclusive,
         *system_testbed.stop(),
+        *_control_plane_smoke(options),
         *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
     ]
 

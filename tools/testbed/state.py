@@ -11,7 +11,7 @@ from .processes import ProcessId
 
 @dataclass(frozen=True, slots=True)
 class Size:
-    """How many nodes, brokers and plain hosts a testbed has; each may be 0. `storage` is what it started on."""
+    """How many nodes, brokers and plain hosts a testbed has; each may be 0. `storage` is the choice at `up`."""
 
     nodes: int
     brokers: int

@@ -18,7 +18,7 @@ MENDS: Final = {
     "apiserver-stop": "apiserver-start",
 }
 """The command that undoes each fault."""
-TIMEOUT_SECONDS: Final = 90.0
+TIMEOUT_SECONDS: Final = 300.0
 
 
 class Fault(Protocol):

@@ -75,7 +75,7 @@ async def _fill(snapshot: Snapshot, leases: SourceLeases, target: Target) -> Sum
     # Leases come last, so that they need keepalives only for a short time.
     async with hold_leases(target.gateway, leases.ttls):
         await _copy_leased_keys(leased, target)
-        await _verify_keys(target, checksum)
+        await _verify_keys(target, checksum, leases)
         later_revisions, later_keys = await _count_later_changes(snapshot, max_revisions=target.spare_revisions - 1)
         await renew_and_verify_leases(target.gateway, leases.ttls)
         return Summary(
@@ -92,7 +92,7 @@ async def _fill(snapshot: Snapshot, leases: SourceLeases, target: Target) -> Sum
 async def _copy_unleased_keys(
     snapshot: Snapshot, leases: SourceLeases, target: Target
 ) -> tuple[_Checksum, list[KeyValue]]:
-    """Return the checksum of all keys, and the keys with a lease."""
+    """Copy the keys without a lease. Return the checksum of all keys, and the keys with a lease."""
     checksum, leased = _Checksum(), list[KeyValue]()
     with show_phase("copying", snapshot.key_count) as advance:
         async for page in snapshot.read_pages():
@@ -114,7 +114,7 @@ async def _copy_leased_keys(leased: list[KeyValue], target: Target) -> None:
             advance(len(items))
 
 
-async def _verify_keys(target: Target, expected: _Checksum) -> None:
+async def _verify_keys(target: Target, expected: _Checksum, leases: SourceLeases) -> None:
     copy, found = await Snapshot.take(target.gateway), _Checksum()
     with show_phase("verifying", copy.key_count - 1) as advance:
         async for page in copy.read_pages():
@@ -122,9 +122,10 @@ async def _verify_keys(target: Target, expected: _Checksum) -> None:
             found.add(items)
             advance(len(items))
     if found.digest.digest() != expected.digest.digest():
+        await renew_and_verify_leases(target.gateway, leases.ttls)  # an ended lease is a cause that a second run cures
         counts = f"{format_count(found.keys, 'key')} instead of {expected.keys:,}"
         difference = "other values" if found.keys == expected.keys else counts
-        await target.give_up()
+        await target.mark_verification_failed()
         advice = "stop its other clients, delete its keys, and repeat the command"
         raise CommandFailed(f"the copy differs: {copy.gateway.name} has {difference}; {advice}")
 

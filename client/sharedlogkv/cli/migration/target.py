@@ -36,7 +36,7 @@ class Target(abc.ABC):
     """The server that gets the copy. Call `begin` first, and `finish` last.
 
     Attributes:
-        spare_revisions: the copy begins so far above the source's revision, because the source may advance meanwhile.
+        spare_revisions: the copy begins this many revisions above the source, which may advance meanwhile.
     """
 
     spare_revisions: ClassVar[int]
@@ -63,7 +63,7 @@ class Target(abc.ABC):
         marker = await present.get(MARKER_KEY)
         origin = f"cluster {source.cluster_id}, run ".encode()
         if present.key_count and (marker is None or not marker.value.startswith(origin)):
-            raise self._build_not_empty(f"it has {format_count(present.key_count, 'key')}")
+            raise self._build_not_empty_error(f"it has {format_count(present.key_count, 'key')}")
         leftovers = [] if marker is None else await self._list_leftovers(present, marker)
         await self.check_can_raise_revision(source.revision)
         self._marker_value = origin + secrets.token_hex(8).encode()
@@ -86,7 +86,7 @@ class Target(abc.ABC):
         await self._compact()
         return await self._replace_marker(None, compare=self._build_compare())
 
-    async def give_up(self) -> None:
+    async def mark_verification_failed(self) -> None:
         """Keep later runs from deleting the target's keys, because some may belong to another client."""
         await self._replace_marker(b"failed its verification", compare=self._build_compare())
 
@@ -97,14 +97,16 @@ class Target(abc.ABC):
         if not response.get("succeeded"):
             marker = await (await Snapshot.take(self.gateway)).get(MARKER_KEY)
             if (None if marker is None else marker.value) != value:
-                raise self._build_displaced()
+                raise self._build_displaced_error()
         return revision_of(response)
 
     async def _list_leftovers(self, present: Snapshot, marker: KeyValue) -> list[KeyValue]:
         leftovers = [each async for page in present.read_pages(keys_only=True) for each in page]
         for each in leftovers:
             if each.mod_revision > marker.mod_revision:
-                raise self._build_not_empty(f"another client has written {_describe(each)} after an unfinished copy")
+                raise self._build_not_empty_error(
+                    f"another client has written {_describe(each)} after an unfinished copy"
+                )
         return [each for each in leftovers if each.key != MARKER_KEY]
 
     async def _delete(self, leftovers: Sequence[KeyValue]) -> None:
@@ -127,17 +129,17 @@ class Target(abc.ABC):
         success = [*operations, _build_put(MARKER_KEY, self._marker_value)]
         response = await self.gateway.call("kv/txn", compare=[self._build_compare()], success=success)
         if not response.get("succeeded"):
-            raise self._build_displaced()
+            raise self._build_displaced_error()
         return revision_of(response)
 
     def _build_compare(self) -> Message:
         return {"key": _ENCODED_MARKER_KEY, "target": "VALUE", "value": encode_bytes(self._marker_value)}
 
-    def _build_displaced(self) -> CommandFailed:
+    def _build_displaced_error(self) -> CommandFailed:
         message = f"another copy to {self.gateway.name} has begun, so this one ends"
         return CommandFailed(message, ExitStatus.CONDITION_FAILED)
 
-    def _build_not_empty(self, cause: str) -> CommandFailed:
+    def _build_not_empty_error(self, cause: str) -> CommandFailed:
         message = f"{self.gateway.name} is not empty: {cause}; use a new one, or delete its keys"
         return CommandFailed(message, ExitStatus.CONDITION_FAILED)
 

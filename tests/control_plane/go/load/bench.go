@@ -4,6 +4,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"log"
 	"slices"
 	"strconv"
 	"sync"
@@ -98,7 +99,11 @@ func countEvents(options metav1.ListOptions, unseen *sync.WaitGroup) {
 	configMaps := connect().ConfigMaps(*namespace)
 	for {
 		for event := range must(configMaps.Watch(ctx, options)).ResultChan() {
-			options.ResourceVersion = event.Object.(*corev1.ConfigMap).ResourceVersion
+			object, isChange := event.Object.(*corev1.ConfigMap)
+			if !isChange {
+				log.Fatal("a watch has failed: ", event.Object)
+			}
+			options.ResourceVersion = object.ResourceVersion
 			unseen.Done()
 		}
 	}
