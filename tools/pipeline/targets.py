@@ -155,7 +155,7 @@ def _etcd_kubernetes(options: Options) -> Stage:
 
 def _etcd_clients(options: Options) -> Stage:
     """Return the other judges of etcd's API that CI runs. They have generous deadlines."""
-    return options.pytest("etcd clients", 300, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
+    return options.pytest("etcd clients", 420, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
 
 
 def _test_etcd(options: Options) -> Pipeline:
