@@ -23,7 +23,7 @@ _COMMANDS: Final = {
 
 
 def build(name):
-    """Build a program without cgo, as those of tests/etcd, so that they share the packages in Go's cache."""
+    """Build a program without cgo, so that it shares the packages in Go's cache with tests/etcd."""
     command, *words = _COMMANDS[name]
     go = (str(toolchain.go()), "-C", str(Path(__file__).with_name("go")))
     environ = {**os.environ, "GOGC": "400", "CGO_ENABLED": "0"}
