@@ -3,6 +3,7 @@
     python -m tests.chaos prepare                            build the checkers and the clock library (needs Go, gcc)
     python -m tests.chaos run --seconds 1800                 run all nemeses in rounds for half an hour
     python -m tests.chaos run --seed 7 --nemesis race        run one nemesis once, with the requests of seed 7
+    python -m tests.chaos run --beside a98a1b3               with replicas of an earlier release among the others
     python -m tests.chaos check FOLDER/history.jsonl         check a recorded history again
 
 `run` works inside `testbed sh`, in a testbed with `--brokers 3 --hosts 4`. The same seed gives the same requests and
@@ -27,6 +28,7 @@ from tests.chaos.nemeses.table import NEMESES
 from tests.chaos.nemesis_runner import Report
 from tests.chaos.robustness import validator
 from tests.chaos.run import Options, run
+from tests.upgrade.releases import Release
 from tools.replica_program import replica_program
 
 RESULTS = Path("build/chaos")
@@ -77,6 +79,7 @@ def _run(options: argparse.Namespace) -> int:
                 recreation=not options.no_recreation,
                 clients=options.clients,
                 program=options.program or replica_program(),
+                earlier_program=options.beside.replica_program() if options.beside else (),
                 say=say,
             )
         )
@@ -120,6 +123,7 @@ def _parser() -> argparse.ArgumentParser:
     start.add_argument("--no-recreation", action="store_true", help="do not delete the topic at the end")
     start.add_argument("--clients", type=int, default=10, help="number of concurrent clients (default: 10)")
     start.add_argument("--program", type=shlex.split, help="command that starts a replica (default: the compiled one)")
+    start.add_argument("--beside", type=Release, metavar="COMMIT", help="an earlier release for one or two replicas")
     start.add_argument("--folder", type=Path, default=RESULTS, help=f"folder for the results (default: {RESULTS})")
     start.set_defaults(act=_run)
     return parser

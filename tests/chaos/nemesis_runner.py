@@ -13,6 +13,7 @@ from operator import itemgetter
 from pathlib import Path
 
 from tests.chaos.nemeses.table import Nemesis
+from tests.chaos.releases import mix_releases
 from tests.chaos.scene import NoEffect, Scene
 
 
@@ -61,12 +62,17 @@ def order(nemeses: Sequence[Nemesis], chance: random.Random, *, until: float | N
     yield from (nemesis for nemesis in nemeses if nemesis.is_last)
 
 
-async def run_nemeses(scene: Scene, nemeses: Iterable[Nemesis], report: Report) -> None:
-    """Run the nemeses. Stop after the first one without an effect, because something may still be broken."""
+async def run_nemeses(scene: Scene, nemeses: Iterable[Nemesis], report: Report, *, is_mixed: bool = False) -> None:
+    """Run the nemeses. Stop after the first one without an effect, because something may still be broken.
+
+    With `is_mixed`, the replicas that run an earlier release are chosen again before each nemesis.
+    """
     acted = 0
     await _until_recovered(scene)
     for nemesis in nemeses:
         scene.say(f"== {nemesis.name}")
+        if is_mixed:
+            await mix_releases(scene, earlier=0 if nemesis.needs_present_release else scene.chance.choice((1, 2)))
         mark = scene.recorder.mark
         try:
             evidence = await _act(scene, nemesis)

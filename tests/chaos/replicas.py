@@ -43,6 +43,7 @@ class Setting:
         write_mode: `Leader`, `Leaderless` or `ReadOnly`.
         folder: folder for the replicas' output and their shared secret.
         program: command that starts a replica. The options follow it.
+        earlier_program: the same command for an earlier release, in a run that mixes two releases; else empty.
         lease_seconds: length of the leader's lease.
     """
 
@@ -52,7 +53,13 @@ class Setting:
     write_mode: str
     folder: Path
     program: Sequence[str] = field(default_factory=replica_program)
+    earlier_program: Sequence[str] = ()
     lease_seconds: float = 3.0
+
+    @property
+    def has_etcd_port(self) -> bool:
+        """True if the replicas serve etcd's API. It needs a leader, and replicas that all have the present release."""
+        return self.write_mode == "Leader" and not self.earlier_program
 
     def flags(self, name: str, address: str) -> list[str]:
         """Return the options of a replica."""
@@ -65,6 +72,7 @@ class Setting:
             secret.write_text("shared by the replicas of one run\n")
             flags += ["--peer-port", str(PEER_PORT), "--peer-address", f"{address}:{PEER_PORT}"]
             flags += ["--peer-secret-file", str(secret), "--lease-seconds", str(self.lease_seconds)]
+        if self.has_etcd_port:
             flags += ["--etcd-port", str(ETCD_PORT), "--etcd-progress-seconds", "0.2"]  # its watches last 0.5 s
         return flags
 
@@ -77,6 +85,7 @@ class Replica:
         host: name of its host in the testbed.
         address: IP address of this host.
         clock: the wall clock of the replica's processes.
+        has_earlier_release: True if `start` uses the setting's `earlier_program`.
     """
 
     def __init__(self, setting: Setting, number: int) -> None:
@@ -84,6 +93,7 @@ class Replica:
         self.host = layout.host_name(number)
         self.address = layout.host_ip(number)
         self.clock = WallClock(setting.folder / f"{self.name}.clock")
+        self.has_earlier_release = False
         self._setting = setting
         self._zone = layout.zone(number)
         self._process: subprocess.Popen[bytes] | None = None
@@ -99,11 +109,12 @@ class Replica:
         variables = [f"{name}={value}" for name, value in self.clock.environment.items()]
         variables.append("PYTHONFAULTHANDLER=1")  # print all stacks on SIGABRT
         there = [setting.testbed, "sh", "--host", self.host, *launcher, "env", *variables]
+        program = setting.earlier_program if self.has_earlier_release else setting.program
         environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_REPLICA_")}
         with self.output.open("ab") as output:
             self._output_start = output.tell()
             self._process = subprocess.Popen(
-                [*there, *setting.program, *setting.flags(self.name, self.address), "--zone", self._zone],
+                [*there, *program, *setting.flags(self.name, self.address), "--zone", self._zone],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -58,6 +58,7 @@ class Options:
         recreation: True to delete the topic at the end and create it again, if the replicas write.
         clients: number of concurrent clients.
         program: command that starts a replica.
+        earlier_program: the same command for an earlier release, which then runs in one or two replicas; else empty.
         lease_seconds: length of the leader's lease.
         say: prints a message about the progress.
     """
@@ -73,6 +74,7 @@ class Options:
     recreation: bool = True
     clients: int = 10
     program: Sequence[str] = field(default_factory=replica_program)
+    earlier_program: Sequence[str] = ()
     lease_seconds: float = 3.0
     say: Callable[[str], None] = print
 
@@ -109,6 +111,7 @@ async def run(options: Options) -> Report:
         write_mode=options.write_mode.value,
         folder=folder,
         program=options.program,
+        earlier_program=options.earlier_program,
         lease_seconds=options.lease_seconds,
     )
     replicas = [Replica(setting, number) for number in range(1, REPLICAS + 2)]
@@ -138,7 +141,7 @@ async def run(options: Options) -> Report:
             breaches=report.breaches,
             say=options.say,
         )
-        seen = await _run_load(options, scene, nemeses, report)
+        seen = await _run_load(options, scene, nemeses, report, has_etcd_port=setting.has_etcd_port)
         maps = await asyncio.to_thread(_maps, scene)
         recorder.flush()
         history = operations(recorder.events)
@@ -146,7 +149,7 @@ async def run(options: Options) -> Report:
             shared.unexpected_answers + check_maps(maps) + _check_history(history, maps[fresh.name], report)
         )
         await asyncio.to_thread(_check_log, scene, history, report)
-        await asyncio.to_thread(_check_robustness, scene, seen, report)
+        await asyncio.to_thread(_check_robustness, scene, seen, report, has_etcd_port=setting.has_etcd_port)
         if options.compaction:
             await asyncio.to_thread(_check_compaction, scene, report)
         if options.recreation and options.write_mode is not WriteMode.READ_ONLY:
@@ -155,7 +158,9 @@ async def run(options: Options) -> Report:
     return report
 
 
-async def _run_load(options: Options, scene: Scene, nemeses: Sequence[Nemesis], report: Report) -> Observations:
+async def _run_load(
+    options: Options, scene: Scene, nemeses: Sequence[Nemesis], report: Report, *, has_etcd_port: bool
+) -> Observations:
     """Run the nemeses while clients send requests and the replicas are compared. Then read every key.
 
     Return the observations of the transaction clients, lease holders and watchers.
@@ -173,8 +178,9 @@ async def _run_load(options: Options, scene: Scene, nemeses: Sequence[Nemesis], 
     async with robustness_traffic(scene, seed=options.seed) as seen, workload, in_background(*collectors):
         # Before a store's first write, each claim raises its revision. etcd's model has no such step.
         await scene.until_steady()
-        async with etcd_traffic(scene.folder, endpoints) if scene.has_leader else nullcontext():
-            await run_nemeses(scene, order(nemeses, scene.chance, until=until), report)
+        async with etcd_traffic(scene.folder, endpoints) if has_etcd_port else nullcontext():
+            ordered = order(nemeses, scene.chance, until=until)
+            await run_nemeses(scene, ordered, report, is_mixed=bool(options.earlier_program))
             if report.breaches:
                 await scene.fault("heal")
     report.facts.append(f"{samples.comparisons} comparisons of two replicas at one revision")
@@ -218,11 +224,11 @@ def _check_log(scene: Scene, history: Sequence[Operation], report: Report) -> No
     ]
 
 
-def _check_robustness(scene: Scene, seen: Observations, report: Report) -> None:
+def _check_robustness(scene: Scene, seen: Observations, report: Report, *, has_etcd_port: bool) -> None:
     """Check transactions, lists, watches, leases and etcd's traffic. `scene.watch` must have read the whole log."""
     replicas = [replica.name for replica in scene.replicas]
     judgement = judge(seen, scene.watch.history, report.folder, replicas=replicas, has_leader=scene.has_leader)
-    if scene.has_leader:
+    if has_etcd_port:
         over_grpc = judge_etcd_traffic(report.folder, scene.watch.history)
         judgement = Judgement(judgement.breaches + over_grpc.breaches, judgement.counts | over_grpc.counts)
     report.judged = judgement.counts

@@ -27,6 +27,7 @@ class Nemesis:
         write_modes: the write modes in which the nemesis works, and in which all promises hold.
         in_short_run: whether it is quick enough for every test run.
         is_last: whether it must come after all others, because it stops the compaction of the topic.
+        needs_present_release: whether it tests a promise that earlier releases did not make.
     """
 
     name: str
@@ -34,6 +35,7 @@ class Nemesis:
     write_modes: frozenset[WriteMode] = ALL
     in_short_run: bool = True
     is_last: bool = False
+    needs_present_release: bool = False
 
 
 _TABLE: Final = (
@@ -58,8 +60,10 @@ _TABLE: Final = (
     Nemesis("kill-transaction-coordinator", brokers.kill_transaction_coordinator, LEADER),
     Nemesis("exhaust-epochs", producer_ids.exhaust_epochs, LEADER, in_short_run=False),
     Nemesis("expire-producer-ids", producer_ids.expire_producer_ids, LEADER, in_short_run=False),
-    Nemesis("limit-producer-quota", resources.limit_producer_quota, WRITERS, in_short_run=False),
-    Nemesis("stall-watchers", resources.stall_watchers, WRITERS, in_short_run=False),
+    Nemesis(
+        "limit-producer-quota", resources.limit_producer_quota, WRITERS, in_short_run=False, needs_present_release=True
+    ),
+    Nemesis("stall-watchers", resources.stall_watchers, WRITERS, in_short_run=False, needs_present_release=True),
     Nemesis("write-from-outside", log.write_from_outside),
     Nemesis("copy-log", log.copy_log),
     Nemesis("set-replica-clocks", clocks.set_replica_clocks),
