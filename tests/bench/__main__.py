@@ -5,6 +5,7 @@
     python -m tests.bench run reads failover    measure some
     python -m tests.bench run --check           and exit with 1 when a target is missed
     python -m tests.bench run --baseline DIR    also compare with the replica of another checkout
+    python -m tests.bench chart                 draw the chart of the manual from the last results
 
 `run` needs `SLKV_KAFKA` (a testbed's shell sets it) and `etcd` on PATH. `prepare` needs the package registries.
 """
@@ -22,6 +23,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from tests.bench import (
+    chart,
     consistent_reads,
     control_plane,
     cpu_per_request,
@@ -32,11 +34,13 @@ from tests.bench import (
     footprint,
     image,
     load,
+    overload,
     puts,
     reads,
     replay,
     secure_reads,
     stalls,
+    start,
     transactions,
     visibility,
     watches,
@@ -53,6 +57,7 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "reads": reads.measure,
     "secure-reads": secure_reads.measure,
     "replay": replay.measure,
+    "start": start.measure,
     "led-puts": puts.measure_led,
     "leaderless-puts": puts.measure_leaderless,
     "transactions": transactions.measure,
@@ -66,11 +71,13 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "consistent-reads": consistent_reads.measure,
     "follower-reads": follower_reads.measure,
     "failover": failover.measure,
+    "overload": overload.measure,
     "visibility": visibility.measure,
     "footprint": footprint.measure,
     "image": image.measure,
 }
 RESULTS = Path("build/bench.jsonl")
+CHART = Path("docs/against-etcd.svg")
 _PACKAGES = {"nginx": "nginx-light", "wrk": "wrk"}  # a program, and the Debian package that brings it
 _INSTALLER = Path(__file__).parents[2] / "tools/install-debian-packages"
 
@@ -138,6 +145,13 @@ def _run(options: argparse.Namespace) -> int:
     return 1 if missed and options.check else 0
 
 
+def _chart(options: argparse.Namespace) -> int:
+    if not options.results.exists():
+        raise BenchError(f"there is no {options.results}: run `make bench`")
+    CHART.write_text(chart.draw_chart(chart.compute_advantages(options.results.read_text().splitlines())))
+    return 0
+
+
 def _list_default_measurements() -> list[str]:
     """Return all measurements. Outside a testbed, leave out those that need its API server and its certificates."""
     return [name for name in MEASUREMENTS if "TESTBED" in os.environ or not name.startswith("kubernetes")]
@@ -187,11 +201,14 @@ def _parser() -> argparse.ArgumentParser:
     measure.add_argument("measurements", nargs="*", metavar="MEASUREMENT", help=f"of {names} (default: all)")
     text = "the Python of the virtual environment whose replica is measured (default: this one)"
     measure.add_argument("--python", type=Path, default=Path(sys.executable), help=text)
-    text = "for cpu-per-request: another checkout, in which `make compiled` has run"
+    text = "for cpu-per-request, start and overload: another checkout, in which `make compiled` has run"
     measure.add_argument("--baseline", type=Path, metavar="DIR", help=text)
     measure.add_argument("--output", type=Path, default=RESULTS, help=f"for JSON lines (default: {RESULTS})")
     measure.add_argument("--check", action="store_true", help="exit with 1 when a target is missed")
     measure.set_defaults(act=_run)
+    draw = actions.add_parser("chart", help=f"draw {CHART}")
+    draw.add_argument("--results", type=Path, default=RESULTS, help=f"JSON lines of a run (default: {RESULTS})")
+    draw.set_defaults(act=_chart)
     return parser
 
 

@@ -6,11 +6,12 @@ from contextlib import ExitStack
 from dataclasses import dataclass, field
 from pathlib import Path
 from types import TracebackType
-from typing import Self
+from typing import Any, Self
 
 from tests.bench.errors import BenchError
 from tests.bench.programs import Program, free_port, require_program
 from tests.support.replica.client import ReplicaClient
+from tests.support.waiting import wait_until
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,11 +76,16 @@ class Etcd(Program):
         """The address in the load generator's format."""
         return f"etcd://127.0.0.1:{self.port}"
 
+    def status(self) -> dict[str, Any]:
+        """Return the answer of `Maintenance.Status`."""
+        with ReplicaClient("127.0.0.1", self.port) as client:
+            document: dict[str, Any] = client.request("POST", "/v3/maintenance/status", body=b"{}").json()
+        return document
+
     def leads(self) -> bool:
         """Return whether this member leads its cluster."""
-        with ReplicaClient("127.0.0.1", self.port) as client:
-            status = client.request("POST", "/v3/maintenance/status", body=b"{}").json()
-        return bool(status["header"]["member_id"] == status["leader"])
+        status = self.status()
+        return bool(status["header"]["member_id"] == status.get("leader"))
 
 
 class EtcdCluster:
@@ -90,18 +96,21 @@ class EtcdCluster:
         options: Further options of the command line.
         size: Number of members.
         core: The processor that they must stay on; None for any.
+
+    Attributes:
+        members: The processes.
     """
 
     def __init__(self, folder: Path, options: Sequence[str] = (), *, size: int, core: int | None = None) -> None:
         members = [Member(f"member-{number}") for number in range(1, size + 1)]
-        self._members = [
+        self.members = [
             Etcd(folder, options, member=member, others=[other for other in members if other is not member], core=core)
             for member in members
         ]
         self._stack = ExitStack()
 
     def __enter__(self) -> Self:
-        for member in self._members:
+        for member in self.members:
             self._stack.enter_context(member)
         return self
 
@@ -112,22 +121,36 @@ class EtcdCluster:
 
     def cpu_seconds(self) -> float:
         """The processor time that all members have used so far."""
-        return sum(member.cpu_seconds() for member in self._members)
+        return sum(member.cpu_seconds() for member in self.members)
 
     def await_ready(self) -> None:
         """Wait until all members accept requests."""
-        for member in self._members:
+        for member in self.members:
             member.await_ready()
 
     @property
     def url(self) -> str:
         """The addresses of all members in the load generator's format."""
-        return ",".join(member.url for member in self._members)
+        return ",".join(member.url for member in self.members)
 
     @property
     def etcd_ports(self) -> list[int]:
         """The client ports of all members."""
-        return [member.port for member in self._members]
+        return [member.port for member in self.members]
+
+    def await_leader(self, *, after: int = -1, gone: Etcd | None = None) -> tuple[Etcd, int]:
+        """Wait until all members except `gone` agree on a leader with a term above `after`. Return leader and term."""
+        running = [member for member in self.members if member is not gone]
+
+        def elected() -> tuple[Etcd, int] | None:
+            seen = {(status.get("leader"), int(status.get("raftTerm", 0))) for status in map(Etcd.status, running)}
+            leading = [member for member in running if member.leads()]
+            if len(seen) != 1 or not leading:
+                return None
+            ((_, term),) = seen
+            return (leading[0], term) if term > after else None
+
+        return wait_until(elected, what="etcd's members to agree on a leader", timeout_seconds=60)
 
     def leader(self) -> Etcd:
         """Return the member that leads.
@@ -135,7 +158,7 @@ class EtcdCluster:
         Raises:
             BenchError: There is none.
         """
-        for member in self._members:
+        for member in self.members:
             if member.leads():
                 return member
         raise BenchError("etcd has no leader")
@@ -146,7 +169,7 @@ class EtcdCluster:
         Raises:
             BenchError: There is none.
         """
-        for member in self._members:
+        for member in self.members:
             if not member.leads():
                 return member
         raise BenchError("etcd has no follower")

@@ -1,22 +1,25 @@
 """A change of leader: measures the pause of writes and reads, and checks that no acknowledged write is lost.
 
 Three replicas share a log with replication factor 3. The clients connect to the two followers. Half of them write and
-half read (`eventual`), each 10 ms after its last answer. Then the leader is killed, asked to hand over, or stopped as
-in a rollout. The pause counts from the last acknowledgement before that. The benchmark ends with an error if a survivor
-lacks an acknowledged write, or if a read was refused.
+half read (`eventual`), each 10 ms after its last answer. Then the leader is killed, frozen, asked to hand over, or
+stopped as in a rollout. The pause counts from the last acknowledgement before that. The benchmark ends with an error if
+a survivor lacks an acknowledged write, or if a read was refused.
+
+The leader of three members of etcd is killed and frozen in the same way.
 """
 
 import statistics
 import time
-from collections.abc import Callable, Iterable
-from contextlib import ExitStack
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
 from typing import Final
 
 from tests.bench.errors import BenchError
+from tests.bench.etcd import Etcd, EtcdCluster
 from tests.bench.figures import Figure, Target
-from tests.bench.group import Group
+from tests.bench.group import Group, hand_over
 from tests.bench.load import Observer
+from tests.bench.programs import Program
 from tests.bench.replica import Replica
 from tests.bench.silence import Observation
 from tests.bench.site import Site
@@ -36,19 +39,21 @@ class Change:
         name: Name of the figure.
         title: For the table.
         times: How often it is measured.
-        unit: `s` or `ms`.
-        bound: Target for the longest pause, in that unit.
-        go: Removes the leader.
-        ends: True if this ends the leader's process.
+        bound_seconds: Target for the median pause of writes.
+        remove: Removes the leader.
+        bring_back: Lets the former leader serve again; None if it never stops serving.
+        is_compared: True if etcd is measured too.
+        ratio_bound: Target for the ratio to etcd's median.
     """
 
     name: str
     title: str
     times: int
-    unit: str
-    bound: float
-    go: Callable[[Group, Replica], None]
-    ends: bool
+    bound_seconds: float
+    remove: Callable[..., None]
+    bring_back: Callable[[Program], None] | None
+    is_compared: bool = False
+    ratio_bound: float | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,55 +65,53 @@ class Seen:
     unknown: int
 
 
-def _kill(_: Group, leader: Replica) -> None:
-    leader.kill()
-
-
-def _hand_over(group: Group, leader: Replica) -> None:
-    group.hand_over(leader)
-
-
-def _stop(_: Group, leader: Replica) -> None:
-    leader.terminate()
+def _restart(leader: Program) -> None:
+    leader.await_end()
+    leader.start()
 
 
 CHANGES: Final = (
-    Change("failover-crash", "leader killed", 20, "s", 5.0, _kill, ends=True),
-    Change("failover-transfer", "leader asked to hand over", 20, "ms", 500.0, _hand_over, ends=False),
-    Change("failover-stop", "leader stopped by SIGTERM", 10, "ms", 500.0, _stop, ends=True),
+    Change("failover-crash", "leader killed", 20, 0.6, Program.kill, _restart, is_compared=True, ratio_bound=0.5),
+    Change("failover-freeze", "leader frozen", 10, 2.0, Program.freeze, Program.thaw, is_compared=True),
+    Change("failover-transfer", "leader asked to hand over", 20, 0.5, hand_over, None),
+    Change("failover-stop", "leader stopped by SIGTERM", 10, 0.5, Program.terminate, _restart),
 )
 
 
-def measure(site: Site) -> list[Figure]:
-    """The figures of changes of the leader."""
+def measure(site: Site) -> Iterator[Figure]:
+    """Yield the figures of changes of the leader."""
+    folder = site.folder / "failover"
+    folder.mkdir()
     topic = site.create_topic(copies=SIZE)
-    with ExitStack() as stack:
-        group = stack.enter_context(Group(site, topic, name="failover", size=SIZE))
+    with Group(site, topic, name="failover", size=SIZE) as group, EtcdCluster(folder, size=SIZE) as etcd:
         group.await_ready()
-        return [figure for change in CHANGES for figure in _measure(site, group, change)]
+        etcd.await_ready()
+        for change in CHANGES:
+            site.say(f"{change.times} times: {change.title}")
+            ours, peers = [], []
+            for number in range(change.times):
+                prefix = f"{change.name}-{number}-"
+                ours.append(_observe(group, group.replicas, change, prefix))
+                if change.is_compared:
+                    peers.append(_observe(etcd, etcd.members, change, prefix))
+            yield from figures(change, ours, peers)
 
 
-def _measure(site: Site, group: Group, change: Change) -> list[Figure]:
-    site.say(f"{change.times} times: {change.title}")
-    seen = [_observe(group, change, f"{change.name}-{number}-") for number in range(change.times)]
-    return figures(change, seen)
-
-
-def _observe(group: Group, change: Change, prefix: str) -> Seen:
-    leader, term = group.await_leader()
-    survivors = [replica for replica in group.replicas if replica is not leader]
-    with Observer([replica.url for replica in survivors], connections=CONNECTIONS, prefix=prefix) as observer:
+def _observe(side: Group | EtcdCluster, servers: Sequence[Replica | Etcd], change: Change, prefix: str) -> Seen:
+    leader, term = side.await_leader()
+    survivors = [server for server in servers if server is not leader]
+    with Observer([server.url for server in survivors], connections=CONNECTIONS, prefix=prefix) as observer:
         time.sleep(_BEFORE_SECONDS)  # followers report to the leader once a second; no status shows it
         begin = time.time()
-        change.go(group, leader)
-        group.await_leader(after=term, gone=leader if change.ends else None)
+        change.remove(leader)
+        side.await_leader(after=term, gone=leader if change.bring_back else None)
         time.sleep(_AFTER_SECONDS)  # requests in flight end, and faults of the new leader can appear
         until = time.time()
         observation = observer.finish()
-    require_unharmed(observation, {replica.name: _keys(replica, prefix) for replica in survivors}.items())
-    if change.ends:
-        leader.await_end()
-        leader.start()
+    if isinstance(side, Group):
+        require_unharmed(observation, [(replica.name, _keys(replica, prefix)) for replica in survivors])
+    if change.bring_back:
+        change.bring_back(leader)
         leader.await_ready()
     return Seen(
         observation.write_silence(since=begin, until=until),
@@ -138,32 +141,41 @@ def require_unharmed(observation: Observation, kept: Iterable[tuple[str, set[str
         raise BenchError(f"{observation.failed_reads} reads failed, the first with: {observation.first_failure}")
 
 
-def figures(change: Change, seen: list[Seen]) -> list[Figure]:
-    """Return the figures of writes and reads for one way to remove the leader."""
-    scale = {"s": 1.0, "ms": 1000.0}[change.unit]
-    writes = [scale * one.write_silence for one in seen]
-    reads = [1000 * one.read_silence for one in seen]
-    times = f"the worst of {len(seen)}"
-    return [
-        Figure(
-            name=change.name,
-            title=f"{change.title}: no write acknowledged, {times}",
-            unit=change.unit,
-            ours=max(writes),
-            our_note=f"p50 {statistics.median(writes):.3g}",
-            target=Target("value", "at most", change.bound),
-            details={
-                "p50": statistics.median(writes),
-                "all": writes,
-                "unknown_writes": sum(one.unknown for one in seen),
-            },
-        ),
+def figures(change: Change, ours: Sequence[Seen], peers: Sequence[Seen] = ()) -> list[Figure]:
+    """Return the figures of one way to remove the leader: the pause of writes, of reads, and the ratio to etcd."""
+    writes = [one.write_silence for one in ours]
+    reads = [1000 * one.read_silence for one in ours]
+    pause = Figure(
+        name=change.name,
+        title=f"{change.title}: no write acknowledged, median of {len(ours)}",
+        unit="s",
+        ours=statistics.median(writes),
+        our_note=f"longest {max(writes):.3g}",
+        target=Target("value", "at most", change.bound_seconds),
+        details={"all": writes, "unknown_writes": sum(one.unknown for one in ours)},
+    )
+    found = [
+        pause,
         Figure(
             name=f"{change.name}-reads",
-            title=f"{change.title}: no read answered by a survivor, {times}",
+            title=f"{change.title}: no read answered by a survivor, the worst of {len(ours)}",
             unit="ms",
             ours=max(reads),
             our_note=f"p50 {statistics.median(reads):.3g}",
             details={"p50": statistics.median(reads), "all": reads},
         ),
     ]
+    if peers:
+        etcd_writes = [one.write_silence for one in peers]
+        compared = replace(
+            pause,
+            name=f"{change.name}-etcd",
+            peer="etcd",
+            peers=statistics.median(etcd_writes),
+            peers_note=f"longest {max(etcd_writes):.3g}",
+            ratio=pause.ours / statistics.median(etcd_writes),
+            target=Target("ratio", "at most", change.ratio_bound) if change.ratio_bound else None,
+            details={"peer_all": etcd_writes},
+        )
+        found.append(compared)
+    return found

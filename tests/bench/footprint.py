@@ -13,8 +13,10 @@ from tests.bench.figures import Figure, Target
 from tests.bench.programs import Program
 from tests.bench.replica import Replica
 from tests.bench.site import KEYS, VALUE_BYTES, Site
+from tests.support.waiting import wait_until
 
-MEMORY_TARGET: Final = Target("value", "at most", 445)
+MEMORY_TARGET: Final = Target("value", "at most", 180)
+CHURN_ROUNDS: Final = 2
 IDLE_TARGET: Final = Target("value", "at most", 1.0)
 IDLE_SECONDS: Final = 25.0
 _SETTLE_SECONDS: Final = 2.0
@@ -23,8 +25,8 @@ _TITLE: Final = f"with 1M keys of 20 B + {VALUE_BYTES} B"
 
 def measure(site: Site) -> list[Figure]:
     """The figures of memory, idling and starting."""
-    topic = site.million_keys
     site.say("what a replica with a million keys takes")
+    topic = site.create_filled_topic(keys=KEYS, copies=1)
     with Replica(site, site.create_topic(), name="empty") as empty:
         empty.await_ready()
         empty_bytes = empty.usage().resident_bytes
@@ -32,7 +34,9 @@ def measure(site: Site) -> list[Figure]:
     with Replica(site, topic, name="full", options=("--history-bytes", "1")) as replica:
         start_seconds = replica.await_ready()
         idle_percent = _idle_percent(replica)
-        resident_bytes = replica.usage().resident_bytes  # includes the index, which is built after the replica is Ready
+        resident_bytes = replica.usage().resident_bytes
+        _churn(site, topic, replica)
+        churned_bytes = replica.usage().resident_bytes
     etcd_start_seconds, etcd_bytes, etcd_idle_percent = _measure_etcd(site)
     return [
         Figure(
@@ -44,6 +48,13 @@ def measure(site: Site) -> list[Figure]:
             peer="etcd",
             peers=etcd_bytes / KEYS,
             peers_note=f"{etcd_bytes >> 20} MiB in all",
+            target=MEMORY_TARGET,
+        ),
+        Figure(
+            name="bytes-per-key-churned",
+            title=f"the same after each key was overwritten {CHURN_ROUNDS} times, with 50 to 150 B",
+            unit="B",
+            ours=(churned_bytes - empty_bytes) / KEYS,
             target=MEMORY_TARGET,
         ),
         Figure(
@@ -64,6 +75,14 @@ def measure(site: Site) -> list[Figure]:
             peers=etcd_start_seconds,
         ),
     ]
+
+
+def _churn(site: Site, topic: str, replica: Replica) -> None:
+    for seed in range(1, CHURN_ROUNDS + 1):
+        site.overwrite_keys(topic, keys=KEYS, seed=seed)
+    end = KEYS * (1 + CHURN_ROUNDS)
+    wait_until(lambda: replica.status()["log"]["position"] >= end, what="the overwrites", timeout_seconds=300)
+    time.sleep(_SETTLE_SECONDS)
 
 
 def _measure_etcd(site: Site) -> tuple[float, int, float]:

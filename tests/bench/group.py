@@ -112,16 +112,17 @@ class Group:
         leader, _ = self.await_leader()
         return [replica for replica in self.replicas if replica is not leader]
 
-    def hand_over(self, leader: Replica) -> None:
-        """Ask the leader to hand over to a successor of its choice, and wait until it has resigned.
 
-        Raises:
-            BenchError: The leader did not resign.
-        """
-        with leader.admin() as client:
-            reply = client.request("POST", "/leader/transfer", body=b"")
-        if reply.status != 200:
-            raise BenchError(f"{leader.name} did not hand over: {reply.body.decode(errors='replace')}")
+def hand_over(leader: Replica) -> None:
+    """Ask the leader to hand over to a successor of its choice, and wait until it has resigned.
+
+    Raises:
+        BenchError: The leader did not resign.
+    """
+    with leader.admin() as client:
+        reply = client.request("POST", "/leader/transfer", body=b"")
+    if reply.status != 200:
+        raise BenchError(f"{leader.name} did not hand over: {reply.body.decode(errors='replace')}")
 
 
 def _peer_options(secret_file: str) -> list[str]:

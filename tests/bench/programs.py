@@ -4,6 +4,7 @@ import contextlib
 import os
 import random
 import shutil
+import signal
 import socket
 import subprocess
 from collections.abc import Mapping, Sequence
@@ -105,6 +106,14 @@ class Program:
     def terminate(self) -> None:
         """Ask the program to stop, without waiting."""
         self._running().terminate()
+
+    def freeze(self) -> None:
+        """Stop the program with SIGSTOP. Its connections stay open, as if its node had vanished."""
+        self._running().send_signal(signal.SIGSTOP)
+
+    def thaw(self) -> None:
+        """Let a frozen program continue."""
+        self._running().send_signal(signal.SIGCONT)
 
     def await_end(self) -> None:
         """Wait until the program has exited.

@@ -39,8 +39,6 @@ _DEPTH: Final = 10
 _FEW: Final = 4
 _WARM_UP_SECONDS: Final = (25.0, 10.0)  # with a few connections, then with all
 _LEADERLESS_TARGET: Final = Target("ratio", "at least", 1.5)
-_BUSY_TARGET: Final = Target("ratio", "at least", 2.4)
-_CROWD_TARGET: Final = Target("ratio", "at least", 2.7)
 _FLUSH: Final = {"flush.messages": "1"}
 
 
@@ -75,7 +73,7 @@ class Case:
     target: Target | None = None
 
 
-def _led(size: int, connections: int, depth: int, target: Target | None) -> Case:
+def _led(size: int, connections: int, depth: int, least_ratio: float) -> Case:
     name = f"led-put-{size}x{connections}" + (f"x{depth}" if depth > 1 else "")
     return Case(
         name=name,
@@ -84,20 +82,20 @@ def _led(size: int, connections: int, depth: int, target: Target | None) -> Case
         depth=depth,
         size=size,
         is_led=True,
-        pairs=3 if target else 2,
-        target=target,
+        pairs=5,
+        target=Target("ratio", "at least", least_ratio),
     )
 
 
-LED: Final = tuple(
-    _led(size, connections, depth, target)
-    for size in (1, 3)
-    for connections, depth, target in (
-        (1, 1, None),
-        (_BUSY, 1, _BUSY_TARGET),
-        (_CROWD, 1, _CROWD_TARGET),
-        (_CROWD // _DEPTH, _DEPTH, _CROWD_TARGET),
-    )
+LED: Final = (
+    _led(1, 1, 1, least_ratio=1.1),
+    _led(1, _BUSY, 1, least_ratio=2.4),
+    _led(1, _CROWD, 1, least_ratio=2.7),
+    _led(1, _CROWD // _DEPTH, _DEPTH, least_ratio=2.7),
+    _led(3, 1, 1, least_ratio=0.7),
+    _led(3, _BUSY, 1, least_ratio=3),
+    _led(3, _CROWD, 1, least_ratio=4),
+    _led(3, _CROWD // _DEPTH, _DEPTH, least_ratio=2.7),
 )
 
 FLUSHED: Final = tuple(

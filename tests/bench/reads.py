@@ -20,7 +20,7 @@ from tests.bench.site import KEYS, Site
 PAIRS: Final = 7
 SECONDS: Final = 4
 CONNECTIONS: Final = 64
-TARGET: Final = Target("ratio", "at least", 0.70)
+TARGET: Final = Target("ratio", "at least", 0.85)
 
 
 @dataclass(frozen=True, slots=True)

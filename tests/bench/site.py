@@ -101,6 +101,12 @@ class Site:
         self._fill(topic, ((key, value, False) for key, value in itertools.chain(small, further)))
         return topic
 
+    def overwrite_keys(self, topic: str, *, keys: int, seed: int) -> None:
+        """Write each key of a filled topic again, in another order, with a value of 50 to 150 bytes."""
+        chance = random.Random(seed)
+        numbers = chance.sample(range(keys), keys)
+        self._fill(topic, ((key_name(number), b"y" * chance.randint(50, 150), False) for number in numbers))
+
     def warm_up(self) -> None:
         """Write and read small batches on all brokers, so that their JIT compilers finish before the measurements.
 

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -9,6 +10,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
 // observation holds the clients' answers during a fault. Times are in nanoseconds since the epoch, by the wall clock.
@@ -26,6 +29,46 @@ type acknowledgement struct {
 	At  int64  `json:"at"`
 }
 
+// etcdTimeout is the timeout of an observed request to etcd. etcd drops a write that it has forwarded to a lost
+// leader, and answers only after 7 s. Without a short timeout, the pause would show that wait instead of the election.
+const etcdTimeout = 50 * time.Millisecond
+
+// An observedClient has one connection to a replica or to a member of etcd.
+type observedClient interface {
+	put(key string, value []byte) error
+	get(key string) error
+}
+
+type observedReplica struct{ *httpClient }
+
+func (c observedReplica) put(key string, value []byte) error {
+	return c.send(http.MethodPut, keyPath(key), value)
+}
+
+func (c observedReplica) get(key string) error { return c.send(http.MethodGet, keyPath(key), nil) }
+
+type observedEtcd struct{ etcd *clientv3.Client }
+
+func (c observedEtcd) put(key string, value []byte) error {
+	ctx, cancel := context.WithTimeout(context.Background(), etcdTimeout)
+	defer cancel()
+	_, err := c.etcd.Put(ctx, key, string(value))
+	return err
+}
+
+func (c observedEtcd) get(key string) error {
+	_, err := c.etcd.Get(context.Background(), key, clientv3.WithSerializable())
+	return err
+}
+
+func connectObserved(target string) (observedClient, error) {
+	if address, isEtcd := strings.CutPrefix(target, "etcd://"); isEtcd {
+		etcd, err := dialEtcd(address)
+		return observedEtcd{etcd}, err
+	}
+	return observedReplica{newHTTPClient(strings.TrimPrefix(target, "http://"))}, nil
+}
+
 // observe writes on half of the connections and reads on the others, across all targets, until its input ends. It prints
 // a line once every client has received an answer, so that the caller can start the fault after the start-up. Each
 // write has its own key, so that no write hides the loss of another.
@@ -40,7 +83,10 @@ func observe(s settings, input io.Reader, output io.Writer) (observation, error)
 	begun.Add(s.connections)
 	for i := range s.connections {
 		target := targets[i/2%len(targets)]
-		c := newHTTPClient(strings.TrimPrefix(target, "http://"))
+		c, err := connectObserved(target)
+		if err != nil {
+			return observation{}, err
+		}
 		workers.Go(func() {
 			if i%2 == 0 {
 				o.write(c, i, begun.Done)
@@ -69,12 +115,12 @@ type observer struct {
 }
 
 // write puts one key after the other, and calls begun once, when the first is acknowledged.
-func (o *observer) write(c *httpClient, number int, begun func()) {
+func (o *observer) write(c observedClient, number int, begun func()) {
 	once := sync.OnceFunc(begun)
 	value := newValue(o.settings.valueBytes)
 	for count := 0; !o.stop.Load(); count++ {
 		key := fmt.Sprintf("%s%d-%d", o.settings.prefix, number, count)
-		err := c.send(http.MethodPut, keyPath(key), value)
+		err := c.put(key, value)
 		o.noteWrite(key, err)
 		if err == nil {
 			once()
@@ -100,10 +146,10 @@ func (o *observer) noteWrite(key string, err error) {
 }
 
 // read gets one key repeatedly, with the default consistency. A missing key counts as an answer.
-func (o *observer) read(c *httpClient, target string, begun func()) {
+func (o *observer) read(c observedClient, target string, begun func()) {
 	once := sync.OnceFunc(begun)
 	for !o.stop.Load() {
-		err := c.send(http.MethodGet, keyPath(keyName(0)), nil)
+		err := c.get(keyName(0))
 		o.noteRead(target, err)
 		once()
 		time.Sleep(o.settings.pause)

@@ -11,8 +11,16 @@ def test_every_case_has_a_name_of_its_own() -> None:
 
 def test_a_led_store_is_held_to_its_targets_alone_and_with_three_of_each() -> None:
     targets = {(one.size, one.connections, one.depth): str(one.target) for one in puts.LED if one.target is not None}
-    bounds = {(64, 1): "≥ 2.4", (1000, 1): "≥ 2.7", (100, 10): "≥ 2.7"}
-    assert targets == {(size, *clients): bound for size in (1, 3) for clients, bound in bounds.items()}
+    assert targets == {
+        (1, 1, 1): "≥ 1.1",
+        (1, 64, 1): "≥ 2.4",
+        (1, 1000, 1): "≥ 2.7",
+        (1, 100, 10): "≥ 2.7",
+        (3, 1, 1): "≥ 0.7",
+        (3, 64, 1): "≥ 3",
+        (3, 1000, 1): "≥ 4",
+        (3, 100, 10): "≥ 2.7",
+    }
 
 
 def test_twenty_crashes_and_twenty_hand_overs_are_seen() -> None:

@@ -30,16 +30,19 @@ def test_a_refused_read_is_an_error_and_no_figure() -> None:
         require_unharmed(observation(failed_reads=2), [])
 
 
-def test_a_crash_is_judged_by_its_worst_case_in_seconds() -> None:
-    seen = [Seen(3.0, 0.010, unknown=1), Seen(5.5, 0.020, unknown=2), Seen(4.0, 0.015, unknown=0)]
-    writes, reads = figures(change("failover-crash"), seen)
-    assert (writes.ours, writes.unit, writes.is_met) == (5.5, "s", False)
-    assert (writes.details["p50"], writes.details["unknown_writes"]) == (4.0, 3)
+def pauses(*seconds: float) -> list[Seen]:
+    return [Seen(one, one / 100, unknown=1) for one in seconds]
+
+
+def test_a_crash_is_judged_by_its_median_pause() -> None:
+    writes, reads = figures(change("failover-crash"), pauses(0.4, 2.0, 0.5))
+    assert (writes.ours, writes.our_note, writes.is_met) == (0.5, "longest 2", True)
+    assert writes.details["unknown_writes"] == 3
     assert reads.ours == pytest.approx(20.0)
     assert (reads.unit, reads.is_met) == ("ms", None)
 
 
-@pytest.mark.parametrize("name", ["failover-transfer", "failover-stop"])
-def test_a_planned_change_is_judged_by_its_worst_case_in_milliseconds(name: str) -> None:
-    writes, _ = figures(change(name), [Seen(0.1, 0.01, unknown=0), Seen(0.5, 0.01, unknown=0)])
-    assert (writes.ours, writes.unit, writes.is_met) == (500.0, "ms", True)
+@pytest.mark.parametrize(("etcd_seconds", "is_met"), [(1.0, True), (0.9, False)])
+def test_a_crash_may_take_half_as_long_as_with_etcd(etcd_seconds: float, is_met: bool) -> None:
+    *_, compared = figures(change("failover-crash"), pauses(0.5), pauses(0.1, etcd_seconds, 9.0))
+    assert (compared.peers, compared.is_met) == (etcd_seconds, is_met)
