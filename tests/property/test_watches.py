@@ -15,7 +15,8 @@ from unittest.mock import patch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.changes import feeds, history_index, past_view
+from sharedlogkv_replica.core.changes import feeds, history, history_index, past_view
+from sharedlogkv_replica.core.changes.event_list import EventList
 from sharedlogkv_replica.core.changes.feeds import Changes, Ranges, Watch
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.reads.completeness import Moment
@@ -358,7 +359,9 @@ def check(random: Random, scenario: Scenario) -> None:
         "SEARCH_BLOCKS": (1, 2, 256),
         "COPIED_EVENTS": (0, 4, 10_000),
     }
+    chunk_events = random.choice((1, 3, 256))
     with (
+        patch.object(history, "EventList", lambda _: EventList(chunk_events)),
         patch.multiple(feeds, **{name: random.choice(values) for name, values in limits.items()}),
         patch.object(history_index, "BLOCK_EVENTS", random.choice((1, 3, 1024))),
         patch.object(past_view, "STEP_EVENTS", random.choice((2, 2000))),

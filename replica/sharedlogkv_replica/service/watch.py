@@ -14,6 +14,7 @@ from collections.abc import Callable
 from typing import Final, Literal, TypeAlias, final
 
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, allowed_ranges, key_end
+from sharedlogkv_replica.core.changes.event_list import Selection, object_bytes
 from sharedlogkv_replica.core.changes.feeds import Changes, Feed, Ranges, Watch, sent_bytes
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES
 from sharedlogkv_replica.core.reads.token import Token
@@ -219,16 +220,20 @@ class Watcher:
     def held_bytes(self) -> int:
         """Approximate memory of `unsent`. The list counts in equal parts for the watchers that share it.
 
-        The events themselves count once the history has dropped them. A sample gives their size.
+        The history's memory counts once the history has dropped it. A sample gives the size of decoded events.
         """
         if not self.unsent:
             return 0
+        history, senders = self._service.history, self._service.senders[id(self.unsent)]
         events = self.unsent[-1].events  # the earlier changes are small together
-        list_bytes = _LIST_ITEM_BYTES * len(events) // self._service.senders[id(self.unsent)]
-        if self.unsent[-1].first_revision > self._service.history.oldest_revision:
-            return list_bytes
+        if isinstance(events, Selection):
+            return (_LIST_ITEM_BYTES * len(events) + events.count_dropped_bytes(history.events)) // senders
         step = 1 + len(events) // _SAMPLE_EVENTS
-        return list_bytes + step * sum([sent_bytes(event, with_previous=True) for event in events[::step]])
+        sample = events[::step]
+        own_bytes = step * sum([object_bytes(event) for event in sample]) // senders
+        if self.unsent[-1].first_revision > history.oldest_revision:
+            return own_bytes
+        return own_bytes + step * sum([sent_bytes(event, with_previous=True) for event in sample])
 
     def start(self, on_ready: Callable[[], None]) -> None:
         """From the next turn of the loop on, call `on_ready` when there may be something to send. It must not raise."""

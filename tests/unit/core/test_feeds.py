@@ -5,6 +5,7 @@ from random import Random
 
 import pytest
 
+from sharedlogkv_replica.core.changes.event_list import Selection
 from sharedlogkv_replica.core.changes.feeds import (
     FEED_EVENTS,
     READ_BYTES,
@@ -60,7 +61,7 @@ def test_a_watch_survives_trimming_until_an_event_of_its_range_is_dropped() -> N
     made = RecordedStore(limit_bytes=1000)
     quiet, busy = made.feeds.open(A_KEYS), made.feeds.open(((b"b", None),))
     for _ in range(10):
-        made.commit({b"b": b""})
+        made.commit({b"b": bytes(100)})
     made.commit({b"a": b""})
     assert read(made, quiet, 0) == ({11: [b"a"]}, 11)
     with pytest.raises(HistoryGone):
@@ -82,7 +83,7 @@ def test_a_watch_behind_a_full_feed_continues_from_the_history() -> None:
     feed = made.feeds.open(A_KEYS)
     for _ in range(count):
         made.commit({b"a": b""})
-    assert len(feed.events) <= FEED_EVENTS
+    assert len(feed.numbers) <= FEED_EVENTS
     assert read(made, feed, 0) == ({revision + 1: [b"a"] for revision in range(count)}, count)
 
 
@@ -143,12 +144,13 @@ def test_each_of_many_random_feeds_gets_exactly_its_events_in_order() -> None:
             assert read(made, feed, revision - 1) == ({revision: expected} if expected else {}, revision)
 
 
-def test_a_closed_feed_keeps_no_values_in_memory() -> None:
+def test_a_closed_feed_keeps_no_events() -> None:
     index = Feeds(History())
     feed = index.open(((b"", None),))
     index.add([(b"a", b"1", b"value", None)])
+    assert len(feed.numbers) == 1
     index.close(feed)
-    assert feed.events == []
+    assert len(feed.numbers) == len(feed.revisions) == 0
 
 
 def test_watches_of_different_ranges_share_their_search_of_the_history() -> None:
@@ -170,7 +172,19 @@ def test_a_large_transaction_is_not_copied_for_each_feed_or_watch() -> None:
     feed = made.feeds.open(A_KEYS)
     changes = {b"a%d" % number: b"" for number in range(2 * FEED_EVENTS + 1)}
     made.commit(changes)
-    assert feed.events == []
+    assert len(feed.numbers) == 0
     assert read(made, feed, 0) == ({1: list(changes)}, 1)
     first, second = (made.feeds.read(Watch(feed, Revision(0), False, print))[0] for _ in range(2))
     assert first is second
+
+
+def test_a_long_transaction_is_decoded_on_demand_and_counts_as_held_once_it_is_dropped() -> None:
+    made = RecordedStore()
+    written = made.commit({b"a%d" % number: bytes(100) for number in range(2 * BLOCK_EVENTS)})
+    size_bytes = made.history.size_bytes
+    (changes,), _ = made.feeds.read(Watch(made.feeds.open(A_KEYS), Revision(0), False, print))
+    assert isinstance(changes.events, Selection)
+    assert changes.events.count_dropped_bytes(made.history.events) == 0
+    made.history.forget_through(Revision(1))
+    assert changes.events.count_dropped_bytes(made.history.events) == size_bytes
+    assert list(changes.events) == written

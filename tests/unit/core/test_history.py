@@ -3,7 +3,7 @@
 import pytest
 
 from sharedlogkv_replica.core.changes.feeds import Watch
-from sharedlogkv_replica.core.changes.history import EVENT_OVERHEAD_BYTES, MergedRevisions, revision_of_event
+from sharedlogkv_replica.core.changes.history import MergedRevisions, revision_of_event
 from sharedlogkv_replica.core.changes.past_view import MAX_VIEWS, STEP_EVENTS, PastViews
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.storage.store import Event
@@ -18,13 +18,14 @@ def content_at(views: PastViews, revision: int, start: bytes = b"", end: bytes |
 
 
 def test_a_full_history_drops_whole_transactions() -> None:
-    made = RecordedStore(limit_bytes=4 * (EVENT_OVERHEAD_BYTES + 1))
-    made.commit({b"a": b"", b"b": b"", b"c": b""})
+    made = RecordedStore()
+    made.commit({b"a": bytes(100), b"b": bytes(100), b"c": bytes(100)})
+    made.history.limit_bytes = made.history.size_bytes + 300
     made.commit({b"d": b""})
     assert made.history.oldest_revision == 0
     made.commit({b"e": b""})
-    assert [revision_of_event(event) for event in made.history.events] == [2, 3]
-    assert made.history.size_bytes == 2 * (EVENT_OVERHEAD_BYTES + 1)
+    events = made.history.events
+    assert [revision_of_event(events.get(number)) for number in range(events.first, events.end)] == [2, 3]
     made.history.require_events(Revision(1), with_previous=True)
     with pytest.raises(HistoryGone) as caught:
         made.history.require_events(Revision(0), with_previous=False)
@@ -36,7 +37,7 @@ def test_the_size_of_the_history_counts_replaced_values_and_may_leave_no_room_fo
     made.commit({b"k": bytes(1000)})
     assert made.history.oldest_revision == 0
     made.commit({b"k": None})
-    assert (made.history.oldest_revision, made.history.events, made.history.size_bytes) == (2, [], 0)
+    assert (made.history.oldest_revision, len(made.history.events), made.history.size_bytes) == (2, 0, 0)
 
 
 @pytest.mark.parametrize(

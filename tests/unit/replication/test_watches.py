@@ -189,7 +189,7 @@ def test_a_batch_is_not_copied_to_each_of_many_overlapping_feeds() -> None:
         opened = [open_ranges(watches, (b"%03d" % number, None)) for number in range(500)]
         numbers = [number * 7 % 500 for number in range(500)]
         commit(history, watches, *([b"%03d" % number] for number in numbers))
-        assert sum(len(watch.feed.events) for watch in opened) <= 20_000
+        assert sum(len(watch.feed.numbers) for watch in opened) <= 20_000
         history.forget_through(Revision(20))
         watches.history_trimmed()
         for start, watch in enumerate(opened):

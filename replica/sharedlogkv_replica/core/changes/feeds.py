@@ -13,11 +13,14 @@ event when the history drops some. If the feed overflows, each watch notes where
 (`Watch.quiet_through`), and needs the history only from there on.
 """
 
+from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple, TypeAlias, final
 
 from sharedlogkv_replica.core.access.authorization import KeyRange
-from sharedlogkv_replica.core.changes.history import History, index_after, revision_of_event
+from sharedlogkv_replica.core.changes.event_list import Selection
+from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.changes.history_index import HistoryIndex
 from sharedlogkv_replica.core.changes.range_tree import RangeTree
 from sharedlogkv_replica.core.changes.sorted_batch import Run, SortedBatch
@@ -29,7 +32,7 @@ FEED_EVENTS: Final = 256
 """A feed keeps up to twice this number of events. Then it drops the older ones, and keeps about this number."""
 
 COPIED_EVENTS: Final = 10_000
-"""The feeds copy at most this many events of one batch, in equal shares. A feed with more events overflows."""
+"""The feeds list at most this many events of one batch, in equal shares. A feed with more events overflows."""
 
 READ_BYTES: Final = 64 << 10
 """A read stops at the first end of a transaction after this many bytes."""
@@ -37,6 +40,7 @@ READ_BYTES: Final = 64 << 10
 SEARCH_BLOCKS: Final = 256  # blocks of the history that one read may search
 SEARCH_NEW_BLOCKS: Final = 4  # blocks that one read may sort
 
+_DECODED_EVENTS: Final = 32  # a read decodes this many events at once
 _EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
 MAX_INDEX_ENTRIES: Final = 50_000
@@ -52,12 +56,12 @@ class Changes(NamedTuple):
     Attributes:
         first_revision: revision of the first event that was read. It is lower only if revisions are merged.
         revision: revision of the store after these events.
-        events: the events, one for each key.
+        events: the events, one for each key. Those of a transaction that exceeds a read are not decoded yet.
     """
 
     first_revision: Revision
     revision: Revision
-    events: list[Event]
+    events: list[Event] | Selection
 
 
 @final
@@ -91,13 +95,15 @@ class Feed:
 
     Attributes:
         ranges: the ranges; they ascend, and do not overlap.
-        events: all events in the ranges after `oldest_revision`.
+        numbers: the numbers in the history of all events in the ranges after `oldest_revision`.
+        revisions: the revisions of these events.
         watches: the open watches, in the order of their start.
     """
 
     def __init__(self, ranges: Ranges, revision: Revision) -> None:
         self.ranges: Final = ranges
-        self.events: Final[list[Event]] = []
+        self.numbers: Final = array("q")
+        self.revisions: Final = array("q")
         self.watches: Final[dict[Watch, None]] = {}
         self.oldest_revision = revision
 
@@ -108,35 +114,42 @@ class Feed:
             count += end - first
         if count > max_events:
             self._note_quiet(batch, runs)
-            self.events.clear()
+            self.clear()
             self.oldest_revision = max(self.oldest_revision, batch.last_revision)
             return
-        is_full = len(self.events) + count > 2 * FEED_EVENTS
+        is_full = len(self.numbers) + count > 2 * FEED_EVENTS
         if is_full:
             self._note_quiet(batch, runs)
-        self.events.extend(batch.select(runs))
+        places = batch.select(runs)
+        self.numbers.fromlist([batch.first_number + place for place in places])
+        self.revisions.fromlist([batch.revision_at(place) for place in places])
         if is_full:
-            self.forget_through(revision_of_event(self.events[-FEED_EVENTS]))
+            self.forget(bisect_right(self.revisions, self.revisions[-FEED_EVENTS]))
 
     def _note_quiet(self, batch: SortedBatch, runs: list[Run]) -> None:
         """Tell each watch that reads the feed where its unread events begin: in the feed, or else in the new runs."""
-        events = self.events
+        revisions = self.revisions
         quiet_through: dict[Revision, Revision] = {}  # by the revision of a watch; many watches have the same
         for watch in self.watches:
             if watch.revision < self.oldest_revision:
                 continue
             if watch.revision not in quiet_through:
-                at = index_after(events, watch.revision) if events else 0
-                first_unread = events[at] if at < len(events) else batch.find_earliest(runs)
-                quiet_through[watch.revision] = Revision(revision_of_event(first_unread) - 1)
+                at = bisect_right(revisions, watch.revision)
+                first_unread = revisions[at] if at < len(revisions) else revision_of_event(batch.find_earliest(runs))
+                quiet_through[watch.revision] = Revision(first_unread - 1)
             watch.quiet_through = quiet_through[watch.revision]
 
-    def forget_through(self, revision: Revision) -> None:
-        """Drop the events up to and including `revision`."""
-        count = index_after(self.events, revision) if self.events else 0
+    def forget(self, count: int) -> None:
+        """Drop the oldest `count` events, which must end with a whole transaction."""
         if count:
-            self.oldest_revision = max(self.oldest_revision, revision_of_event(self.events[count - 1]))
-            del self.events[:count]
+            self.oldest_revision = max(self.oldest_revision, Revision(self.revisions[count - 1]))
+            del self.numbers[:count]
+            del self.revisions[:count]
+
+    def clear(self) -> None:
+        """Drop all events."""
+        del self.numbers[:]
+        del self.revisions[:]
 
 
 @final
@@ -175,16 +188,16 @@ class Feeds:
         """Remove a feed that no watch uses any more."""
         del self._feeds[feed.ranges]
         self._last_read = None
-        feed.events.clear()  # a cache of encoded lines may still refer to the feed
+        feed.clear()  # a cache of encoded lines may still refer to the feed
         for key_range in feed.ranges:
             self._index.remove(key_range, feed)
 
     def add(self, events: list[Event]) -> set[Feed]:
-        """Add new events of the history to their feeds. Return the feeds that got any."""
+        """Add the events that the history has just added to their feeds. Return the feeds that got any."""
         self._last_read = None
         if not self._feeds or not events:
             return set()
-        batch = SortedBatch(events)
+        batch = SortedBatch(events, self._history.events.end - len(events))
         found = self._index.find_runs(batch.keys)
         max_events = min(2 * FEED_EVENTS, COPIED_EVENTS // max(len(found), 1))
         for feed, runs in found.items():
@@ -192,18 +205,18 @@ class Feeds:
         return set(found)
 
     def trim(self) -> None:
-        """Drop the events that the history has dropped for lack of room, so that their values are freed."""
+        """Drop the events that the history has dropped for lack of room."""
         self._last_read = None
         self._history_index.trim()
         for feed in self._feeds.values():
-            feed.forget_through(self._history.oldest_revision)
+            feed.forget(bisect_left(feed.numbers, self._history.events.first))
 
     def restart(self) -> None:
         """Drop all events. Call it when the history may have missed events, which may belong to any feed."""
         self._last_read = None
         self._history_index.trim()
         for feed in self._feeds.values():
-            feed.events.clear()
+            feed.clear()
             feed.oldest_revision = self._history.revision
             for watch in feed.watches:
                 watch.quiet_through = Revision(0)
@@ -228,11 +241,13 @@ class Feeds:
             return last.found, last.reached
         collector = _Collector(history, with_previous=with_previous)
         if is_in_feed:
-            collector.add(feed.events, index_after(feed.events, after))
+            collector.add(feed.numbers[bisect_right(feed.revisions, after) :].tolist())
             reached = max(after, history.revision)
         else:
             reached = self._search(feed.ranges, after, collector)
-        found = collector.found if history.has_every_change else [_merge_events(each) for each in collector.found]
+        found = collector.finish()
+        if not history.has_every_change:
+            found = [each if each.first_revision == each.revision else _merge_events(each) for each in found]
         reached = found[-1].revision if collector.is_full else reached
         self._last_read = _Read(feed, after, with_previous, history.revision, found, reached)
         return found, reached
@@ -241,18 +256,18 @@ class Feeds:
         """Pass the history's events in `ranges` to `collector`. Return the revision up to which the search got."""
         history, index = self._history, self._history_index
         events, blocks = history.events, 0
-        end = index_after(events, after)
+        end = events.number_after(after)
         for found, block_end in index.search(ranges, end, max_new_blocks=SEARCH_NEW_BLOCKS):
-            collector.add(found, 0)
+            collector.add(found)
             end, blocks = block_end, blocks + 1
             if collector.is_full or blocks == SEARCH_BLOCKS:
                 break
-        if collector.is_full or end == len(events):
+        if collector.is_full or end == events.end:
             return max(after, history.revision)
-        reached = history.visible_at(revision_of_event(events[end - 1]))
-        last = index_after(events, reached)  # the rest of this transaction is in the next blocks
+        reached = history.visible_at(revision_of_event(events.get(end - 1)))
+        last = events.number_after(reached)  # the rest of this transaction is in the next blocks
         for found in _until(index.search(ranges, end, max_new_blocks=last - end), last):
-            collector.add(found[: index_after(found, reached)], 0)
+            collector.add(found[: bisect_left(found, last)])
         return reached
 
 
@@ -270,8 +285,8 @@ class _Read:
         return after == self._after and with_previous == self._with_previous and at == self._at
 
 
-def _until(blocks: Iterable[tuple[list[Event], int]], last: int) -> Iterable[list[Event]]:
-    """Yield the events of a search, up to the block with the index `last`."""
+def _until(blocks: Iterable[tuple[list[int], int]], last: int) -> Iterable[list[int]]:
+    """Yield the results of a search, up to the block with the event number `last`."""
     for found, end in blocks:
         yield found
         if end >= last:
@@ -283,32 +298,52 @@ class _Collector:
     """Groups consecutive events into changes, until they have `READ_BYTES`.
 
     Attributes:
-        found: the changes.
         is_full: True once an event was left out. The last of the changes is then complete.
     """
 
     def __init__(self, history: History, *, with_previous: bool) -> None:
-        self.found: Final[list[Changes]] = []
         self.is_full = False
         self._history = history
         self._with_previous = with_previous
         self._size_bytes = 0
+        self._found: list[Changes] = []
+        self._last_numbers: list[int] = []  # of all events of the last changes
+        self._last_events: list[Event] = []  # the decoded ones
 
-    def add(self, events: list[Event], first: int) -> None:
-        """Add the events from the index `first` on."""
-        found = self.found
-        for at in range(first, len(events)):
-            if self._size_bytes >= READ_BYTES:  # only the rest of the last transaction, which may be long
-                end = index_after(events, found[-1].revision)
-                found[-1].events.extend(events[at:end])
-                self.is_full = self.is_full or end < len(events)
-                return
-            own_revision = revision_of_event(events[at])
-            revision = self._history.visible_at(own_revision)
+    def add(self, numbers: list[int]) -> None:
+        """Add the events with these ascending numbers."""
+        events, at = self._history.events, 0
+        while at < len(numbers) and self._size_bytes < READ_BYTES:
+            group = numbers[at : at + _DECODED_EVENTS]
+            at += self._add_decoded(group, events.read_each(group))
+        if at < len(numbers):  # only the rest of the last transaction, which may be long
+            end = bisect_left(numbers, events.number_after(self._found[-1].revision))
+            self._last_numbers.extend(numbers[at:end])
+            self.is_full = self.is_full or end < len(numbers)
+
+    def _add_decoded(self, numbers: list[int], events: list[Event]) -> int:
+        """Add events until the changes have `READ_BYTES`. Return their count."""
+        history, found = self._history, self._found
+        for at, event in enumerate(events):
+            if self._size_bytes >= READ_BYTES:
+                return at
+            own_revision = revision_of_event(event)
+            revision = history.visible_at(own_revision)
             if not found or found[-1].revision != revision:
-                found.append(Changes(own_revision, revision, []))
-            found[-1].events.append(events[at])
-            self._size_bytes += sent_bytes(events[at], self._with_previous)
+                self._last_numbers, self._last_events = [], []
+                found.append(Changes(own_revision, revision, self._last_events))
+            self._last_numbers.append(numbers[at])
+            self._last_events.append(event)
+            self._size_bytes += sent_bytes(event, self._with_previous)
+        return len(events)
+
+    def finish(self) -> list[Changes]:
+        """Return the changes."""
+        found = self._found
+        if len(self._last_numbers) > len(self._last_events):
+            selection = self._history.events.select(self._last_numbers)
+            found[-1] = Changes(found[-1].first_revision, found[-1].revision, selection)
+        return found
 
 
 def sent_bytes(event: Event, with_previous: bool) -> int:

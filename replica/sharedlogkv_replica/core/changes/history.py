@@ -35,17 +35,13 @@ from collections.abc import Sequence
 from operator import itemgetter
 from typing import Final, NamedTuple, final
 
+from sharedlogkv_replica.core.changes.event_list import CHUNK_EVENTS, Chunk, EventList
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_successor, revision_of
-from sharedlogkv_replica.core.storage.garbage import untrack
 from sharedlogkv_replica.core.storage.store import Event, Versioned
 from sharedlogkv_replica.errors import HistoryGone
 
 DEFAULT_LIMIT_BYTES: Final = 256 << 20
-
-EVENT_OVERHEAD_BYTES: Final = 300
-"""Approximate memory of an event, beside its key and its previous value. The new value belongs to the map, or to the
-next event of the key."""
 
 _UNDO_ONLY: Final = b" undo"  # follows the revision, in place of the rest of the header `slkv-rev`
 _TRIM_SHARE: Final = 64  # a full history drops this part of its limit at once, so that it does not drop for each batch
@@ -72,11 +68,6 @@ def is_undo_only(event: Event) -> bool:
     return event[1].endswith(_UNDO_ONLY)
 
 
-def index_after(events: Sequence[Event], revision: Revision) -> int:
-    """Return the index of the first event after `revision`."""
-    return bisect_right(events, revision, key=revision_of_event)
-
-
 @final
 class History:
     """The events of the map, in log order.
@@ -85,8 +76,7 @@ class History:
         limit_bytes: limit of `size_bytes`.
         has_every_change: False if the topic has a short compaction lag, so that revisions may be merged.
         events: the events. Readers ignore those at or below `oldest_revision`.
-        dropped_event_count: number of events that were removed from the front of `events`.
-        size_bytes: approximate memory of the events.
+        size_bytes: upper bound of the memory that the events take beside the map.
         revision: revision of the map.
         oldest_revision: the history has all events after this revision.
         previous_unreliable_through: the events up to this revision may have a wrong previous value.
@@ -94,11 +84,11 @@ class History:
         hidden_by_foreign: for each key with a foreign record, the value that the key had before.
     """
 
-    def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES) -> None:
+    def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES, *, chunk_events: int = CHUNK_EVENTS) -> None:
         self.limit_bytes = limit_bytes
         self.has_every_change = True
-        self.events = _new_events()
-        self.dropped_event_count = self.size_bytes = 0
+        self.events: Final = EventList(chunk_events)
+        self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
         self.hidden_by_foreign: Final[dict[bytes, Versioned | None]] = {}
         self.restarts = 0
@@ -142,11 +132,8 @@ class History:
 
     def add(self, events: list[Event], revision: Revision) -> None:
         """Add the events that have brought the map to `revision`. Call `trim` afterwards."""
-        size_bytes = 0
-        for event in events:
-            size_bytes += _size_bytes(event)
-        self.size_bytes += size_bytes
         self.events.extend(events)
+        self.size_bytes = self.events.size_bytes
         self.revision = revision
 
     def add_merged(self, merged: MergedRevisions) -> None:
@@ -175,7 +162,8 @@ class History:
         value instead.
         """
         hidden, converted = self.hidden_by_foreign, list[Event]()
-        revision = max(self.oldest_revision, revision_of_event(self.events[-1]) if self.events else 0)
+        last_revision = revision_of_event(self.events.get(self.events.end - 1)) if len(self.events) else 0
+        revision = max(self.oldest_revision, last_revision)
         undo_only_rev = b"%d%b" % (revision, _UNDO_ONLY)
         for (key, rev, value, previous), foreign in zip(events, is_foreign, strict=True):
             if not foreign:
@@ -191,42 +179,25 @@ class History:
 
     def trim(self) -> None:
         """Drop the oldest transactions if the history exceeds its limit."""
-        if self.size_bytes <= self.limit_bytes:
-            return
-        excess_bytes = self.size_bytes - self.limit_bytes + self.limit_bytes // _TRIM_SHARE
-        at = 0
-        while excess_bytes > 0:
-            excess_bytes -= _size_bytes(self.events[at])
-            at += 1
-        self.forget_through(revision_of_event(self.events[at - 1]))
+        while self.size_bytes > self.limit_bytes:
+            cut = self.events.find_cut(self.size_bytes - self.limit_bytes + self.limit_bytes // _TRIM_SHARE)
+            revision = revision_of_event(self.events.get(cut))
+            self._drop(max(cut + 1, self.events.number_after(revision)), revision)
 
     def forget_through(self, revision: Revision) -> None:
         """Drop the events up to and including `revision`."""
-        count = index_after(self.events, revision)
-        for event in self.events[:count]:
-            self.size_bytes -= _size_bytes(event)
-        del self.events[:count]
-        self.dropped_event_count += count
+        self._drop(self.events.number_after(revision), revision)
+
+    def _drop(self, end: int, revision: Revision) -> None:
+        self.events.drop_before(end)
+        self.size_bytes = self.events.size_bytes
         del self._merged[: bisect_right(self._merged, revision, key=itemgetter(1))]
         self.oldest_revision = max(self.oldest_revision, revision)
 
-    def restart(self, revision: Revision) -> list[Event]:
-        """Begin again at `revision`, which the map has now. Return the dropped events, which take long to free."""
+    def restart(self, revision: Revision) -> list[Chunk]:
+        """Begin again at `revision`, which the map has now. Return the dropped chunks, which take long to free."""
         self.restarts += 1
-        self.dropped_event_count += len(self.events)
-        dropped, self.events = self.events, _new_events()
         self._merged.clear()
         self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = revision
-        return dropped
-
-
-def _new_events() -> list[Event]:
-    events: list[Event] = []
-    untrack(events)
-    return events
-
-
-def _size_bytes(event: Event) -> int:
-    previous = event[3]
-    return EVENT_OVERHEAD_BYTES + len(event[0]) + (0 if previous is None else len(previous[1]))
+        return self.events.clear()

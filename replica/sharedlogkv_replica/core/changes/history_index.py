@@ -1,7 +1,7 @@
 """An index of the history by key, so that a watch that catches up does not look at the events of other keys.
 
-The events are divided into blocks, by their number in the log's order. The first search of a block sorts its keys, and
-all later searches share them. So a block without events of a range costs a watch two bisections.
+The events are divided into blocks, by their numbers. The first search of a block sorts its keys, and all later searches
+share the order. So a block without events of a range costs a watch one bisection.
 """
 
 from array import array
@@ -10,68 +10,89 @@ from collections.abc import Iterator, Sequence
 from typing import Final, final
 
 from sharedlogkv_replica.core.access.authorization import KeyRange
+from sharedlogkv_replica.core.changes.event_list import EventList
 from sharedlogkv_replica.core.changes.history import History, is_undo_only
-from sharedlogkv_replica.core.storage.store import Event
 
 BLOCK_EVENTS: Final = 1024
+_GROUP_KEYS: Final = 16
 
 
 @final
 class _Block:
-    """The keys of one block in byte order, with the places of their events in the block."""
+    """The events with the numbers from `first` up to `end`, in the order of their keys.
 
-    def __init__(self, events: list[Event], first_place: int) -> None:
-        """Index `events`. The first one has `first_place`, which is above 0 if the history has dropped earlier ones."""
-        keys = [event[0] for event in events]
-        order = sorted([at for at, event in enumerate(events) if not is_undo_only(event)], key=keys.__getitem__)
-        self.keys: Final = [keys[at] for at in order]
-        self.places: Final = array("H", [first_place + at for at in order])
-        self.end_place: Final = first_place + len(events)
+    It keeps only the last key of each group of keys, and reads the other ones from the events.
+    """
+
+    def __init__(self, events: EventList, first: int, end: int) -> None:
+        decoded = events.read(first, end)
+        keys = [event[0] for event in decoded]
+        places = [at for at, event in enumerate(decoded) if not is_undo_only(event)]
+        places.sort(key=keys.__getitem__)
+        self.first: Final = first
+        self.end: Final = end
+        self._events = events
+        self._places = array("H", places)
+        self._last_keys = [keys[place] for place in places[_GROUP_KEYS - 1 :: _GROUP_KEYS]]
 
     def find(self, ranges: Sequence[KeyRange]) -> list[int]:
-        """Return the places of the events in `ranges`, in ascending order."""
-        keys, places = self.keys, list[int]()
+        """Return the numbers of the events in `ranges`, in ascending order."""
+        places, numbers = self._places, list[int]()
         for start, end in ranges:
-            places.extend(self.places[bisect_left(keys, start) : len(keys) if end is None else bisect_left(keys, end)])
-        places.sort()
-        return places
+            low = self._count_below(start)
+            if low < len(places) and (end is None or self._key_at(low) < end):
+                high = len(places) if end is None else self._count_below(end)
+                numbers.extend([self.first + place for place in places[low:high]])
+        numbers.sort()
+        return numbers
+
+    def _count_below(self, key: bytes) -> int:
+        low = bisect_left(self._last_keys, key) * _GROUP_KEYS
+        high = min(low + _GROUP_KEYS - 1, len(self._places))
+        while low < high:
+            middle = (low + high) // 2
+            if self._key_at(middle) < key:
+                low = middle + 1
+            else:
+                high = middle
+        return low
+
+    def _key_at(self, at: int) -> bytes:
+        return self._events.get(self.first + self._places[at])[0]
 
 
 @final
 class HistoryIndex:
-    """The index of one history. It takes 10 bytes for each event of a block that was searched."""
+    """The index of one history. For each event of a searched block, it takes 6 bytes and a sixteenth of the key."""
 
     def __init__(self, history: History) -> None:
-        self._history = history
+        self._events = history.events
         self._blocks: dict[int, _Block] = {}  # by number
 
-    def search(
-        self, ranges: Sequence[KeyRange], first: int, *, max_new_blocks: int
-    ) -> Iterator[tuple[list[Event], int]]:
-        """Yield the events in `ranges` block by block, without undo-only ones. The history must not change meanwhile.
+    def search(self, ranges: Sequence[KeyRange], first: int, *, max_new_blocks: int) -> Iterator[tuple[list[int], int]]:
+        """Find the events in `ranges` block by block, without undo-only ones. The history must not change meanwhile.
 
         Args:
             ranges: the keys.
-            first: index in `History.events` at which the search begins.
+            first: number of the event at which the search begins.
             max_new_blocks: the search ends after it has sorted this many blocks.
 
         Yields:
-            The events in one block, and the index in `History.events` at which the block ends.
+            The numbers of the events in one block, and the number at which the block ends.
         """
-        events, dropped = self._history.events, self._history.dropped_event_count
-        while first < len(events) and max_new_blocks > 0:
-            number = (dropped + first) // BLOCK_EVENTS
-            begin = number * BLOCK_EVENTS - dropped  # negative if the history has dropped a part of the block
-            end = min(begin + BLOCK_EVENTS, len(events))
+        events = self._events
+        while first < events.end and max_new_blocks > 0:
+            number = first // BLOCK_EVENTS
+            begin, end = max(number * BLOCK_EVENTS, events.first), min((number + 1) * BLOCK_EVENTS, events.end)
             block = self._blocks.get(number)
-            if block is None or begin + block.end_place < end:
-                block = self._blocks[number] = _Block(events[max(begin, 0) : end], max(-begin, 0))
+            if block is None or block.first != begin or block.end != end:
+                block = self._blocks[number] = _Block(events, begin, end)
                 max_new_blocks -= 1
-            places = block.find(ranges)
-            yield [events[begin + place] for place in places[bisect_left(places, first - begin) :]], end
+            found = block.find(ranges)
+            yield found[bisect_left(found, first) :], end
             first = end
 
     def trim(self) -> None:
         """Drop the blocks that the history has dropped."""
-        oldest = self._history.dropped_event_count // BLOCK_EVENTS
+        oldest = self._events.first // BLOCK_EVENTS
         self._blocks = {number: block for number, block in self._blocks.items() if number >= oldest}

@@ -12,7 +12,7 @@ import itertools
 from collections.abc import Iterator
 from typing import Final, final
 
-from sharedlogkv_replica.core.changes.history import History, index_after
+from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.storage.key_index import KeyIndex
 from sharedlogkv_replica.core.storage.store import Store, Versioned
@@ -48,7 +48,7 @@ class PastView:
         self._store = store
         self._history = history
         self.revision = revision
-        self._seen_events = 0  # includes the events that the history has dropped
+        self._seen_events = 0  # the number of the next event to undo
         self._changed: dict[bytes, Versioned | None] = {}  # the old values
         self._deleted = _SortedKeys()  # the view has them, and the map does not
         self._created = _SortedKeys()  # the map has them, and the view does not
@@ -58,22 +58,24 @@ class PastView:
 
     def count_new_events(self) -> int:
         """Return the number of events that are not undone yet."""
-        return len(self._history.events) - self._find_first_new_event()
+        return self._history.events.end - self._find_first_new_event()
 
     def _find_first_new_event(self) -> int:
-        history = self._history
-        return max(index_after(history.events, self.revision), self._seen_events - history.dropped_event_count)
+        events, seen = self._history.events, self._seen_events
+        if seen == events.end or (seen >= events.first and revision_of_event(events.get(seen)) > self.revision):
+            return seen
+        return max(events.number_after(self.revision), seen)
 
     def update(self) -> None:
         """Undo up to `STEP_EVENTS` further events."""
-        history, first = self._history, self._find_first_new_event()
-        events = history.events[first : first + STEP_EVENTS]
-        for key, _, value, previous in events:
+        events, first = self._history.events, self._find_first_new_event()
+        end = min(first + STEP_EVENTS, events.end)
+        for key, _, value, previous in events.read(first, end):
             if self._changed.setdefault(key, previous) is None:
                 self._created.mark(key, is_member=value is not None)
             else:
                 self._deleted.mark(key, is_member=value is None)
-        self._seen_events = history.dropped_event_count + first + len(events)
+        self._seen_events = end
 
     def get_visible(self, key: bytes) -> Versioned | None:
         """Return header and value of a key, as `Store.get_visible` does; None if it did not exist."""
@@ -112,7 +114,7 @@ class PastViews:
 
     def count_events_after(self, revision: Revision) -> int:
         """Return the number of events that a new view of `revision` must undo."""
-        return len(self.history.events) - index_after(self.history.events, revision)
+        return self.history.events.end - self.history.events.number_after(revision)
 
     def at(self, revision: Revision) -> Store | PastView | None:
         """Return the store at `revision`, which the map must have reached. Use it before the map changes.

@@ -3,6 +3,7 @@
 from typing import Final, TypeAlias, final
 
 from sharedlogkv_replica.core.changes.history import is_undo_only, revision_of_event
+from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.storage.store import Event
 
 Run: TypeAlias = tuple[int, int]
@@ -17,14 +18,16 @@ class SortedBatch:
 
     Attributes:
         keys: the keys of the events in byte order. Events that only serve past reads are left out.
+        first_number: number of the first event in the history.
         last_revision: revision of the last event.
     """
 
-    def __init__(self, events: list[Event]) -> None:
+    def __init__(self, events: list[Event], first_number: int) -> None:
         keys = [event[0] for event in events]
         self._events = events
         self._places = sorted([at for at, event in enumerate(events) if not is_undo_only(event)], key=keys.__getitem__)
         self.keys: Final = [keys[at] for at in self._places]
+        self.first_number: Final = first_number
         self.last_revision: Final = revision_of_event(events[-1])
         self._group_minimums: list[int] = []  # the lowest of `_places` in each group of keys
 
@@ -44,10 +47,14 @@ class SortedBatch:
             earliest = min(candidates)
         return self._events[earliest]
 
-    def select(self, runs: list[Run]) -> list[Event]:
-        """Return the events of these runs, in log order."""
+    def select(self, runs: list[Run]) -> list[int]:
+        """Return the places in the batch of the events of these runs, in log order."""
         places: list[int] = []
         for first, end in runs:
             places.extend(self._places[first:end])
         places.sort()
-        return [self._events[at] for at in places]
+        return places
+
+    def revision_at(self, place: int) -> Revision:
+        """Return the revision of the event at this place in the batch."""
+        return revision_of_event(self._events[place])
