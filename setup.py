@@ -26,6 +26,7 @@ COMPILED = (
     #
     "core/access/authorization",
     "core/access/token_bucket",
+    "core/changes/event_list",
     "core/changes/feeds",
     "core/changes/history",
     "core/changes/history_index",
