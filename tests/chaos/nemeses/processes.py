@@ -95,8 +95,7 @@ def _landed_in_doubt(scene: Scene, mark: int) -> list[End]:
 async def race(scene: Scene) -> None:
     """Kill the leader, and make two candidates claim at the same time.
 
-    An in-sync broker is frozen shortly before the lease ends. So the first claim still waits for its acknowledgement
-    when the second one begins.
+    An in-sync broker is frozen just before. So the first claim still waits for the brokers when the second one begins.
     """
     for _ in range(_RACES):
         seen = await _race_once(scene)
@@ -109,11 +108,10 @@ async def race(scene: Scene) -> None:
 async def _race_once(scene: Scene) -> str:
     victim, term = await scene.victim(), scene.watch.term
     follower = await _in_sync_follower(scene)
-    scene.note(f"SIGKILL {victim.name}, and SIGSTOP broker {follower} before the lease is over")
-    victim.signal(signal.SIGKILL)
-    await asyncio.sleep(2.0)  # A broker that is frozen at once would leave the in-sync replicas too early.
+    scene.note(f"SIGSTOP broker {follower}, and SIGKILL {victim.name}")
     await scene.fault("broker-pause", follower)
     try:
+        victim.signal(signal.SIGKILL)
         seen = await scene.until_effect(lambda: _rivalry(scene, victim, term), "candidates")
     finally:
         await scene.fault("broker-resume", follower)

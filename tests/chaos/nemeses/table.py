@@ -27,7 +27,7 @@ class Nemesis:
         write_modes: the write modes in which the nemesis works, and in which all promises hold.
         in_short_run: whether it is quick enough for every test run.
         is_last: whether it must come after all others, because it stops the compaction of the topic.
-        needs_present_release: whether it tests a promise that earlier releases did not make.
+        needs_present_release: whether it needs a promise or a timing that earlier releases do not have.
     """
 
     name: str
@@ -42,7 +42,7 @@ _TABLE: Final = (
     Nemesis("kill-leader", processes.kill_leader),
     Nemesis("pause-leader", processes.pause_leader),
     Nemesis("kill-before-acknowledgement", processes.kill_before_acknowledgement, WRITERS),
-    Nemesis("race", processes.race, LEADER, in_short_run=False),
+    Nemesis("race", processes.race, LEADER, in_short_run=False, needs_present_release=True),
     Nemesis("roll", processes.roll),
     Nemesis("start-slow-replica", starts.start_slow_replica, in_short_run=False),
     Nemesis("cut-from-partition-leader", starts.cut_from_partition_leader),
