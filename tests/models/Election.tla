@@ -1,6 +1,6 @@
 ------------------------------ MODULE Election ------------------------------
 (*
-Leader election on the shared log, the leader's lease, and the read index for linearizable reads.
+Leader election on the shared log, the leader's read lease, and the read index for linearizable reads.
 
 TLC tries every order of events, and checks two promises:
 
@@ -9,14 +9,21 @@ TLC tries every order of events, and checks two promises:
 - A read index covers every write in the log. So a linearizable read misses no acknowledged write, and no write that
   another replica has shown.
 
-Four rules keep these promises:
+In this model, "lease" means the time in which a leader answers reads alone. A *new* replica announces a short read lease
+in its claim. An *old* replica runs an earlier release: it reads under the long lease, and waits for the long lease of
+every other leader (docs/adr/0019-a-short-read-lease-and-early-claims.md).
+
+Five rules keep these promises:
 
 1. After a claim, the log refuses all batches of earlier claims (log/fenced_writer.py).
 2. A replica leads only after it has applied its own claim (core/leadership/election.py, invariant 1).
 3. A new leader waits until the leases of all earlier leaders have ended (core/leadership/election.py, invariant 3).
 4. A leader gives no read index while a batch is in flight (docs/adr/0007-the-read-index-waits-for-the-batch.md).
+5. The length of an earlier lease comes from the claim of its leader, not from the replica that waits
+   (core/leadership/leader_history.py).
 
-`Election-without-fence.cfg` switches off rule 1. TLC must then find a broken promise.
+`Election-without-fence.cfg` switches off rule 1, and `Election-without-claimed-lease.cfg` rule 5. TLC must then find a
+broken promise.
 
 The code of each action, below replica/sharedlogkv_replica/:
 
@@ -33,8 +40,8 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 Left out:
 
-- The election timer, and the checks of the leader and the log before a claim. They only prevent needless claims. Here,
-  every replica may claim at any time.
+- The election timer, the hints of the connection to the leader, and the checks before a claim. They only decide when a
+  replica claims. Here, every replica may claim at any time, so every hint may be false.
 - Barriers. The offset of a barrier covers all writes, because the barrier is the last record of the log.
 - A change of the producer id, compaction, copied logs, and logs that lose records.
 - Restarts. A replica that has not applied any record yet acts like a restarted one.
@@ -44,10 +51,13 @@ EXTENDS Integers, Sequences, TLC
 
 CONSTANTS
     Replicas,    \* names of the replicas
-    Lease,       \* length of a lease, in ticks
+    Old,         \* the old replicas among them
+    Lease,       \* length of the long lease, in ticks
+    ReadLease,   \* length of the read lease of a new replica; at most `Lease`
     MaxClaims,   \* number of claims in a run
     MaxRecords,  \* length of the log
-    HasFence     \* FALSE switches off rule 1
+    HasFence,    \* FALSE switches off rule 1
+    ReadsClaim   \* FALSE switches off rule 5
 
 VARIABLES
     log,         \* sequence of batches; the first one has the offset 1
@@ -58,6 +68,14 @@ VARIABLES
 variables == <<log, late, epoch, replicas>>
 
 Max(a, b) == IF a > b THEN a ELSE b
+
+OwnLease(r) == IF r \in Old THEN Lease ELSE ReadLease
+
+(* Rule 5. An old replica ignores the read lease in a claim. A replica does not wait for its own lease. *)
+AwaitedLease(r, leader) ==
+    CASE leader = r -> 0
+      [] leader # r /\ r \in Old -> Lease
+      [] OTHER -> OwnLease(IF ReadsClaim THEN leader ELSE r)
 
 (* A batch. `plannedOn` is the offset of the last write in the leader's map when the leader planned this write. *)
 Batch(kind, sender, itsEpoch, plannedOn) ==
@@ -77,7 +95,7 @@ NewReplica == [
     inFlight       |-> Nothing,      \* its batch whose acknowledgement it waits for
     inFlightOffset |-> 0,            \* offset of this batch; 0 until it is in the log
     inFlightTicks  |-> 0,            \* time since it was sent, up to the length of a lease
-    lease          |-> 0,            \* its own lease (`LeaderLease.lease_end`)
+    lease          |-> 0,            \* its own lease (`LeaderLease.read_lease_end`)
     currentLease   |-> 0,            \* lease of the replica with the newest claim (`CurrentTerm.lease_end`)
     earlierLeases  |-> 0             \* leases of earlier leaders (`LeaderHistory.earlier_leases_end`)
 ]
@@ -181,7 +199,7 @@ Acknowledge(r) ==
            CASE me.inFlight.kind = "claim" /\ isSuperseded -> StepDown(me)
              [] me.inFlight.kind = "claim" /\ ~isSuperseded -> [ClearInFlight(me) EXCEPT !.state = "CLAIMED"]
              [] OTHER -> [ClearInFlight(me) EXCEPT
-                    !.lease = Max(@, Lease - me.inFlightTicks),
+                    !.lease = Max(@, OwnLease(r) - me.inFlightTicks),
                     !.position = IF @ = me.inFlightOffset THEN @ + 1 ELSE @]]
     /\ UNCHANGED <<log, late, epoch>>
 
@@ -196,7 +214,7 @@ LoseAnswer(r) ==
 ApplyRecord(r) ==
     LET me == replicas[r]
         batch == log[me.position]
-        lease == IF batch.sender = r THEN 0 ELSE Lease  \* a replica does not wait for its own lease
+        lease == AwaitedLease(r, batch.sender)
         next == [me EXCEPT
             !.position = @ + 1,
             !.currentLease = IF batch.kind \in {"write", "heartbeat"} THEN lease ELSE 0,
@@ -216,7 +234,8 @@ Tick ==
            !.lease = Max(0, @ - 1),
            !.currentLease = Max(0, @ - 1),
            !.earlierLeases = Max(0, @ - 1),
-           !.inFlightTicks = IF replicas[r].inFlight.kind \in {"write", "heartbeat"} /\ @ < Lease THEN @ + 1 ELSE @]]
+           !.inFlightTicks =
+               IF replicas[r].inFlight.kind \in {"write", "heartbeat"} /\ @ < OwnLease(r) THEN @ + 1 ELSE @]]
     /\ UNCHANGED <<log, late, epoch>>
 
 Next ==
@@ -228,8 +247,8 @@ Next ==
 
 Spec == Init /\ [][Next]_variables
 
-(* The replicas differ only in their names, so TLC need not check the same run with other names. *)
-Symmetry == Permutations(Replicas)
+(* New replicas differ only in their names, so TLC need not check the same run with other names. *)
+Symmetry == Permutations(Replicas \ Old)
 
 -----------------------------------------------------------------------------
 (* The promises *)
