@@ -1,6 +1,7 @@
 """Under any faults of replicas, network and clocks, leaders' commits never interleave, and no read misses a write.
 
-A simulated cluster goes through random faults. After the faults end, it must elect one leader and keep it.
+A simulated cluster of old and new replicas goes through random faults, with true and false hints about the leader.
+After the faults end, it must elect one leader and keep it.
 """
 
 import enum
@@ -12,14 +13,17 @@ from typing import assert_never
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
+from sharedlogkv_replica.core.leadership.election_events import ElectionConfig, Hint
 from tests.support.replica.election_cluster import Cluster
 from tests.support.replica.election_network import CalmNetwork, RandomNetwork, RequestFate, ScriptedNetwork
-from tests.support.replica.election_replica import SimulatedReplica
+from tests.support.replica.election_replica import OldConfig, SimulatedReplica
 
 CALM_SECONDS = 25.0
 """Within which there is a leader once all is well: the deadline of a request of before, a pause after it, a silence, a
 question and a lease to wait out, each by the slowest clock; together 22 s."""
+
+SILENT_SECONDS = 1.2
+"""Time after which the peers of a sleeping leader get a hint."""
 
 
 class Kind(enum.Enum):
@@ -34,6 +38,8 @@ class Kind(enum.Enum):
     HEAR_LATE = "hears late of what it wrote"
     CUT_OFF = "is cut off from its peers"
     EXPIRY = "sees its producer id expire"
+    FALSE_REFUSAL = "is refused by a leader that may be alive"
+    FALSE_SILENCE = "gets no answer from a leader that may be alive"
 
 
 @dataclass(frozen=True)
@@ -63,13 +69,18 @@ FAULT_LISTS = fault_lists(list(Kind))
 
 @dataclass(frozen=True)
 class Conditions:
-    """The conditions of a run: loss rate, longest delay of a message, and differences between clocks."""
+    """The conditions of a run: loss rate, longest delay of a message, differences between clocks, and releases.
+
+    Attributes:
+        old: names of the replicas that run an earlier release.
+    """
 
     size: int
     loss: float
     delay_seconds: float
     drift: float
     compacts: bool = False
+    old: frozenset[str] = frozenset()
 
 
 CONDITIONS = st.builds(
@@ -79,6 +90,7 @@ CONDITIONS = st.builds(
     delay_seconds=st.sampled_from([0.01, 0.3, 2.0]),
     drift=st.sampled_from([0.05, 0.5]),
     compacts=st.booleans(),
+    old=st.frozensets(st.sampled_from("abcde"), max_size=3),
 )
 
 
@@ -88,16 +100,26 @@ def build_cluster(random: Random, conditions: Conditions) -> Cluster:
     cluster = Cluster(random, network, compacts=conditions.compacts)
     deviation = conditions.drift / (2 + conditions.drift)  # the slowest and the fastest differ by the drift
     for name in "abcde"[: conditions.size]:
-        config = ElectionConfig(name, name, jitter=random.random(), drift=conditions.drift)
+        build_config = OldConfig if name in conditions.old else ElectionConfig
+        config = build_config(name, name, jitter=random.random(), drift=conditions.drift)
         cluster.add(config, rate=1 + random.choice([-1, 0, 1]) * deviation, offset=random.uniform(0, 1e6))
     return cluster
 
 
-def write_on(cluster: Cluster) -> None:
+def write_on(cluster: Cluster, *, writes_per_second: float = 2) -> None:
     """Write continuously to every replica that accepts writes."""
     for replica in list(cluster.replicas.values()):
         replica.write()
-    cluster.after(cluster.random.expovariate(2), lambda: write_on(cluster))
+    cluster.after(
+        cluster.random.expovariate(writes_per_second), lambda: write_on(cluster, writes_per_second=writes_per_second)
+    )
+
+
+def hint_about(cluster: Cluster, leader: SimulatedReplica, hint: Hint) -> None:
+    """Give a hint to the replicas that follow `leader`."""
+    for replica in list(cluster.replicas.values()):
+        if replica is not leader and replica.election.view.name == leader.name:
+            replica.hint(hint)
 
 
 def inflict(cluster: Cluster, fault: Fault) -> None:
@@ -109,8 +131,12 @@ def inflict(cluster: Cluster, fault: Fault) -> None:
         case Kind.SLEEP:
             replica.sleep()
             cluster.after(fault.duration, replica.wake)
+            if fault.duration > SILENT_SECONDS:
+                cluster.after(SILENT_SECONDS, lambda: hint_about(cluster, replica, Hint.SILENT))
+                cluster.after(fault.duration, lambda: hint_about(cluster, replica, Hint.ALIVE))
         case Kind.KILL:
             replica.kill()
+            hint_about(cluster, replica, Hint.REFUSED)
             cluster.after(fault.duration, lambda: restart(cluster, replica))
         case Kind.STOP:
             replica.stop()
@@ -131,6 +157,10 @@ def inflict(cluster: Cluster, fault: Fault) -> None:
             cluster.after(fault.duration, lambda: setattr(replica, "reachable", True))
         case Kind.EXPIRY:
             cluster.expire_producer()
+        case Kind.FALSE_REFUSAL:
+            replica.hint(Hint.REFUSED)
+        case Kind.FALSE_SILENCE:
+            replica.hint(Hint.SILENT)
         case _:
             assert_never(fault.kind)
 
@@ -227,7 +257,7 @@ def test_a_leader_of_whom_a_candidate_did_not_know_writes_nothing_behind_the_nex
     leader.kill()
     cluster.run(40)
     assert cluster.breaches() == [], "\n".join(cluster.trace)
-    assert successor.holds_lease(), "\n".join(cluster.trace)
+    assert successor.holds_long_lease(), "\n".join(cluster.trace)
 
 
 @settings(max_examples=30)
@@ -249,4 +279,45 @@ def test_a_healthy_leader_stays_whatever_happens_to_the_others(seed: int, faults
         if list(cluster.replicas.values())[fault.replica] is not leader:
             inflict(cluster, fault)
     cluster.run(70)
+    assert len(cluster.leads) == changes, "\n".join(cluster.trace)
+
+
+@settings(max_examples=20)
+@given(seed=st.integers(0, 2**32), leases=st.permutations([3.0, 3.0, 10.0, 20.0]), old=st.sampled_from("abcde"))
+def test_no_read_is_stale_if_a_false_refusal_deposes_a_stalled_leader(seed: int, leases: list[float], old: str) -> None:
+    """A stalled leader does not learn of the next claim, so only the wait for the lease in its claim protects reads."""
+    random = Random(seed)
+    cluster = Cluster(random, CalmNetwork())
+    for name, lease_seconds in zip("abcd", leases, strict=True):
+        build_config = OldConfig if name == old else ElectionConfig
+        cluster.add(build_config(name, name, jitter=random.random(), lease_seconds=lease_seconds))
+    write_on(cluster, writes_per_second=10)
+    for _ in range(3):
+        cluster.run(1)
+        cluster.run(60, until=lambda: cluster.leader() is not None)
+        leader, changes = cluster.leader(), len(cluster.leads)
+        assert leader is not None, "\n".join(cluster.trace)
+        leader.sleep()
+        hint_about(cluster, leader, Hint.REFUSED)
+        cluster.run(60, until=lambda changes=changes: len(cluster.leads) > changes)
+        assert len(cluster.leads) > changes, "\n".join(cluster.trace)
+        cluster.run(1)
+        leader.wake()
+    assert cluster.breaches() == [], "\n".join(cluster.trace)
+
+
+@settings(max_examples=30)
+@given(seed=st.integers(0, 2**32), pauses=st.lists(st.floats(0, 3), max_size=5), hint=st.sampled_from(Hint))
+def test_an_idle_leader_that_loses_its_peers_refutes_their_hints(seed: int, pauses: list[float], hint: Hint) -> None:
+    cluster = build_cluster(Random(seed), Conditions(size=3, loss=0.0, delay_seconds=0.02, drift=0.05))
+    cluster.run(CALM_SECONDS)
+    leader, changes = cluster.leader(), len(cluster.leads)
+    assert leader is not None
+    leader.reachable = False
+    for pause in pauses:
+        cluster.run(pause)
+        leader.lose_peer()
+        cluster.run(0.05)
+        hint_about(cluster, leader, hint)
+    cluster.run(10)
     assert len(cluster.leads) == changes, "\n".join(cluster.trace)

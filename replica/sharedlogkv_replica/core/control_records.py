@@ -82,8 +82,10 @@ class Claim:
         producer: identity under which the leader appends.
         replica: the leader's name.
         address: `host:port` at which peers reach the leader; empty if it has none.
-        lease_ms: length of the leader's lease. Each acknowledged batch renews the lease.
+        lease_ms: length of the leader's long lease. Each acknowledged batch renews the lease.
         version: see `LEADER_VERSION`.
+        read_lease_ms: length of the leader's read lease, at most `lease_ms`. None in the claims of earlier releases,
+            whose leaders answer reads under the long lease.
     """
 
     producer: ProducerIdentity
@@ -91,6 +93,12 @@ class Claim:
     address: str
     lease_ms: int
     version: int = LEADER_VERSION
+    read_lease_ms: int | None = None
+
+    @property
+    def effective_read_lease_ms(self) -> int:
+        """Time after each acknowledged batch in which this leader answers linearizable reads from its own map."""
+        return self.lease_ms if self.read_lease_ms is None else self.read_lease_ms
 
 
 @dataclass(frozen=True, slots=True)
@@ -338,7 +346,7 @@ def _producer_key(producer_id: int) -> bytes:
 
 
 def _claim_fields(claim: Claim) -> dict[str, object]:
-    return {
+    fields: dict[str, object] = {
         "producerId": claim.producer.producer_id,
         "epoch": claim.producer.epoch,
         "replica": claim.replica,
@@ -346,6 +354,9 @@ def _claim_fields(claim: Claim) -> dict[str, object]:
         "leaseMs": claim.lease_ms,
         "version": claim.version,
     }
+    if claim.read_lease_ms is not None:
+        fields["readLeaseMs"] = claim.read_lease_ms
+    return fields
 
 
 def _decode_claim(fields: Mapping[str, object]) -> Claim:
@@ -355,6 +366,7 @@ def _decode_claim(fields: Mapping[str, object]) -> Claim:
         address=str(fields["address"]),
         lease_ms=_integer(fields["leaseMs"]),
         version=_integer(fields.get("version", 1)),
+        read_lease_ms=_integer(fields["readLeaseMs"]) if "readLeaseMs" in fields else None,
     )
 
 

@@ -67,6 +67,7 @@ class PeerClientConnection(asyncio.Protocol):
         counters: PeerCounters,
         report: Callable[[], PeerReport],
         on_ready: Callable[[], None],
+        on_heard: Callable[[], None],
     ) -> None:
         """Start the handshake as soon as the transport is connected.
 
@@ -76,6 +77,7 @@ class PeerClientConnection(asyncio.Protocol):
             counters: counters for the metrics.
             report: returns the state that is sent at each tick.
             on_ready: called when the connection may have become ready for more requests.
+            on_heard: called when the authenticated peer has sent bytes.
         """
         loop = asyncio.get_running_loop()
         self._handshake = handshake
@@ -83,6 +85,7 @@ class PeerClientConnection(asyncio.Protocol):
         self._counters = counters
         self._report = report
         self._on_ready = on_ready
+        self._on_heard = on_heard
         self._transport: asyncio.Transport | None = None
         self._splitter = FrameSplitter(limit_bytes=HANDSHAKE_FRAME_LIMIT_BYTES)
         self._outbox = Outbox()
@@ -127,6 +130,11 @@ class PeerClientConnection(asyncio.Protocol):
         if self._outbox.add(request, size_bytes):
             asyncio.get_running_loop().call_soon(self._flush)
 
+    def send_report(self) -> None:
+        """Send a report, even if the connection is full. The peer answers it at once."""
+        report = self._report()
+        self.send(ReportRequest(report.position, report.is_eligible), _ignore, size_bytes=MESSAGE_OVERHEAD_BYTES)
+
     def close_when_idle(self) -> None:
         """Send no more requests, and close the connection after the last response."""
         self._is_closing = True
@@ -168,8 +176,7 @@ class PeerClientConnection(asyncio.Protocol):
             return
         self._idle_ticks += 1
         if not self._write_paused:
-            report = self._report()
-            self.send(ReportRequest(report.position, report.is_eligible), _ignore, size_bytes=MESSAGE_OVERHEAD_BYTES)
+            self.send_report()
         self._ticker = asyncio.get_running_loop().call_later(self._limits.tick_seconds, self._tick)
 
     # --- events of the transport ---
@@ -193,6 +200,8 @@ class PeerClientConnection(asyncio.Protocol):
         except PeerRefused as refused:
             self.abort(refused)
             return
+        if self._is_authenticated:
+            self._on_heard()
         if self.is_ready:
             self._on_ready()
         self._close_if_idle()

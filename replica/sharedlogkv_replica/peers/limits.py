@@ -15,6 +15,8 @@ class PeerLimits:
         tick_seconds: interval of the client's reports, and of the checks for silent connections on both sides.
         idle_ticks: a connection is closed after this many ticks without a received byte. The server also closes it if
             the client accepts no responses for as long.
+        ping_tick_seconds: the client pings the leader after a whole tick of this length without a received byte.
+        silent_ticks: the leader counts as silent after this many of these ticks without an answer.
         first_backoff_seconds: pause between a lost connection and the next attempt; it doubles with each failure.
         last_backoff_seconds: longest pause between two attempts.
         connections: open connections of a server; further connections are closed at once.
@@ -26,6 +28,8 @@ class PeerLimits:
     handshake_seconds: float = 2.0
     tick_seconds: float = 1.0
     idle_ticks: int = 4
+    ping_tick_seconds: float = 0.2
+    silent_ticks: int = 5
     first_backoff_seconds: float = 0.05
     last_backoff_seconds: float = 2.0
     connections: int = 1_000

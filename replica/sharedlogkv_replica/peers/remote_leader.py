@@ -16,12 +16,14 @@ from typing import Final, TypeAlias
 from sharedlogkv_replica.aio.deadlines import Deadlines
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.core.control_records import Term
+from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.peers.address import parse_address
 from sharedlogkv_replica.peers.client_connection import PeerClientConnection
 from sharedlogkv_replica.peers.counters import PeerCounters
+from sharedlogkv_replica.peers.failure_detector import FailureDetector
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, ClientHandshake, PeerIdentity
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
@@ -77,9 +79,9 @@ class PeerConnector:
     connect: Connect = connect_tcp
     _leaders: "set[RemoteLeader]" = field(default_factory=set)
 
-    def connect_to(self, address: str, on_ready: Callable[[], None]) -> "RemoteLeader":
-        """Return the leader at `address`, and start to connect. `on_ready` is called when it may have become ready."""
-        leader = RemoteLeader(self, address, on_ready)
+    def connect_to(self, address: str, on_ready: Callable[[], None], on_hint: Callable[[Hint], None]) -> "RemoteLeader":
+        """Return the leader at `address`, and start to connect. See `ConnectLeader` for the callbacks."""
+        leader = RemoteLeader(self, address, on_ready, on_hint)
         self._leaders.add(leader)
         leader.task.add_done_callback(lambda _: self._leaders.discard(leader))
         return leader
@@ -101,16 +103,21 @@ class RemoteLeader:
         connection_failure: see `Leader`.
     """
 
-    def __init__(self, connector: PeerConnector, address: str, on_ready: Callable[[], None]) -> None:
+    def __init__(
+        self, connector: PeerConnector, address: str, on_ready: Callable[[], None], on_hint: Callable[[Hint], None]
+    ) -> None:
         self._address = address
         self._connector = connector
         self._on_ready = on_ready
         self._connection: PeerClientConnection | None = None
-        self._connected = asyncio.Event()
+        self._on_hint = on_hint
+        self._detector = FailureDetector(connector.limits, ping=self._ping, on_hint=self._process_hint)
+        self._connected_or_refused = asyncio.Event()
         self._is_retired = False
         self._unanswered: Deadlines[PendingWrite] = Deadlines(self._expire)
         self.connection_failure: PeerRefused | None = None
         self.task = asyncio.create_task(self._run(), name=f"leader-connection-{address}")
+        self.task.add_done_callback(lambda _: self._detector.stop())
 
     # --- requests ---
 
@@ -167,8 +174,8 @@ class RemoteLeader:
         return index
 
     async def holds_term(self, term: Term) -> bool | None:
-        """See `Leader`. Waits for the connection, so the caller sets a timeout."""
-        await self._connected.wait()
+        """See `Leader`. Waits for the connection unless it is refused, so the caller sets a timeout."""
+        await self._connected_or_refused.wait()
         response = await self._ask(LeadershipRequest(term))
         return response.is_leader if isinstance(response, LeadershipResponse) else None
 
@@ -187,28 +194,55 @@ class RemoteLeader:
         return await answer
 
     def retire(self) -> Sequence[PendingWrite]:
-        """See `Leader`. The connection is closed after the last response."""
+        """See `Leader`. The connection is closed after the last response, or as soon as the leader is silent."""
         self._is_retired = True
         if self._connection is None:
             self.task.cancel()
         else:
             self._connection.close_when_idle()
+            self._abort_if_silent()
         repeatable = [pending for pending in self._unanswered if pending.is_repeatable]
         for pending in repeatable:
             self._unanswered.discard(pending)
         return repeatable
+
+    # --- the failure detector ---
+
+    def _ping(self) -> None:
+        if self._connection is not None:
+            self._connection.send_report()
+
+    def _process_hint(self, hint: Hint) -> None:
+        if self._is_retired:
+            self._abort_if_silent()
+        else:
+            self._on_hint(hint)
+
+    def _abort_if_silent(self) -> None:
+        """End the open writes of a replaced leader that is silent, so that their clients can turn to the next one."""
+        if self._connection is not None and self._detector.hint is Hint.SILENT:
+            self._connection.abort()
 
     # --- the connection ---
 
     async def _run(self) -> None:
         limits = self._connector.limits
         pause = limits.first_backoff_seconds
+        was_open = False  # the previous attempt has led to an open connection
         while not self._is_retired:
             try:
                 connection = await self._open_connection()
             except PeerRefused as refused:
                 self._count_failure(refused)
+                if isinstance(refused.__cause__, ConnectionRefusedError):
+                    self._connected_or_refused.set()
+                    if was_open:
+                        self._detector.note_refused()
+                else:
+                    self._connected_or_refused.clear()
+                was_open = False
             else:
+                was_open = True
                 pause = limits.first_backoff_seconds
                 await self._use(connection)
             if not self._is_retired:
@@ -229,6 +263,7 @@ class RemoteLeader:
             counters=connector.counters,
             report=connector.report,
             on_ready=self._on_ready,
+            on_heard=self._detector.note_heard,
         )
         try:
             async with asyncio.timeout(connector.limits.handshake_seconds):
@@ -253,7 +288,7 @@ class RemoteLeader:
         """Use `connection` until it ends."""
         self._connection = connection
         self.connection_failure = None
-        self._connected.set()
+        self._connected_or_refused.set()
         logger.info("connected to the leader", extra={"peer": connection.peer, "address": self._address})
         self._on_ready()
         try:
@@ -263,7 +298,7 @@ class RemoteLeader:
             await connection.ended
             raise
         finally:
-            self._connected.clear()
+            self._connected_or_refused.clear()
             self._connection = None
         if not self._is_retired:
             self._count_failure(refused)

@@ -25,6 +25,7 @@ class PeerServer:
     Attributes:
         leader: carries out the requests.
         on_report: called with the name of each peer that sends a report.
+        on_peer_lost: called when an authenticated connection has ended.
         limits: limits of the connections.
         counters: counters for the metrics.
         frame_limit_bytes: largest frame that is accepted.
@@ -40,6 +41,7 @@ class PeerServer:
         frame_limit_bytes: int,
         limits: PeerLimits,
         counters: PeerCounters,
+        on_peer_lost: Callable[[], None] = lambda: None,
     ) -> None:
         """Create the server; `listen` starts it.
 
@@ -51,9 +53,11 @@ class PeerServer:
             frame_limit_bytes: result of `messages.frame_limit_bytes` for the largest value.
             limits: limits of the connections.
             counters: counters for the metrics.
+            on_peer_lost: called when an authenticated connection has ended.
         """
         self.leader = leader
         self.on_report = on_report
+        self.on_peer_lost = on_peer_lost
         self.limits = limits
         self.counters = counters
         self.frame_limit_bytes = frame_limit_bytes

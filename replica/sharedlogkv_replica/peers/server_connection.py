@@ -112,6 +112,7 @@ class PeerServerConnection(asyncio.Protocol):
         del exc
         if self._is_authenticated:
             self._counters.open_connections -= 1
+            self._server.on_peer_lost()
         self._ended = True
         self._server.leave(self)
 

@@ -2,7 +2,7 @@
 
     the map applied a control record ─┐                  ┌─> ask the leader, and read the log to its end
     a claim or a batch has ended ─────┼─> Election.step ─┼─> send a claim, a heartbeat, a resignation (committer.py)
-    timer, transfer request, SIGTERM ─┘                  └─> start or stop accepting writes
+    timer, hint, transfer, SIGTERM ───┘                  └─> start or stop accepting writes
 
 The driver gets its events from the follower and the committer. Caller's duty: run `run()` in one supervised task.
 
@@ -104,8 +104,8 @@ class ElectionDriver:
             follower: its readiness and its lag show whether this replica is eligible.
             window: gets the requests from the batch headers in the log.
             name: name of this replica.
-            lease_seconds: length of a leader's lease. A candidate remains eligible for two leases without contact
-                to the log.
+            lease_seconds: length of a leader's long lease. A candidate remains eligible for two of them without
+                contact to the log.
             ask: asks the replica at an address whether it holds its claim to a term. An error means that there was no
                 answer.
             has_connection_failure: returns whether the connection to the leader has failed, and is not open again.
@@ -133,7 +133,7 @@ class ElectionDriver:
         self._is_stopping = False
         self._peers: dict[str, tuple[PeerReport, float]] = {}  # by name, with the time of the report
         self._timer: asyncio.TimerHandle | None = None
-        self._leader_checks: set[asyncio.Task[None]] = set()
+        self._leader_check: asyncio.Task[None] | None = None
         self._transfers: list[asyncio.Future[None]] = []
         self._sent_standbys: tuple[str, ...] = ()
         self._sent_standbys_at = 0.0
@@ -157,9 +157,26 @@ class ElectionDriver:
         """See `Election.holds_term`."""
         return self._election.holds_term(term, self._clock())
 
-    def lease_holds(self) -> bool:
-        """Return whether this replica accepts writes, and no other replica can lead."""
-        return self._committer.term is not None and self._election.lease_holds(self._clock())
+    def now(self) -> float:
+        """Return the time of the election's clock, for `lease_holds`."""
+        return self._clock()
+
+    def lease_holds(self, at: float | None = None) -> bool:
+        """Return whether this replica accepts writes, and no later leader can have led at `at`; by default now."""
+        return self._committer.term is not None and self._election.lease_holds(self._clock() if at is None else at)
+
+    def long_lease_holds(self) -> bool:
+        """Return whether this replica accepts writes, and the log acknowledges them. This does not permit a read."""
+        return self._committer.term is not None and self._election.long_lease_holds(self._clock())
+
+    def note_hint(self, hint: events.Hint) -> None:
+        """Process a hint from the connection to the leader in `view`."""
+        if self.view.term is not None:
+            self._dispatch(events.HintReceived(self.view.term, hint))
+
+    def note_lost_peer(self) -> None:
+        """Process the end of a peer's connection to this replica."""
+        self._dispatch(events.PeerLost())
 
     def note_peer(self, name: str, report: PeerReport) -> None:
         """Store the report of a peer."""
@@ -280,12 +297,11 @@ class ElectionDriver:
         finally:
             if self._timer is not None:
                 self._timer.cancel()
-            for leader_check in self._leader_checks:
-                leader_check.cancel()
+            self._cancel_leader_check()
 
     def _check(self) -> None:
         self._check_eligibility()
-        if self.lease_holds() or not self._state.has_map:
+        if self.long_lease_holds() or not self._state.has_map:
             self._leader_heard_at = self._clock()
         if self._committer.term is not None:
             self._rank_standbys()
@@ -369,9 +385,8 @@ class ElectionDriver:
     def _carry_out(self, effect: events.Effect) -> None:
         match effect:
             case events.CheckLeader(term, address):
-                leader_check = asyncio.get_running_loop().create_task(self._check_leader(term, address))
-                self._leader_checks.add(leader_check)
-                leader_check.add_done_callback(self._leader_checks.discard)
+                self._cancel_leader_check()
+                self._leader_check = asyncio.get_running_loop().create_task(self._check_leader(term, address))
             case events.StartClaim(open_producer_ids):
                 logger.info("claiming the leadership", extra={"replica": self._name})
                 self._committer.claim(
@@ -393,11 +408,17 @@ class ElectionDriver:
                 assert_never(effect)
 
     def _build_claim(self, producer: ProducerIdentity, open_producer_ids: frozenset[int]) -> list[Entry]:
+        if self._election.should_withdraw_claim(producer):
+            raise Fenced("another replica has claimed the log meanwhile; this claim was not sent")
         self._dispatch(events.ClaimSent(producer))
         return [
             encode_control_record(record)
             for record in records_of_claim(self._election.build_claim(producer), open_producer_ids=open_producer_ids)
         ]
+
+    def _cancel_leader_check(self) -> None:
+        if self._leader_check is not None:
+            self._leader_check.cancel()
 
     async def _check_leader(self, term: Term, address: str) -> None:
         self._dispatch(events.LeaderChecked(term, await self._is_leader_gone(term, address)))

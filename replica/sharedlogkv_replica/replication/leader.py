@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
 from sharedlogkv_replica.core.control_records import Term
+from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.replication.pending_write import PendingWrite
@@ -63,14 +64,14 @@ class Leader(Protocol):
         """Send no more writes to this leader, because another replica leads now.
 
         Return the sent writes that are repeatable, for the next leader. The other writes still wait for this
-        leader's answers.
+        leader's answers, unless it is silent.
         """
         ...
 
 
 @dataclass(frozen=True, slots=True)
 class PeerReport:
-    """State of a follower, sent to the leader once a second.
+    """State of a follower, sent to the leader once a second, and as a ping.
 
     Attributes:
         position: position of the follower's map.
@@ -81,5 +82,6 @@ class PeerReport:
     is_eligible: bool
 
 
-ConnectLeader: TypeAlias = Callable[[str, Callable[[], None]], Leader]
-"""Returns the leader at an address. It calls the given function when it may have become ready."""
+ConnectLeader: TypeAlias = Callable[[str, Callable[[], None], Callable[[Hint], None]], Leader]
+"""Returns the leader at an address. It calls the first function when it may have become ready, and the second one with
+each hint of its connection, until it is retired."""

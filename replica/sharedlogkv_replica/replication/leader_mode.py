@@ -48,7 +48,7 @@ class LeaderSettings:
     Attributes:
         name: name of this replica.
         address: `host:port` at which the peers reach this replica; empty if there is none.
-        lease_seconds: length of a leader's lease after each acknowledged batch.
+        lease_seconds: length of a leader's long lease after each acknowledged batch.
         jitter: random number in [0, 1), drawn once, so that two replicas do not claim at the same time.
         write_timeout_seconds: longest time from the arrival of a write to its answer.
     """
@@ -114,7 +114,11 @@ class LeaderMode:
         self.local_leader = LocalLeader(committer, self.election_driver, self._state)
         limits = WriteRouterLimits(settings.write_timeout_seconds, waiting_bytes=committer.queue.limits.size_bytes)
         self.write_router = WriteRouter(
-            self.local_leader, limits, connect=connect, find_missing_feature=self._find_missing_feature
+            self.local_leader,
+            limits,
+            connect=connect,
+            find_missing_feature=self._find_missing_feature,
+            on_hint=self.election_driver.note_hint,
         )
 
     @property

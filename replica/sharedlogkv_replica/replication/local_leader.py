@@ -1,15 +1,20 @@
 """This replica as the leader. Its own write router and its peers send their requests here."""
 
 import asyncio
+import contextlib
 from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.applied_state import AppliedState
 from sharedlogkv_replica.replication.committer import Committer
 from sharedlogkv_replica.replication.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.pending_write import PendingWrite
+
+RENEWAL_TIMEOUT_SECONDS: Final = 0.5
+"""Time for which a read waits for the heartbeat that renews the read lease. Then it uses a barrier."""
 
 
 class LocalLeader:
@@ -29,25 +34,46 @@ class LocalLeader:
         self._committer.queue.submit(pending)
 
     async def read_index(self) -> Offset | None:
-        """See `Leader`."""
-        if self._election_driver.lease_holds() and self._committer.in_flight is not None:
+        """See `Leader`. If the read lease has ended, a heartbeat renews it first.
+
+        The lease must cover the arrival of the read, not the answer. So a batch that was sent after the arrival is
+        enough, even if its acknowledgement takes longer than a read lease.
+        """
+        driver = self._election_driver
+        if not driver.long_lease_holds():
+            return None
+        arrived_at = driver.now()
+        await self._wait_for_batch_in_flight()
+        if not driver.lease_holds(arrived_at):
+            await self._renew_lease()
+        return self._find_read_index() if driver.lease_holds(arrived_at) else None
+
+    async def _wait_for_batch_in_flight(self) -> None:
+        if self._committer.in_flight is not None:
             await asyncio.wait([self._committer.in_flight])
-        return self._find_read_index()
+
+    async def _renew_lease(self) -> None:
+        """Request a heartbeat, and wait for the end of the next batch. All reads that wait share this batch."""
+        term = self._committer.term
+        if term is None:
+            return
+        self._committer.send_heartbeat(term)
+        next_offset = self._find_read_index() + 1
+        with contextlib.suppress(ReplicaError):
+            await self._state.offset_waiters.wait(next_offset, timeout_seconds=RENEWAL_TIMEOUT_SECONDS)
+            await self._wait_for_batch_in_flight()  # the reader may be faster than the acknowledgement
 
     def is_latest(self) -> bool:
         """Return whether the map has every write that any client may have seen.
 
-        The result is False without a valid lease. It is also False while a batch is in flight, because other replicas
-        may show the batch already.
+        The result is False without a valid read lease. It is also False while a batch is in flight, because other
+        replicas may show the batch already.
         """
-        if self._committer.in_flight is not None:
+        if self._committer.in_flight is not None or not self._election_driver.lease_holds():
             return False
-        read_index = self._find_read_index()
-        return read_index is not None and read_index < self._state.position
+        return self._find_read_index() < self._state.position
 
-    def _find_read_index(self) -> Offset | None:
-        if not self._election_driver.lease_holds():
-            return None
+    def _find_read_index(self) -> Offset:
         return max(Offset(self._state.position - 1), self._committer.committed_offset)
 
     async def holds_term(self, term: Term) -> bool:

@@ -14,7 +14,7 @@ While there is no leader, or the connection to it is full, writes wait in a boun
 A write is *repeatable* if its request id prevents a second execution, or if it only reads or keeps a lease alive.
 
 **Another replica takes over:** repeatable writes are sent to the new leader at once. Other writes wait
-for the answers of the old leader.
+for the answers of the old leader. If it answers no ping either, they end with `OutcomeUnknown`.
 
 **The leader answers `NoLeader`:** it may still be waiting for the end of an earlier lease. After a short pause the
 router sends a single write, the probe. The other writes follow after the first result or final error from the leader.
@@ -37,6 +37,7 @@ from dataclasses import dataclass
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.aio.deadlines import Deadlines
+from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
@@ -95,6 +96,7 @@ class WriteRouter:
         *,
         connect: ConnectLeader | None,
         find_missing_feature: Callable[[Transaction], str | None] = lambda _: None,
+        on_hint: Callable[[Hint], None] = lambda _: None,
     ) -> None:
         """Create a router that knows no leader yet.
 
@@ -103,11 +105,13 @@ class WriteRouter:
             limits: limits of the router.
             connect: returns a leader on another replica; None if there are no peers.
             find_missing_feature: returns what the current leader lacks for a transaction; None if it lacks nothing.
+            on_hint: called with each hint from the connection to the current leader.
         """
         self._local_leader = local_leader
         self._limits = limits
         self._connect = connect
         self._find_missing_feature = find_missing_feature
+        self._on_hint = on_hint
         self._view = NO_LEADER
         self._address: str | None = None  # of `leader`, if it is on another replica
         self.leader: Leader | None = None
@@ -155,7 +159,7 @@ class WriteRouter:
         elif not address or self._connect is None:
             address = self.leader = None
         elif address != self._address:  # else the connection is kept
-            self.leader = self._connect(address, self._send_waiting)
+            self.leader = self._connect(address, self._send_waiting, self._on_hint)
         self._address = address
         self._release_held()
         if before is not None and before is not self.leader:

@@ -2,9 +2,10 @@
 
 Every replica has a clock with its own rate and offset. Whatever passes between replicas and log takes time, may be lost
 on either way, or come late; a replica may be asleep, and then does at once, in any order, what has come in meanwhile.
-Beside each event it is checked that whoever holds a lease has applied every write that anybody has acknowledged.
+After each event, a leader must have applied every write that was acknowledged before the end of its read lease.
 """
 
+import bisect
 import heapq
 import itertools
 from collections.abc import Callable
@@ -37,6 +38,7 @@ class Cluster:
         self.now = 0.0
         self.trace: list[str] = []
         self.acknowledged = -1
+        self._acknowledgements: list[tuple[int, float]] = []  # increasing offsets, with their times
         self.leads: list[tuple[str, int]] = []
         self.compacts = compacts
         self.given_up: set[tuple[Term, int]] = set()
@@ -65,6 +67,12 @@ class Cluster:
         self.now = end
         self._check_leases()
 
+    def acknowledge(self, offset: int) -> None:
+        """Note that a client was told that the write at `offset` is in the log."""
+        if offset > self.acknowledged:
+            self.acknowledged = offset
+            self._acknowledgements.append((offset, self.now))
+
     def announce(self) -> None:
         """Lets every replica read what the log now has."""
         for replica in self.replicas.values():
@@ -79,8 +87,8 @@ class Cluster:
         self.trace.append(f"{self.now:9.3f}  {who:<3}  {what}")
 
     def leader(self) -> SimulatedReplica | None:
-        """Who leads under a valid lease."""
-        found = [replica for replica in self.replicas.values() if replica.holds_lease()]
+        """Who leads under a valid long lease."""
+        found = [replica for replica in self.replicas.values() if replica.holds_long_lease()]
         return found[0] if len(found) == 1 else None
 
     def breaches(self) -> list[str]:
@@ -99,8 +107,11 @@ class Cluster:
 
     def _check_leases(self) -> None:
         for replica in self.replicas.values():
-            if replica.holds_lease() and replica.applied < self.acknowledged:
+            if not replica.alive or replica.applied >= self.acknowledged:
+                continue
+            missed, missed_at = self._acknowledgements[bisect.bisect(self._acknowledgements, (replica.applied + 1,))]
+            if replica.election.lease_holds(replica.clock_at(missed_at)):
                 raise AssertionError(
                     f"at {self.now:.3f} {replica.name} answers reads from a map at {replica.applied}, "
-                    f"and {self.acknowledged} is acknowledged\n" + "\n".join(self.trace[-60:])
+                    f"and {missed} was acknowledged at {missed_at:.3f}\n" + "\n".join(self.trace[-60:])
                 )

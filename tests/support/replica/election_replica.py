@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING, assert_never
 
 from sharedlogkv_replica.core.control_records import (
@@ -33,7 +34,10 @@ from sharedlogkv_replica.core.leadership.election_events import (
     ElectionConfig,
     EligibilityChanged,
     Event,
+    Hint,
+    HintReceived,
     LeaderChecked,
+    PeerLost,
     RecordApplied,
     ResignationAcknowledged,
     ResignationFailed,
@@ -59,6 +63,12 @@ DEADLINE_SECONDS = 5.0
 """Deadline of each request to the log. Without an answer, the outcome is then unknown."""
 
 
+class OldConfig(ElectionConfig):
+    """Configuration of a replica of an earlier release, which knows neither read leases nor hints."""
+
+    read_lease_ms = None
+
+
 class SimulatedReplica:
     """A process with an election, a reader and a fenced writer.
 
@@ -75,6 +85,7 @@ class SimulatedReplica:
         self.name = config.name
         self.config = config
         self.election = Election(config)
+        self._is_old = isinstance(config, OldConfig)
         self.alive = True
         self.stopping = False
         self.reachable = True
@@ -102,14 +113,18 @@ class SimulatedReplica:
     @property
     def now(self) -> float:
         """Current time of this replica's clock, in seconds."""
-        return self.offset + self.rate * self._cluster.now
+        return self.clock_at(self._cluster.now)
+
+    def clock_at(self, cluster_time: float) -> float:
+        """Return the time of this replica's clock at a time of the cluster's clock."""
+        return self.offset + self.rate * cluster_time
 
     @property
     def asleep(self) -> bool:
         return self._inbox is not None
 
-    def holds_lease(self) -> bool:
-        return self.alive and self.election.lease_holds(self.now)
+    def holds_long_lease(self) -> bool:
+        return self.alive and self.election.long_lease_holds(self.now)
 
     def start(self) -> None:
         """Read the whole log, and become eligible."""
@@ -145,6 +160,16 @@ class SimulatedReplica:
 
     def transfer(self, successor: str) -> None:
         self._act(lambda: self.step(TransferRequested(successor)))
+
+    def hint(self, hint: Hint) -> None:
+        """Give a hint about the leader that this replica follows, whether it is true or not."""
+        term = self.election.view.term
+        if term is not None and not self._is_old:
+            self._act(lambda: self.step(HintReceived(term, hint)))
+
+    def lose_peer(self) -> None:
+        if not self._is_old:
+            self._act(lambda: self.step(PeerLost()))
 
     def _act(self, action: Callable[[], None]) -> None:
         if not self.alive:
@@ -245,6 +270,8 @@ class SimulatedReplica:
             if rules_out_batches(record, offset, term=term, producer_id=producer_id):
                 self._cluster.given_up.add((term, batch))
                 del self._open_batches[term, batch]
+        if self._is_old and isinstance(record, Claim):
+            record = replace(record, read_lease_ms=None)
         self.step(RecordApplied(offset, record))
 
     def _apply(self, offset: Offset, record: ControlRecord) -> None:
@@ -327,6 +354,10 @@ class SimulatedReplica:
             for other in open_producer_ids - {producer.producer_id}:
                 self._cluster.note(self.name, f"shuts out producer id {other}")
                 self._cluster.partition.fence(other)
+            if not self._is_old and self.election.should_withdraw_claim(producer):
+                self._cluster.note(self.name, "withdraws its claim")
+                self._done(ClaimFailed(ClaimFailure.FENCED))
+                return
             self.step(ClaimSent(producer))
             batch = records_of_claim(self.election.build_claim(producer), open_producer_ids=open_producer_ids)
             self._send(producer, batch, lambda outcome: finish(producer, outcome))
@@ -358,7 +389,7 @@ class SimulatedReplica:
                 case offset:
                     self._apply(offset, batch_header)
                     if records:
-                        self._cluster.acknowledged = max(self._cluster.acknowledged, offset + records)
+                        self._cluster.acknowledge(offset + records)
                     self.election.renew_lease(sent_at)
                     self._done()
 

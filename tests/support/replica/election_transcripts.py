@@ -10,7 +10,7 @@ import pathlib
 from collections.abc import Iterator
 from random import Random
 
-from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
+from sharedlogkv_replica.core.leadership.election_events import ElectionConfig, Hint
 from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from tests.support.replica.election_cluster import Cluster
 from tests.support.replica.election_network import RequestFate, ScriptedNetwork
@@ -20,7 +20,7 @@ FOLDER = pathlib.Path(__file__).parents[2] / "unit/core/transcripts"
 COMMANDS = """
 start NAME...            they start, read the log and are eligible; each has more jitter than the one before
 run SECONDS              time passes
-show                     who leads, as each replica sees it, and who may answer reads
+show                     who leads, as each replica sees it, and who holds a long lease
 kill NAME                the process is gone
 sleep NAME, wake NAME    SIGSTOP and SIGCONT
 stop NAME                SIGTERM
@@ -29,6 +29,8 @@ transfer NAME [TO]
 late NAME SECONDS        its reader is late by so much
 expire                   the next claim gets another producer id
 cut-off NAME             no peer reaches it, and it reaches none
+hint HINT NAME...        their connections to the leader give a hint: refused, silent, alive
+lose-peer NAME           a peer's connection to it ends
 next FATE...             of the next requests to the log: answered, refused, lost, answer_lost, late
 """
 
@@ -62,6 +64,11 @@ class _Stage:
                 cluster.expire_producer()
             case ["cut-off", name]:
                 cluster.replicas[name].reachable = False
+            case ["hint", hint, *names]:
+                for name in names:
+                    cluster.replicas[name].hint(Hint[hint.upper()])
+            case ["lose-peer", name]:
+                cluster.replicas[name].lose_peer()
             case ["next", *fates]:
                 self._network.fates.extend(RequestFate[fate.upper()] for fate in fates)
             case _:
@@ -71,7 +78,7 @@ class _Stage:
     def _show(self) -> Iterator[str]:
         for name, replica in self._cluster.replicas.items():
             if replica.alive:
-                lease = ", and answers reads" if replica.holds_lease() else ""
+                lease = ", and holds its long lease" if replica.holds_long_lease() else ""
                 yield f"{name}: {_in_words(replica.election.view)}{lease}"
 
 

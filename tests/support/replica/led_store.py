@@ -25,7 +25,7 @@ ADMIN_PORT: Final = 9090
 PEER_PORT: Final = 8081
 LEASE_SECONDS: Final = 2.0
 WRITE_SECONDS: Final = 1.0
-"""Write timeout. It is shorter than the lease, so writes to a dead leader end before the next leader begins."""
+"""Write timeout. It is short, so that tests of failing writes end soon."""
 
 LONG_TIMEOUTS: Final = {"write-timeout-seconds": 10, "read-timeout-seconds": 10}
 """Options for tests whose requests must succeed, also on a busy machine."""

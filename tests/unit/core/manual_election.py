@@ -1,6 +1,7 @@
 """An election for unit tests. The test passes the events and sets the time.
 
-All replicas have a lease of 3 s, a heartbeat interval of 1 s, a grace time of 0.5 s, and an election timeout of 3.15 s.
+All replicas have a long lease of 3 s, a read lease of 0.3 s, a heartbeat interval of 1 s, a grace time of 0.5 s, and
+an election timeout of 3.15 s.
 """
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Claim, ProducerIdentity, Term
@@ -36,8 +37,8 @@ TERM = Term(100)
 
 
 def claim_of(name: str, producer: ProducerIdentity) -> Claim:
-    """Return the claim of a replica with a lease of 3 s."""
-    return Claim(producer, name, f"{name}:8081", 3000)
+    """Return the claim of a replica with a long lease of 3 s, and a read lease of 0.3 s."""
+    return Claim(producer, name, f"{name}:8081", 3000, read_lease_ms=300)
 
 
 OTHER_CLAIM = claim_of("other", OTHER)
@@ -72,11 +73,11 @@ class ManualElection:
         assert self.step(LeaderChecked(term, is_gone=True)) == (StartClaim(SEVEN),)
 
 
-def follower(config: ElectionConfig = CONFIG) -> ManualElection:
+def follower(config: ElectionConfig = CONFIG, *, claim: Claim = OTHER_CLAIM) -> ManualElection:
     """Return an eligible replica that has just read a heartbeat of the leader "other"."""
     manual = ManualElection(config)
     manual.step(
-        RecordApplied(Offset(10), OTHER_CLAIM),
+        RecordApplied(Offset(10), claim),
         RecordApplied(Offset(11), BatchHeader(Term(10), 1, 0, Revision(1))),
         EligibilityChanged(True),
     )

@@ -31,13 +31,14 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.records import Offset, Revision
 
-CLAIM = Claim(ProducerIdentity(7, 3), "store-abc", "198.18.1.2:8081", 3000)
+CLAIM = Claim(ProducerIdentity(7, 3), "store-abc", "198.18.1.2:8081", 3000, read_lease_ms=300)
 
 
 @pytest.mark.parametrize(
     "record",
     [
         CLAIM,
+        Claim(ProducerIdentity(7, 3), "store-abc", "", 3000),
         Resignation(Term(41), CLAIM, "store-def"),
         ProducerOpened(4_000),
         ProducerFenced(4_000),
@@ -74,7 +75,15 @@ def test_a_claim_can_be_read_by_any_tool() -> None:
         "address": "198.18.1.2:8081",
         "leaseMs": 3000,
         "version": 4,
+        "readLeaseMs": 300,
     }
+
+
+def test_the_leader_of_a_claim_without_a_read_lease_reads_under_its_long_lease() -> None:
+    value = b'{"kind": "claim", "producerId": 7, "epoch": 3, "replica": "old", "address": "", "leaseMs": 3000}'
+    claim = decode_control_record(CLAIM_KEY, value)
+    assert isinstance(claim, Claim)
+    assert claim.effective_read_lease_ms == 3000
 
 
 @pytest.mark.parametrize(

@@ -104,16 +104,19 @@ def test_the_later_of_two_claims_does_not_wait_for_the_earlier_which_held_no_lea
     assert BecomeLeader(TERM) in driver.step(RecordApplied(Offset(TERM), claim_of("me", ProducerIdentity(7, 6))))
 
 
-def test_a_new_leader_waits_out_the_lease_of_the_old_one_from_the_receipt_of_its_last_record() -> None:
-    """Invariant 3; Burrows section 2.9."""
-    driver = follower()
+@pytest.mark.parametrize(("read_lease_ms", "wait_seconds"), [(300, 0.315), (2000, 2.1), (None, 3.15)])
+def test_a_new_leader_waits_out_the_lease_of_the_old_one_from_the_receipt_of_its_last_record(
+    read_lease_ms: int | None, wait_seconds: float
+) -> None:
+    """Invariant 3; Burrows section 2.9. The length comes from the old leader's claim, not from our configuration."""
+    driver = follower(claim=dataclasses.replace(OTHER_CLAIM, read_lease_ms=read_lease_ms))
     driver.wait(ELECTION_TIMEOUT)
     driver.step(LeaderChecked(Term(10), is_gone=True), ClaimSent(MINE), after=0.1)
     driver.step(RecordApplied(Offset(50), BatchHeader(Term(10), 2, 0, Revision(1))), acknowledged(driver))
     assert driver.step(RecordApplied(Offset(TERM), MY_CLAIM)) == ()
-    effects = driver.wait(3.14)
+    effects = driver.wait(wait_seconds - 0.01)
     assert BecomeLeader(TERM) not in effects
-    assert SendHeartbeat(TERM) in effects, "the others must not suspect it meanwhile"
+    assert (SendHeartbeat(TERM) in effects) == (wait_seconds > 1), "the others must not suspect it meanwhile"
     assert not driver.election.lease_holds(driver.now)
     assert BecomeLeader(TERM) in driver.wait(0.02)
 
@@ -127,7 +130,7 @@ def test_a_claim_in_between_that_never_led_does_not_shorten_the_wait() -> None:
     )
     driver.step(ClaimSent(ProducerIdentity(7, 6)), acknowledged(driver, producer=ProducerIdentity(7, 6)))
     assert driver.step(RecordApplied(Offset(TERM), claim_of("me", ProducerIdentity(7, 6)))) == ()
-    assert BecomeLeader(TERM) not in driver.wait(3.14)
+    assert BecomeLeader(TERM) not in driver.wait(0.31)
     assert BecomeLeader(TERM) in driver.wait(0.02)
 
 
@@ -153,7 +156,7 @@ def test_a_leader_in_between_that_sent_heartbeats_alone_may_have_been_waiting_it
     """Invariant 3."""
     driver = resigned_after(0, 0)
     assert BecomeLeader(TERM) not in driver.step(RecordApplied(Offset(TERM), claim_of("me", ProducerIdentity(7, 6))))
-    assert BecomeLeader(TERM) not in driver.wait(3.14)
+    assert BecomeLeader(TERM) not in driver.wait(0.31)
     assert BecomeLeader(TERM) in driver.wait(0.02)
 
 
@@ -290,14 +293,28 @@ def test_a_leader_whom_a_later_claim_has_not_shut_out_holds_its_lease_by_what_it
     """Invariant 3."""
     driver = follower()
     driver.step(RecordApplied(Offset(20), claim_of("died", ProducerIdentity(8, 0))))
-    driver.wait(3)
+    driver.wait(3.4)
     driver.step(RecordApplied(Offset(21), BatchHeader(Term(10), 2, 0, Revision(1))))
-    driver.wait(0.5)
+    driver.wait(0.1)
     driver.step(
         LeaderChecked(Term(20), is_gone=True),
         ClaimSent(ProducerIdentity(8, 1)),
         acknowledged(driver, producer=ProducerIdentity(8, 1)),
     )
     assert driver.step(*alone(ProducerIdentity(8, 1), 7, 8)) == ()
-    assert BecomeLeader(TERM) not in driver.wait(2.6)
-    assert BecomeLeader(TERM) in driver.wait(0.1)
+    assert BecomeLeader(TERM) not in driver.wait(0.21)
+    assert BecomeLeader(TERM) in driver.wait(0.01)
+
+
+def test_a_claim_is_withdrawn_if_a_rival_with_the_same_producer_id_was_faster() -> None:
+    driver = candidate()
+    assert not driver.election.should_withdraw_claim(ProducerIdentity(7, 7))
+    driver.step(RecordApplied(Offset(50), claim_of("rival", ProducerIdentity(7, 6))))
+    assert driver.election.should_withdraw_claim(ProducerIdentity(7, 7))
+    assert not driver.election.should_withdraw_claim(ProducerIdentity(8, 1)), "the rival may be fenced already"
+
+
+@pytest.mark.parametrize(("lease_seconds", "read_lease_ms"), [(0.2, 200), (0.5, 300), (3, 300), (60, 6000)])
+def test_the_read_lease_follows_from_the_long_lease(lease_seconds: float, read_lease_ms: int) -> None:
+    election = ManualElection(dataclasses.replace(CONFIG, lease_seconds=lease_seconds)).election
+    assert election.build_claim(MINE).read_lease_ms == read_lease_ms

@@ -32,15 +32,17 @@ def test_a_lease_counts_from_before_the_production_of_what_was_acknowledged() ->
     started = driver.now
     driver.now += 0.9
     driver.election.renew_lease(started)
-    assert driver.election.lease_holds(started + 2.99)
-    assert not driver.election.lease_holds(started + 3)
+    assert driver.election.lease_holds(started + 0.29)
+    assert not driver.election.lease_holds(started + 0.3)
+    assert driver.election.long_lease_holds(started + 2.99)
+    assert not driver.election.long_lease_holds(started + 3)
 
 
 def test_acknowledgements_out_of_order_do_not_shorten_a_lease() -> None:
     driver = leader()
     driver.election.renew_lease(driver.now)
     driver.election.renew_lease(driver.now - 1)
-    assert driver.election.lease_holds(driver.now + 2.99)
+    assert driver.election.lease_holds(driver.now + 0.29)
 
 
 def test_an_idle_leader_sends_heartbeats() -> None:

@@ -8,6 +8,8 @@ from contextlib import asynccontextmanager
 import pytest
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
+from sharedlogkv_replica.core.control_records import Term
+from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.core.writes.transactions import RequestId
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused
@@ -69,6 +71,7 @@ async def remote_leader(
     identify: Callable[[], PeerIdentity] = identity,
     limits: PeerLimits | None = None,
     connect: Connect | None = None,
+    on_hint: Callable[[Hint], None] = lambda _: None,
 ) -> AsyncIterator[tuple[RemoteLeader, PeerConnector]]:
     connector = PeerConnector(
         identify=identify,
@@ -76,7 +79,7 @@ async def remote_leader(
         limits=limits or PeerLimits(),
         connect=connect or network.connect,
     )
-    leader = connector.connect_to(ADDRESS, lambda: None)
+    leader = connector.connect_to(ADDRESS, lambda: None, on_hint)
     try:
         yield leader, connector
     finally:
@@ -328,3 +331,88 @@ async def test_requests_end_when_the_connector_is_closed() -> None:
         await asyncio.sleep(0.1)
     assert isinstance(write.exception(), OutcomeUnknown)
     assert connector.counters.open_connections == 0
+
+
+# --- hints ---
+
+
+async def test_a_refusal_after_an_open_connection_is_a_hint() -> None:
+    network, hints = Network(), []
+    serve(network)
+    async with remote_leader(network, on_hint=hints.append) as (client, _):
+        await connected(client)
+        network.servers.clear()
+        network.cut()
+        await asyncio.sleep(0.06)
+        assert hints == [Hint.REFUSED]
+        await asyncio.sleep(10)
+        serve(network)
+        await connected(client)
+        assert hints == [Hint.REFUSED, Hint.SILENT, Hint.ALIVE]
+
+
+async def test_a_leader_that_was_never_reached_gives_no_hint_and_is_not_waited_for() -> None:
+    hints: list[Hint] = []
+    async with remote_leader(Network(), on_hint=hints.append) as (client, _):
+        async with asyncio.timeout(0.01):
+            assert await client.holds_term(Term(1)) is None
+        await asyncio.sleep(10)
+        assert hints == []
+
+
+async def test_a_lost_connection_that_opens_again_gives_no_hint_and_is_waited_for() -> None:
+    network, hints = Network(), []
+    serve(network).terms = {Term(1)}
+    async with remote_leader(network, on_hint=hints.append) as (client, _):
+        await connected(client)
+        network.cut()
+        await asyncio.sleep(0.01)
+        assert await client.holds_term(Term(1)) is True
+        await asyncio.sleep(10)
+        assert hints == []
+
+
+async def test_a_leader_with_a_full_connection_answers_pings() -> None:
+    """During an outage of the log, the leader keeps all writes."""
+    network, hints = Network(), []
+    serve(network).keeps = True
+    limits = PeerLimits(open_requests=3, tick_seconds=60)
+    async with remote_leader(network, limits=limits, on_hint=hints.append) as (client, _):
+        await connected(client)
+        await asyncio.sleep(0.01)
+        while client.is_ready:
+            put_to(client)
+        await asyncio.sleep(10)
+        assert hints == []
+
+
+@pytest.mark.parametrize(("frozen_seconds", "expected"), [(0.95, []), (1.45, [Hint.SILENT, Hint.ALIVE])])
+@pytest.mark.parametrize("idle_seconds", [0.01, 0.19, 0.39])
+async def test_a_leader_is_silent_a_second_after_an_unanswered_ping(
+    idle_seconds: float, frozen_seconds: float, expected: list[Hint]
+) -> None:
+    network, hints = Network(), []
+    serve(network)
+    async with remote_leader(network, on_hint=hints.append):
+        await asyncio.sleep(idle_seconds)
+        network.freeze()
+        await asyncio.sleep(frozen_seconds)
+        network.thaw()
+        await asyncio.sleep(1)
+        assert hints == expected
+
+
+@pytest.mark.parametrize("retired_after_seconds", [0.1, 1.5])
+async def test_the_writes_of_a_replaced_leader_end_when_it_is_silent(retired_after_seconds: float) -> None:
+    network = Network()
+    serve(network).keeps = True
+    async with remote_leader(network) as (client, _):
+        await connected(client)
+        pending = put_to(client)
+        await asyncio.sleep(0.01)
+        network.freeze()
+        await asyncio.sleep(retired_after_seconds)
+        assert not pending.done()
+        client.retire()
+        await asyncio.sleep(1.6 - retired_after_seconds)
+        assert isinstance(pending.exception(), OutcomeUnknown)

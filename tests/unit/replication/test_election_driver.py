@@ -2,9 +2,12 @@
 
 import asyncio
 from collections.abc import Awaitable
+from functools import partial
 
 import pytest
 
+from sharedlogkv_replica.core.control_records import ProducerIdentity
+from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.core.writes.transactions import RequestId
@@ -82,7 +85,7 @@ def test_a_leader_keeps_its_term_while_another_program_has_an_open_transaction(*
             with pytest.raises(LogUnavailable):
                 await leader.write(put(b"b", b"1"))
             await asyncio.sleep(60)
-            assert leader.election_driver.lease_holds()
+            assert leader.election_driver.long_lease_holds()
             group.broker.end_transaction(commit=commit)
             second = await leader.write(put(b"b", b"2"))
             assert is_written(second)
@@ -106,6 +109,34 @@ def test_the_successor_of_a_dead_leader_leads_within_seconds_and_has_all_acknowl
             assert asyncio.get_running_loop().time() - died < 5
             assert is_written(result)
             assert successor.follower.state.store.get(b"k") == (b"%d" % result.revision, b"1")
+
+    virtual_time.run(main())
+
+
+@pytest.mark.parametrize("epoch_seconds", [0.0, 0.25])
+def test_after_a_refusal_one_standby_leads_at_once(epoch_seconds: float, monkeypatch: pytest.MonkeyPatch) -> None:
+    """If the log is slow to raise the epoch, both standbys begin a claim. The second one must not end the new term."""
+
+    async def next_epoch(_deadline: float, group: ReplicaGroup) -> ProducerIdentity:
+        await asyncio.sleep(epoch_seconds)
+        return group.broker.next_epoch()
+
+    async def main() -> None:
+        async with replica_group(3) as group:
+            leader = await group.leader()
+            await asyncio.sleep(3)
+            await leader.write(put(b"k", b"1"))
+            await leader.kill()
+            died = asyncio.get_running_loop().time()
+            standbys = [member for member in group.members if member is not leader]
+            for standby in standbys:
+                monkeypatch.setattr(standby.committer._fenced_writer, "_next_epoch", partial(next_epoch, group=group))
+                standby.election_driver.note_hint(Hint.REFUSED)
+            successor = await group.leader()
+            assert 0.3 < asyncio.get_running_loop().time() - died < 0.5
+            await asyncio.sleep(10)
+            assert await group.leader() is successor
+            assert {standby.election_driver.leader_changes for standby in standbys} == {2}
 
     virtual_time.run(main())
 

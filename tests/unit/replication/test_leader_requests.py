@@ -61,7 +61,7 @@ async def test_a_leader_answers_whether_it_leads_a_term() -> None:
         assert await here.router.leader.holds_term(Term(2)) is False
 
 
-async def test_each_replica_reports_to_the_leader_once_a_second() -> None:
+async def test_each_replica_reports_to_the_leader_and_an_idle_one_also_pings_it() -> None:
     async with cluster() as here:
         leader = here.add(A)
         here.router.set_leader(led_by(A))
@@ -69,4 +69,4 @@ async def test_each_replica_reports_to_the_leader_once_a_second() -> None:
         assert leader.peers == {"replica-1": PeerReport(Position(7), is_eligible=True)}
         before = here.connector.counters.requests
         await asyncio.sleep(10)
-        assert here.connector.counters.requests - before == pytest.approx(10, abs=1)
+        assert here.connector.counters.requests - before == pytest.approx(30, abs=5)

@@ -20,6 +20,7 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 
 **Transitions.** All other events leave the state unchanged. "Not eligible" means `EligibilityChanged(False)` or
 `StopRequested`. The election timeout grows with our rank among the standbys (`LeaderHistory.election_timeout_seconds`).
+Hints from the connection to the leader shorten it (`core/leadership/leader_hints.py`).
 
 | from | event or condition | to | effects |
 |---|---|---|---|
@@ -27,19 +28,21 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 | FOLLOWING | the same, but the log has no term, or we are the named successor | CLAIMING | StartClaim |
 | CHECKING | LeaderChecked (not gone), `CHECK_TIMEOUT_SECONDS` over, a leader's record applied | FOLLOWING | |
 | CHECKING | not eligible, MapLost | FOLLOWING | |
+| CHECKING | a hint has caused the check, and the leader answers again | FOLLOWING | |
 | CHECKING | LeaderChecked (gone) | CLAIMING | StartClaim |
 | CLAIMING | ClaimAcknowledged | CLAIMED | |
 | CLAIMING | ClaimAcknowledged, but a later claim was applied or the map was lost meanwhile | FOLLOWING | |
 | CLAIMING | ClaimFailed | FOLLOWING | |
 | CLAIMED | own claim applied, and every earlier lease has ended | LEADING | BecomeLeader, SendHeartbeat |
 | CLAIMED | own claim applied, but another producer id is not fenced | CLAIMING | StepDown, StartClaim |
-| CLAIMED, LEADING | no batch sent for `heartbeat_seconds` | the same | SendHeartbeat |
-| CLAIMED, LEADING | later claim applied, ClaimLost, MapLost, no acknowledgement for two leases | FOLLOWING | StepDown |
+| CLAIMED, LEADING | a heartbeat is due (`LeaderLease.next_heartbeat_at`) | the same | SendHeartbeat |
+| CLAIMED, LEADING | later claim applied, ClaimLost, MapLost, the append deadline has come | FOLLOWING | StepDown |
 | CLAIMED, LEADING | not eligible | RESIGNING | StepDown, SendResignation |
 | LEADING | TransferRequested | RESIGNING | StepDown, SendResignation |
 | RESIGNING | ResignationAcknowledged, ResignationFailed, ClaimLost, later claim applied, MapLost | FOLLOWING | |
 
-**Invariants.** They hold if the log fences, and if the rates of the clocks differ by at most `drift`.
+**Invariants.** They hold if the log fences, and if the rates of the clocks differ by at most `drift`. "Lease"
+means the read lease (`core/leadership/leader_lease.py`).
 
 1. A replica leads only under its own newest claim. It has applied this claim, and no later one. All other producer ids
    that were ever used for a claim are fenced, according to the log (`core/control_records.py`). Because the log fences,
@@ -60,8 +63,9 @@ CHECKING has the same purpose as Raft's pre-vote (Ongaro, section 9.6).
 6. At most one claim or resignation is in flight.
 7. An eligible replica in FOLLOWING always has a deadline. So if eligible replicas can read the log to its end within
    a check, one of them leads in the end.
-8. A healthy leader stays. Before a replica claims, it asks the last leader that it knows, and reads the log to its
-   end, which may name a newer leader. Only the first claim of a log and that of a named successor need no check.
+8. A healthy leader stays. Before a replica claims, it asks the last leader that it knows, unless a hint shows that
+   there will be no answer. It also reads the log to its end, which may name a newer leader.
+   Only the first claim of a log and that of a named successor need no check.
 
 **Limit.** A machine that was frozen together with its clock (a paused virtual machine) can't notice this. It may answer
 reads under a lease that has ended. The log still refuses its writes.
@@ -79,6 +83,7 @@ from typing import assert_never
 from sharedlogkv_replica.core.control_records import Claim, ControlRecord, ProducerIdentity, Term, term_of
 from sharedlogkv_replica.core.leadership import election_events as events
 from sharedlogkv_replica.core.leadership.election_timer import ElectionTimer
+from sharedlogkv_replica.core.leadership.leader_hints import LeaderHints
 from sharedlogkv_replica.core.leadership.leader_history import LeaderHistory
 from sharedlogkv_replica.core.leadership.leader_lease import LeaderLease, PendingClaim, delay_after_failed_claim_seconds
 from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
@@ -104,7 +109,9 @@ class Election:
         self._is_eligible = False
         self._is_stopping = False
         self._timer = ElectionTimer()
+        self._hints = LeaderHints()
         self._check_deadline = math.inf  # while CHECKING
+        self._is_early_check = False  # while CHECKING: a hint has caused the check
         self._pending_claim: PendingClaim | None = None  # while CLAIMING
         self._lease: LeaderLease | None = None  # while CLAIMED or LEADING
         self._resignation: events.SendResignation | None = None  # while RESIGNING
@@ -133,11 +140,30 @@ class Election:
 
     def build_claim(self, producer: ProducerIdentity) -> Claim:
         """Return the claim of this replica for the given producer identity."""
-        return Claim(producer, self._config.name, self._config.address, self._config.lease_ms)
+        config = self._config
+        return Claim(producer, config.name, config.address, config.lease_ms, read_lease_ms=config.read_lease_ms)
 
-    def lease_holds(self, now: float) -> bool:
-        """Return whether this replica leads under a valid lease. Then its map has every acknowledged write."""
-        return self._state is _State.LEADING and self._lease is not None and now < self._lease.lease_end
+    def should_withdraw_claim(self, producer: ProducerIdentity) -> bool:
+        """Return whether our claim under `producer` should not be sent, because another replica was faster.
+
+        The claim would end the new term, and writes would wait for one more lease. A claim with another producer id
+        than the rival's must be sent, because its preparation may have fenced the rival.
+        """
+        current_term = self._history.current_term
+        if current_term is None or not self._has_rival():
+            return False
+        return current_term.claim.producer.producer_id == producer.producer_id
+
+    def lease_holds(self, at: float) -> bool:
+        """Return whether this replica leads, and its read lease ends after `at`, which is now or in the past.
+
+        Then no later leader has written before `at`. So the map has every write that was acknowledged before `at`.
+        """
+        return self._state is _State.LEADING and self._lease is not None and at < self._lease.read_lease_end
+
+    def long_lease_holds(self, now: float) -> bool:
+        """Return whether this replica leads, and the log acknowledges its batches. This does not permit a read."""
+        return self._state is _State.LEADING and self._lease is not None and now < self._lease.long_lease_end
 
     def may_append(self, now: float) -> bool:
         """Return whether this replica may send a batch as the leader.
@@ -196,6 +222,11 @@ class Election:
                 self._is_eligible = eligible
                 if not eligible:
                     yield from self._give_up_leadership(events.StepDownReason.INELIGIBLE)
+            case events.HintReceived(term=term, hint=hint):
+                self._note_hint(term, hint, now)
+            case events.PeerLost():
+                if self._lease is not None:
+                    self._lease.peer_lost_at = now
             case events.LeaderChecked(term=term, is_gone=is_gone):
                 yield from self._end_check(term, now, is_gone=is_gone)
             case events.ClaimSent(producer=producer):
@@ -243,7 +274,7 @@ class Election:
             case _State.CLAIMED | _State.LEADING:
                 yield from self._continue_term(now)
             case _State.CHECKING:
-                self._restart_timer(now)
+                self._keep_following(now)
             case _State.CLAIMING | _State.RESIGNING:
                 pass
             case _:
@@ -254,7 +285,13 @@ class Election:
             case _State.FOLLOWING:
                 if not self._is_eligible or self._is_stopping:
                     return None
-                return self._timer.expires_at(self._history.election_timeout_seconds())
+                history = self._history
+                return min(
+                    self._timer.expires_at(history.election_timeout_seconds()),
+                    self._hints.expires_at(
+                        history.current_term, self._timer, delay_seconds=history.rank_delay_seconds()
+                    ),
+                )
             case _State.CHECKING:
                 return self._check_deadline
             case _State.CLAIMED | _State.LEADING:
@@ -280,12 +317,26 @@ class Election:
         current_term = self._history.current_term
         assert current_term is not None
         self._restart_timer(now)
-        if isinstance(record, Claim) and not current_term.is_ours:
-            self._timer.replace_claim_delay()
+        self._hints.note_record(current_term, now)
+        if isinstance(record, Claim):
+            self._hints.clear()
+            if not current_term.is_ours:
+                self._timer.replace_claim_delay()
         if self._lease is not None and self._lease.has_ended(self._history):
             yield self._step_down(events.StepDownReason.SUPERSEDED, now)
         if self._resignation is not None and current_term.term > self._resignation.term:
             self._end_resignation(now)
+
+    def _note_hint(self, term: Term, hint: events.Hint, now: float) -> None:
+        current_term = self._history.current_term
+        if current_term is None or current_term.term != term or current_term.is_ours:
+            return
+        if hint is not events.Hint.ALIVE:
+            self._hints.add(hint, term, now)
+        elif self._state is _State.CHECKING and self._is_early_check:
+            self._keep_following(now)
+        else:
+            self._hints.clear()
 
     def _suspect_leader(self, now: float) -> events.Effect:
         current_term = self._history.current_term
@@ -294,8 +345,9 @@ class Election:
             return self._start_claim()
         self._state = _State.CHECKING
         self._check_deadline = now + events.CHECK_TIMEOUT_SECONDS
+        self._is_early_check = now < self._timer.expires_at(self._history.election_timeout_seconds())
         address = current_term.claim.address
-        can_ask = not current_term.resigned and address != self._config.address
+        can_ask = not current_term.resigned and address != self._config.address and not self._is_early_check
         return events.CheckLeader(current_term.term, address if can_ask else "")
 
     def _end_check(self, term: Term, now: float, *, is_gone: bool) -> Iterator[events.Effect]:
@@ -304,12 +356,20 @@ class Election:
             if is_gone:
                 yield self._start_claim()
             else:
-                self._restart_timer(now)
+                self._keep_following(now)
+
+    def _keep_following(self, now: float) -> None:
+        """End a check without a claim. An early check does not postpone the check after the whole election timeout."""
+        self._state = _State.FOLLOWING
+        self._hints.clear()
+        if not self._is_early_check:
+            self._timer.restart(now)
 
     # ---- Claiming ----
 
     def _start_claim(self) -> events.Effect:
         self._state = _State.CLAIMING
+        self._hints.clear()
         current_term = self._history.current_term
         self._pending_claim = PendingClaim(None if current_term is None else current_term.term)
         return events.StartClaim(self._history.open_producer_ids)
@@ -384,7 +444,7 @@ class Election:
             self._state = _State.LEADING
             lease.last_append_at = -math.inf  # the lease begins with the first batch, so send one at once
             yield events.BecomeLeader(lease.term)
-        if now >= lease.last_append_at + self._config.heartbeat_seconds:
+        if now >= lease.next_heartbeat_at(self._config.heartbeat_seconds):
             lease.last_append_at = now
             yield events.SendHeartbeat(lease.term)
 
@@ -427,6 +487,7 @@ class Election:
 
     def _lose_map(self, now: float) -> Iterator[events.Effect]:
         self._history.reset()
+        self._hints = LeaderHints()
         self._is_eligible = False
         self._refusal = None
         self._timer.replace_claim_delay()

@@ -16,6 +16,8 @@ Duties of the caller:
    `Election.renew_lease` when the batch is acknowledged. Call `Election.lease_holds` in the same turn of the event loop
    in which a read index or a failed condition is determined.
 4. Pass `EligibilityChanged(True)` only while the map is caught up, as far as this replica knows.
+5. Answer only the newest `CheckLeader`.
+6. Call `Election.should_withdraw_claim` before each `ClaimSent`. If it returns True, fail the claim as `FENCED`.
 """
 
 import enum
@@ -29,6 +31,9 @@ from sharedlogkv_replica.core.records import Offset
 CHECK_TIMEOUT_SECONDS: Final = 3.0
 """Time for the result of `CheckLeader`. Without one, this replica regards the leader as alive."""
 
+MIN_READ_LEASE_MS: Final = 300
+"""A claim takes nearly as long, so a shorter read lease would cost heartbeats without shortening a failover."""
+
 
 @dataclass(frozen=True, slots=True)
 class ElectionConfig:
@@ -38,7 +43,7 @@ class ElectionConfig:
         name: name of this replica.
         address: `host:port` at which peers reach this replica; empty if they can't.
         jitter: random number in [0, 1), drawn once. It keeps replicas that are no standbys from claiming together.
-        lease_seconds: length of the leader's lease. Each acknowledged batch renews the lease.
+        lease_seconds: length of the leader's long lease. The read lease and the timeouts follow from it.
         rank_seconds: additional time that each standby waits, compared to the standby before it.
         drift: largest relative difference between the rates of two clocks.
     """
@@ -59,8 +64,13 @@ class ElectionConfig:
         return int(self.lease_seconds * 1000)
 
     @property
+    def read_lease_ms(self) -> int:
+        """Length of the read lease as written in claims: a tenth of the long lease, and at least the minimum."""
+        return min(self.lease_ms, max(MIN_READ_LEASE_MS, self.lease_ms // 10))
+
+    @property
     def own_lease_expiry_seconds(self) -> float:
-        """Time after which peers regard the lease of this replica as ended."""
+        """Time after which peers regard the long lease of this replica as ended."""
         return self.lease_expiry_seconds(self.lease_ms)
 
     def lease_expiry_seconds(self, lease_ms: int) -> float:
@@ -83,8 +93,16 @@ class ClaimFailure(enum.Enum):
 
     NOT_WRITTEN = "nothing was written, nor will be"
     UNKNOWN = "it was sent and may yet appear in the log"
-    FENCED = "another replica claimed at the same time, and after us"
+    FENCED = "another replica claimed at the same time, and has won"
     REFUSED = "we may not claim here, or this log does not fence"
+
+
+class Hint(enum.Enum):
+    """Observation on the connection to the leader (`core/leadership/leader_hints.py`)."""
+
+    REFUSED = "an open connection has ended, and the next one was refused"
+    SILENT = "the leader was connected, and no longer answers pings"
+    ALIVE = "the leader answers again"
 
 
 class StepDownReason(enum.Enum):
@@ -121,6 +139,19 @@ class EligibilityChanged:
 @dataclass(frozen=True, slots=True)
 class Tick:
     """Time has passed. A tick is due at `Election.next_tick_at`."""
+
+
+@dataclass(frozen=True, slots=True)
+class HintReceived:
+    """The connection to the leader of `term` has given a hint. It may be false."""
+
+    term: Term
+    hint: Hint
+
+
+@dataclass(frozen=True, slots=True)
+class PeerLost:
+    """A peer's connection to this replica has ended. The peer may take this for the end of this process."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,6 +242,8 @@ Event: TypeAlias = (
     RecordApplied
     | EligibilityChanged
     | Tick
+    | HintReceived
+    | PeerLost
     | LeaderChecked
     | ClaimSent
     | ClaimAcknowledged
@@ -233,7 +266,8 @@ class CheckLeader:
     """Find out whether the leader of `term` is gone, although no record of it arrives.
 
     Ask the replica at `address` whether it leads `term`. If it does not, apply the log up to its end. `address` is
-    empty if there is nobody to ask: the leader has resigned, has no address, or has our address.
+    empty if there is nobody to ask: the leader has resigned, has no address, or has our address. It is also empty after
+    a hint, which shows that the leader does not answer.
     """
 
     term: Term

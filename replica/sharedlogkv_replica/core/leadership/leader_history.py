@@ -3,6 +3,9 @@
 `LeaderHistory` only keeps track, and `core/leadership/election.py` decides. It receives every control record in log
 order.
 
+The length of a lease is the read lease in its leader's claim, never that of this replica. If the claim has none, or if
+compaction has removed the claim, the long lease counts.
+
 A lease is counted from the time at which this replica receives a batch. The leader counts it from the time before it
 sent the batch. So a lease never ends here before it ends for the leader, if the rates of their clocks differ by at most
 `drift`.
@@ -95,12 +98,20 @@ class LeaderHistory:
         """
         self._own_claims -= {claim}
 
+    def rank_delay_seconds(self) -> float:
+        """Return how much longer this replica waits than the first standby.
+
+        Its rank is its place among the standbys, from 0 on. All other replicas come after the last standby, in the
+        order of their jitter. A standby has no jitter, which could bring it too close to the next one.
+        """
+        config = self._config
+        rank = self.standbys.index(config.name) if config.name in self.standbys else len(self.standbys) + config.jitter
+        return rank * config.rank_seconds
+
     def election_timeout_seconds(self) -> float:
         """Return how long this replica waits for a sign of a leader before it suspects that there is none.
 
-        `rank` is this replica's place among the standbys, from 0 on. All other replicas come after the last standby,
-        in the order of their jitter. A standby has no jitter, which could bring it too close to the next one.
-        With `delay = rank * rank_seconds`:
+        With `delay = rank_delay_seconds()`:
 
         | current term | timeout |
         |---|---|
@@ -109,11 +120,10 @@ class LeaderHistory:
         | resigned, and names another successor | `delay + grace_seconds` |
         | resigned without a successor | `delay` |
         | our own | `grace_seconds + jitter * rank_seconds` |
-        | another replica's | lease, including clock drift, `+ delay` |
+        | another replica's | long lease, including clock drift, `+ delay` |
         """
         current_term, config = self.current_term, self._config
-        rank = self.standbys.index(config.name) if config.name in self.standbys else len(self.standbys) + config.jitter
-        delay_seconds = rank * config.rank_seconds
+        delay_seconds = self.rank_delay_seconds()
         if current_term is None:
             return delay_seconds
         if current_term.resigned and current_term.successor == config.name:
@@ -145,9 +155,8 @@ class LeaderHistory:
                     return False
                 if records:  # a leader writes records only after all earlier leases have ended
                     self.earlier_leases_end = self._lost_leases_end
-                self.current_term = replace(
-                    current_term, lease_end=now + self._config.lease_expiry_seconds(current_term.claim.lease_ms)
-                )
+                lease_seconds = self._config.lease_expiry_seconds(current_term.claim.effective_read_lease_ms)
+                self.current_term = replace(current_term, lease_end=now + lease_seconds)
                 self.standbys = standbys or self.standbys
                 return True
             case ProducerOpened(producer_id=producer_id):
@@ -217,7 +226,7 @@ class LeaderHistory:
             return
         claim = next((claim for its_term, claim in self._open_claims.values() if its_term == term), None)
         if claim is None or claim not in self._own_claims:
-            lease_ms = self._config.lease_ms if claim is None else claim.lease_ms  # compaction has removed the claim
+            lease_ms = self._config.lease_ms if claim is None else claim.effective_read_lease_ms
             self.earlier_leases_end = max(self.earlier_leases_end, now + self._config.lease_expiry_seconds(lease_ms))
 
     def _keep_current_lease(self) -> None:

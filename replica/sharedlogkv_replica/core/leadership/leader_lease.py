@@ -1,11 +1,15 @@
 """A claim of this replica: in flight (`PendingClaim`), and in the log with its lease (`LeaderLease`).
 
-While its lease holds, a leader answers linearizable reads without asking another replica or the log. Every acknowledged
-batch renews the lease:
+Every acknowledged batch renews two leases. While the short *read lease* holds, a leader answers linearizable reads
+without asking another replica or the log. A successor waits only for this lease. While the *long lease* holds, the
+leader tells its peers and the operator that it leads. So it keeps its term through a short outage of the log.
 
-    batch sent ....... acknowledged ...... lease_end .................... append_deadline
-    |<-------------- lease --------------->|<----------- lease ----------->|
-                       answers reads       | appends, but answers no reads | steps down
+    batch sent ...... read_lease_end .......... long_lease_end ................ append_deadline
+    |<- read lease ->|                               |                               |
+    |<---------------- long lease ------------------>|<--------- long lease -------->|
+      answers reads  | a read needs another batch    | appends, but answers no reads | steps down
+
+The read lease of an idle leader ends between two heartbeats. The next read renews it (`replication/local_leader.py`).
 
 The lease counts from the time *before* the batch was sent. Other replicas count it from the time at which they receive
 the batch (`core/leadership/leader_history.py`). So the lease ends here before it ends for them.
@@ -27,6 +31,11 @@ from sharedlogkv_replica.core.leadership.leader_history import LeaderHistory
 REFUSED_CLAIM_DELAY_SECONDS: Final = 10.0
 """Delay after the log has refused a claim, because a permission is missing or the log does not fence. A person must
 correct this, so frequent attempts would be useless."""
+
+QUICK_HEARTBEATS_PER_READ_LEASE: Final = 6
+QUICK_HEARTBEAT_READ_LEASES: Final = 2
+"""Rate and duration of the heartbeats after the loss of a peer. The peer claims after a silence of half a read lease,
+and forgets its hint with the first record after a whole one (`core/leadership/leader_hints.py`)."""
 
 
 @dataclass(slots=True)
@@ -68,6 +77,7 @@ class LeaderLease:
         claimed_at: time before the claim was sent.
         last_append_at: time before the last known batch was sent, or time of the last request for a heartbeat.
         renewed_at: time before the last acknowledged batch was sent.
+        peer_lost_at: time at which the connection of a peer last ended.
     """
 
     term: Term
@@ -75,17 +85,23 @@ class LeaderLease:
     claimed_at: float
     last_append_at: float
     renewed_at: float = -math.inf
+    peer_lost_at: float = -math.inf
 
     @property
-    def lease_end(self) -> float:
-        """Time until which the leader answers reads under this lease. Each acknowledged batch moves it."""
+    def read_lease_end(self) -> float:
+        """Time until which no other replica can lead. Each acknowledged batch moves it."""
+        return self.renewed_at + self.claim.effective_read_lease_ms / 1000
+
+    @property
+    def long_lease_end(self) -> float:
+        """Time until which the leader counts as working. Each acknowledged batch moves it."""
         return self.renewed_at + self.claim.lease_ms / 1000
 
     @property
     def peers_wait_until(self) -> float:
         """Time until which this replica tells its peers that it leads the term.
 
-        Unlike the lease, this time also counts from the claim. So peers do not claim while this replica waits to lead.
+        Unlike the long lease, it also counts from the claim. So peers do not claim while this replica waits to lead.
         """
         return max(self.claimed_at, self.renewed_at) + self.claim.lease_ms / 1000
 
@@ -93,7 +109,7 @@ class LeaderLease:
     def append_deadline(self) -> float:
         """Time until which this replica appends under the claim.
 
-        Without an acknowledgement for two lease times, this process was suspended or could not reach the log. Another
+        Without an acknowledgement for two long leases, this process was suspended or could not reach the log. Another
         replica may have claimed the leadership long ago.
         """
         return self.peers_wait_until + self.claim.lease_ms / 1000
@@ -124,11 +140,18 @@ class LeaderLease:
         """
         return history.open_producer_ids <= {self.claim.producer.producer_id}
 
+    def next_heartbeat_at(self, heartbeat_seconds: float) -> float:
+        """Return when the next heartbeat is due: after the usual interval, or sooner if a peer was just lost."""
+        read_lease_seconds = self.claim.effective_read_lease_ms / 1000
+        if self.last_append_at < self.peer_lost_at + QUICK_HEARTBEAT_READ_LEASES * read_lease_seconds:
+            return self.last_append_at + read_lease_seconds / QUICK_HEARTBEATS_PER_READ_LEASE
+        return self.last_append_at + heartbeat_seconds
+
     def next_step_at(self, history: LeaderHistory, *, is_leader: bool, heartbeat_seconds: float) -> float:
         """Return when the election must act next: append a heartbeat, start to lead, claim again, or step down."""
         if not self.is_current(history):
             return self.append_deadline
-        heartbeat_at = min(self.append_deadline, self.last_append_at + heartbeat_seconds)
+        heartbeat_at = min(self.append_deadline, self.next_heartbeat_at(heartbeat_seconds))
         if is_leader:
             return heartbeat_at
         # If another producer id is still open, this replica must claim again at once.
