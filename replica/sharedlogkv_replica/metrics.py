@@ -95,7 +95,7 @@ counter peer_sent_bytes{side}: Bytes to peers, by side.
 counter peer_received_bytes{side}: Bytes from peers, by side.
 gauge leader_role{role}: 1 for the replica's current role in the election, 0 for all others.
 gauge leader_term: Term of the current leader: the offset of its claim; -1 without a leader.
-gauge leader_lease_holds: 1 while this replica leads and its lease is valid.
+gauge leader_lease_holds: 1 while this replica leads and its long lease is valid.
 gauge leader_unreachable: 1 while the leader writes to the log, but this replica can't connect to it.
 counter leader_changes: Times that this replica saw a new term begin.
 counter leader_resignations: Times that this replica resigned as the leader.
@@ -255,7 +255,7 @@ def _read_leader_mode(replica: Replica) -> dict[str, Value]:
     return {
         "leader_role": {role.value: role is view.role for role in Role},
         "leader_term": -1 if view.term is None else view.term,
-        "leader_lease_holds": election_driver.lease_holds(),
+        "leader_lease_holds": election_driver.long_lease_holds(),
         "leader_unreachable": bool(leader_mode.unreachable_warning),
         "leader_changes": election_driver.leader_changes,
         **_select(committer, "resignations", "heartbeats", "append_age_seconds", prefix="leader_"),

@@ -484,7 +484,7 @@ class Replica:
             },
             "leader": describe_leader(
                 self.leader_view,
-                lease_holds=driver is not None and driver.lease_holds(),
+                lease_holds=driver is not None and driver.long_lease_holds(),
                 claim_failure=None if driver is None else driver.claim_failure,
             ),
             "ownership": describe_ownership(self.ownership.current) if state.has_map else None,
