@@ -214,6 +214,7 @@ class App:
         return self._peer_endpoint.build_server(
             self.replica.leader_mode.local_leader,
             on_report=self.replica.leader_mode.election_driver.note_peer,
+            on_peer_lost=self.replica.leader_mode.election_driver.note_lost_peer,
             value_limit_bytes=config.value_limit_bytes,
         )
 

@@ -59,12 +59,18 @@ class PeerEndpoint:
         )
 
     def build_server(
-        self, leader: Leader, *, on_report: Callable[[str, PeerReport], None], value_limit_bytes: int
+        self,
+        leader: Leader,
+        *,
+        on_report: Callable[[str, PeerReport], None],
+        on_peer_lost: Callable[[], None],
+        value_limit_bytes: int,
     ) -> PeerServer:
         """Return the server of the peer port. It does not listen yet."""
         return PeerServer(
             leader,
             on_report=on_report,
+            on_peer_lost=on_peer_lost,
             identify=self._identity_provider,
             frame_limit_bytes=frame_limit_bytes(value_limit_bytes),
             limits=PeerLimits(),
