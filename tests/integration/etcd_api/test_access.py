@@ -117,7 +117,7 @@ async def test_a_read_that_has_waited_for_the_leader_follows_the_new_rules(store
     shop, admin = await log_in(store, "shop"), await log_in(store, "admin")
     store.broker.fault = Fault.UNREACHABLE
     writing = await admin.open("Put", pb.PutRequest(key=b"a"))
-    await eventually(lambda: not store.replica.is_latest())
+    await eventually(lambda: store.replica.committer.in_flight is not None)
     reading = await shop.open("Range", pb.RangeRequest(key=b"shop/a"))
     await store.await_read_waits(1)
     store.set_policy(build_policy(build_user(user, "read", prefix="blog/")))

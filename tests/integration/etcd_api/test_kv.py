@@ -137,7 +137,7 @@ async def test_reads_are_shed_and_writes_are_not(store, client):
 async def test_only_a_serializable_read_passes_a_write_in_flight(store, client):
     store.broker.fault = Fault.UNREACHABLE
     writing = asyncio.ensure_future((await connect(store)).call("Put", key=b"a"))
-    await eventually(lambda: not store.replica.is_latest())
+    await eventually(lambda: store.replica.committer.in_flight is not None)
     assert (await client.call("Range", key=b"a", serializable=True)).count == 0
     assert (await client.call("Txn", success=[get(b"a", serializable=True)])).succeeded
     reading = asyncio.ensure_future(client.call("Range", key=b"a"))

@@ -7,6 +7,7 @@ import pytest
 from sharedlogkv_replica.core.access.access_policy import AccessPolicy
 from sharedlogkv_replica.core.control_records import Resignation, decode_control_record
 from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import START, Entry, LogRecord, Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.values import weak_version
@@ -226,7 +227,7 @@ async def test_a_transfer_without_an_admin_token_is_refused(policy: AccessPolicy
     async with serving(write_mode=LEADER, policy=policy) as service:
         admin = await service.connect(port=service.admin.port)
         assert (await admin.ask("POST", "/leader/transfer?to=x", authorization=bearer("other"))).status == status
-        assert service.replica.is_latest()
+        assert service.replica.leader_view.role is Role.LEADER
         assert resignations(service) == []
 
 

@@ -134,8 +134,8 @@ def test_a_request_under_way_when_the_leader_dies_is_carried_out_once_by_the_nex
 
 @pytest.fixture
 def slow_failover(tmp_path: Path) -> Iterator[LedStore]:
-    """A store whose writes time out long before the next leader begins."""
-    with running_store(f"file://{tmp_path}/log", tmp_path, {"lease-seconds": 6, "write-timeout-seconds": 1}) as store:
+    """A store whose writes time out long before the next leader begins, because its read lease lasts 6 s."""
+    with running_store(f"file://{tmp_path}/log", tmp_path, {"lease-seconds": 60, "write-timeout-seconds": 1}) as store:
         yield store
 
 
@@ -167,7 +167,7 @@ def test_writes_are_refused_at_once_while_the_queue_for_the_leader_is_full(tmp_p
                 replica.start(lease_seconds=30, write_seconds=30)  # so that no write leaves the queue
                 replica.await_ready()
             leader, (follower,) = store.leader(), store.followers()
-            leader.kill()
+            leader.signal(signal.SIGSTOP)
             writes = [clients.submit(send, follower, "PUT", b"large-%d" % n, bytes(1_000_000)) for n in range(80)]
             replies = (write.result() for write in as_completed(writes))
             refusal = next(reply for reply in replies if b"wait for the leader already; retry later" in reply.body)
