@@ -753,8 +753,9 @@ spec:
                   leaseSeconds:
                     default: 3
                     description: Duration of the leader's lease, from 2 to 60 seconds.
-                      After the leader crashes, writes wait at least this long for
-                      a new leader.
+                      The leader keeps its term through an outage of Kafka of up to
+                      twice this time. A frozen leader is replaced after half of it,
+                      and a crashed leader after a tenth of it (at least 0.3 seconds).
                     maxLength: 32
                     pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                     x-kubernetes-int-or-string: true

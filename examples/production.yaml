@@ -21,7 +21,7 @@ spec:
       min.cleanable.dirty.ratio: "0.2"
   writeMode: Leader
   leader:
-    # After the leader crashes, writes wait at least this long.
+    # A frozen leader is replaced after half of this time, and a crashed one after a tenth.
     leaseSeconds: 3
   replicas: 3
   resources:

@@ -206,7 +206,9 @@ class Config:
     )
     admin_port: int = _setting("9090", _port, "port of /livez, /readyz, /metrics and /status")
     lease_seconds: float = _setting(
-        "3", _number(parse_seconds, minimum=0.5, maximum=60), "duration of a leader's lease"
+        "3",
+        _number(parse_seconds, minimum=0.5, maximum=60),
+        "duration of a leader's long lease, which scales the times of a failover",
     )
     peer_port: int = _setting("8081", _number(parse_integer, minimum=1, maximum=65535), "port for other replicas")
     peer_address: str | None = _setting(
