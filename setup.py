@@ -19,6 +19,7 @@ from pathlib import Path
 from setuptools import Extension, setup
 
 COMPILED = (
+    "aio/alarm",
     "aio/completion",
     "aio/deadlines",
     "aio/long_work",

@@ -72,7 +72,7 @@ async def write(
     script=[Happening.ANSWERED] * 3 + [Happening.HANGS_LATE], appends=[(1, None), (1, None)], late_after={1}
 )
 @example(  # a batch is in flight while every further attempt is refused
-    script=[Happening.ANSWERED] * 3 + [Happening.LATE] + [Happening.ANSWERED] * 2 + [Happening.TOO_FEW_REPLICAS] * 30,
+    script=[Happening.ANSWERED] * 3 + [Happening.LATE] + [Happening.ANSWERED] * 2 + [Happening.TOO_FEW_REPLICAS] * 120,
     appends=[(1, None), (1, None)],
     late_after={0},
 )

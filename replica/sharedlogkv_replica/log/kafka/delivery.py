@@ -27,7 +27,7 @@ import asyncio
 import logging
 import math
 import time
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
 from confluent_kafka import KafkaError
@@ -60,9 +60,6 @@ RENEWAL_SECONDS: Final = 12 * 3600.0
 
 RENEWAL_TIMEOUT_SECONDS: Final = 0.5
 """Time for which a batch waits if the coordinator does not answer a renewal. It is shorter than any lease."""
-
-FIRST_PAUSE_SECONDS: Final = 0.02
-LAST_PAUSE_SECONDS: Final = 0.32
 
 T = TypeVar("T")
 
@@ -100,7 +97,8 @@ class BatchDelivery:
 
     async def append(self, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float) -> Offset:
         """Append one batch under a producer identity. See `AppendBatch`."""
-        if asyncio.get_running_loop().time() > self._renewal_at:
+        loop = asyncio.get_running_loop()
+        if loop.time() > self._renewal_at:
             await self._renew_transactional_id()
         sequence = self._next_sequence if producer == self._producer else 0
         now_ms = time.time_ns() // 1_000_000
@@ -111,14 +109,18 @@ class BatchDelivery:
             nonlocal attempts
             if self._throttle.until > self._throttle.since + SHORT_PAUSE_SECONDS:
                 # Each batch needs a new connection now, and the broker keeps the old ones until their pause ends.
-                await asyncio.sleep(self._throttle.since + SHORT_PAUSE_SECONDS - asyncio.get_running_loop().time())
+                await asyncio.sleep(self._throttle.since + SHORT_PAUSE_SECONDS - loop.time())
             connection = await self._partition_leader.connection()
             was_in_doubt, self._in_doubt = self._in_doubt, True
             self._counters.resends += attempts > 0
             attempts += 1
-            code, offset = await connection.produce(
-                self._partition_leader.topic, batch, timeout_ms=self._broker_timeout_ms
-            )
+            self._partition_leader.begin_wait(loop.time())
+            try:
+                code, offset = await connection.produce(
+                    self._partition_leader.topic, batch, timeout_ms=self._broker_timeout_ms
+                )
+            finally:
+                self._partition_leader.end_wait()
             if code == 0 or kind_of_error(code) is not ErrorKind.UNKNOWN:
                 self._in_doubt = was_in_doubt and code != 0
             return code, offset
@@ -132,6 +134,7 @@ class BatchDelivery:
                 self._partition_leader.drop()  # bytes that were not sent yet are dropped
         self._producer, self._next_sequence = producer, (sequence + len(entries)) % SEQUENCES
         self._counters.appended_bytes += len(batch)
+        self._partition_leader.retry_pause.end_outage()
         if self._failing:
             self._failing = False
             logger.info("the log can be written again")
@@ -201,7 +204,6 @@ class BatchDelivery:
         if self._closed:
             raise LogUnavailable("the log was closed")
         assert self._timer is None, "one request at a time"
-        pauses = pause_seconds()
         last_error: Exception | None = None
         self._timer = asyncio.timeout_at(deadline)
         try:
@@ -219,7 +221,7 @@ class BatchDelivery:
                     except (ConnectionError, LookupError) as error:
                         last_error = error
                         self._partition_leader.drop()
-                    await asyncio.sleep(next(pauses))
+                    await self.pause()
         except TimeoutError:
             raise self._note_outage(self._explain_timeout(last_error)) from last_error
         except ReplicaError as error:
@@ -229,6 +231,10 @@ class BatchDelivery:
             raise self._note_outage(unknown) from error
         finally:
             self._timer = None
+
+    async def pause(self) -> None:
+        """Wait between two attempts."""
+        await self._partition_leader.retry_pause.wait()
 
     def _explain_timeout(self, last_error: Exception | None) -> ReplicaError:
         """Return the error for a request whose time is up."""
@@ -252,11 +258,3 @@ class BatchDelivery:
         if self._timer is not None and not self._timer.expired():
             self._timer.reschedule(asyncio.get_running_loop().time())
         await self._partition_leader.close()
-
-
-def pause_seconds() -> Iterator[float]:
-    """Yield the pauses between attempts, without end. They begin short, because a new leader is often there at once."""
-    pause = FIRST_PAUSE_SECONDS
-    while True:
-        yield pause
-        pause = min(2 * pause, LAST_PAUSE_SECONDS)

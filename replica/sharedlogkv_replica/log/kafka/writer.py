@@ -14,7 +14,6 @@ The abandoned batch is before the fence, or it will never be in the log.
 Source: KIP-98 and KIP-360. Fencing without transactions was measured (docs/adr/0004-leadership-by-producer-epoch.md).
 """
 
-import asyncio
 from collections.abc import Sequence
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity
@@ -22,7 +21,7 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, RecordTooLarge
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import fence
-from sharedlogkv_replica.log.kafka.delivery import BatchDelivery, pause_seconds
+from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 
 
 class UnfencedWriter:
@@ -44,14 +43,13 @@ class UnfencedWriter:
 
     async def append(self, entries: Sequence[Entry], deadline: float) -> Offset:
         """Append one batch; return its first offset. Raises the errors of `SharedLog.append`."""
-        pauses = pause_seconds()
         while True:
             producer = await self._ensure_producer(deadline)
             self.producer, self._retired = None, producer  # until it is certain that the sequence can be used again
             try:
                 offset = await self._delivery.append(entries, producer, deadline)
             except Fenced:
-                await asyncio.sleep(next(pauses))
+                await self._delivery.pause()
                 continue
             except (LogUnavailable, LogRefused, RecordTooLarge):
                 self.producer, self._retired = producer, None
