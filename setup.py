@@ -102,6 +102,7 @@ COMPILED = (
     "http_server/urls",
     #
     "log/kafka/decode",
+    "log/kafka/produce",
     #
     "replication/applied_state",
     "replication/commit_delay",

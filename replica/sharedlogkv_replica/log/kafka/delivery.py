@@ -32,6 +32,7 @@ from typing import Final, TypeVar
 
 from confluent_kafka import KafkaError
 
+from sharedlogkv_replica.aio.alarm import ReusableTimeout
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown, ReplicaError
@@ -89,7 +90,7 @@ class BatchDelivery:
         self._producer = NO_PRODUCER  # producer identity of the last acknowledged batch
         self._next_sequence = 0  # for the next batch of `_producer`
         self._in_doubt = False  # an attempt may have been written, and no attempt was acknowledged
-        self._timer: asyncio.Timeout | None = None  # time limit of the current request
+        self._timeout = ReusableTimeout()  # of the current request
         self._failing = False
         self._closed = False
         self._transactional_id = ""
@@ -203,11 +204,9 @@ class BatchDelivery:
         """
         if self._closed:
             raise LogUnavailable("the log was closed")
-        assert self._timer is None, "one request at a time"
         last_error: Exception | None = None
-        self._timer = asyncio.timeout_at(deadline)
         try:
-            async with self._timer:
+            with self._timeout.until(deadline):
                 while True:
                     try:
                         code, answer = await attempt()
@@ -229,8 +228,6 @@ class BatchDelivery:
                 raise
             unknown = OutcomeUnknown(f"a batch was sent and not acknowledged, and it can't be sent again: {error}")
             raise self._note_outage(unknown) from error
-        finally:
-            self._timer = None
 
     async def pause(self) -> None:
         """Wait between two attempts."""
@@ -255,6 +252,5 @@ class BatchDelivery:
     async def close(self) -> None:
         """End the request in progress as if its time were up, and close the connection. A second call does nothing."""
         self._closed = True
-        if self._timer is not None and not self._timer.expired():
-            self._timer.reschedule(asyncio.get_running_loop().time())
+        self._timeout.expire()
         await self._partition_leader.close()

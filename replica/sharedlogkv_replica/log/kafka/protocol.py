@@ -1,7 +1,7 @@
 """The part of Kafka's protocol that the writer needs: encoding a batch, and a connection to one broker.
 
 This is the only module that uses aiokafka. We use its connection (framing, API versions, TLS, SASL) and its record
-builder. We do not use two other parts:
+builder. Only the request Produce has an encoding of our own (`produce.py`). We do not use two other parts:
 
 - Its producer manages sequences and transactions itself, but the writer must do that.
 - Its client runs a background task and keeps its own list of brokers. Its metadata requests let brokers create missing
@@ -27,20 +27,17 @@ from aiokafka.errors import KafkaError
 from aiokafka.protocol.admin import SaslAuthenticateRequest
 from aiokafka.protocol.coordination import FindCoordinatorRequest
 from aiokafka.protocol.metadata import MetadataRequest
-from aiokafka.protocol.produce import ProduceRequest
 from aiokafka.protocol.transaction import InitProducerIdRequest
 from aiokafka.record.default_records import DefaultRecordBatchBuilder
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.base import REV_HEADER
+from sharedlogkv_replica.log.kafka.produce import NEWEST_VERSION, OLDEST_VERSION, PARTITION, PRODUCE_KEY, ProduceProtocol
 
 # aiokafka logs each failed attempt as an error. At debug level, it also logs requests with the users' values. The
 # writer itself logs each outage once.
 logging.getLogger("aiokafka").setLevel(logging.CRITICAL)
-
-PARTITION: Final = 0
-"""The only partition of a log, since there is no order between partitions."""
 
 NO_PRODUCER: Final = ProducerIdentity(-1, -1)
 """Kafka's answer instead of a producer identity."""
@@ -57,7 +54,6 @@ DEFAULT_CLIENT_ID: Final = "sharedlogkv"
 SHORT_PAUSE_SECONDS: Final = 0.1
 """A connection is given up if the broker pauses it for longer, because of a quota. A new connection is not paused."""
 
-ACKS_ALL: Final = -1
 COORDINATOR_OF_TRANSACTIONS: Final = 1
 TRANSACTION_TIMEOUT_MS: Final = 10_000
 """Kafka requires a valid value, although we never begin a transaction."""
@@ -154,6 +150,7 @@ class BrokerConnection:
     def __init__(self, connection: _Connection, on_pause: Callable[[float], None]) -> None:
         self._connection = connection
         self._on_pause = on_pause
+        self._batches: ProduceProtocol | None = None  # from the first batch on
 
     @property
     def alive(self) -> bool:
@@ -163,7 +160,7 @@ class BrokerConnection:
     @property
     def produce_version(self) -> int:
         """The newest version of the request Produce that the broker supports."""
-        _, newest = self._connection._versions.get(ProduceRequest.API_KEY, (0, 0))  # aiokafka has no public way
+        _, newest = self._connection._versions.get(PRODUCE_KEY, (0, 0))  # aiokafka has no public way
         return int(newest)
 
     async def find_leader(self, topic: str) -> PartitionMetadata:
@@ -190,21 +187,40 @@ class BrokerConnection:
         response = await self._send(InitProducerIdRequest(transactional_id, TRANSACTION_TIMEOUT_MS))
         return response.error_code, ProducerIdentity(response.producer_id, response.producer_epoch)
 
-    async def produce(self, topic: str, batch: bytes, *, timeout_ms: int) -> tuple[int, int]:
-        """Send one batch. Return Kafka's error code, and the batch's first offset if the code is 0.
+    def produce(self, topic: str, batch: bytes, *, timeout_ms: int) -> Awaitable[tuple[int, int]]:
+        """Send one batch. The result is Kafka's error code, and the batch's first offset if the code is 0.
+
+        No other request may be in flight on this connection at the same time.
 
         Args:
             topic: name of the topic. This broker should lead its partition.
             batch: result of `build_batch`.
             timeout_ms: time for which the broker may wait for its in-sync replicas.
         """
-        response = await self._send(ProduceRequest(None, ACKS_ALL, timeout_ms, [(topic, [(PARTITION, batch)])]))
-        pause_seconds = response.throttle_time_ms / 1000
-        if pause_seconds > SHORT_PAUSE_SECONDS:
+        if self._batches is None:
+            self._batches = self._begin_batches()
+        return self._batches.send(topic, batch, timeout_ms)
+
+    def _begin_batches(self) -> ProduceProtocol:
+        connection = self._connection
+        if not connection.connected():
+            raise ConnectionError(f"lost {self}: the connection is closed")
+        oldest, newest = connection._versions.get(PRODUCE_KEY, (0, 0))
+        if oldest > NEWEST_VERSION or newest < OLDEST_VERSION:
+            raise ConnectionError(f"{self} supports only the versions {oldest} to {newest} of the request Produce")
+        return ProduceProtocol(
+            connection._writer.transport,
+            name=str(self),
+            version=min(newest, NEWEST_VERSION),
+            client_id=connection._client_id,
+            timeout_seconds=connection._request_timeout,
+            on_pause=self._note_pause,
+        )
+
+    def _note_pause(self, seconds: float) -> None:
+        if seconds > SHORT_PAUSE_SECONDS:
             self._connection.usable_until = -math.inf
-        self._on_pause(pause_seconds)
-        _, code, offset, *_ = response.topics[0][1][0]
-        return code, offset
+        self._on_pause(seconds)
 
     def abort(self) -> "asyncio.Future[None]":
         """Close the connection at once. Data that the kernel does not have yet is never sent.

@@ -16,7 +16,8 @@ from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec, Resou
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.errors import ABSENT, DENIED, missing_acl
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, PARTITION
+from sharedlogkv_replica.log.kafka.produce import PARTITION
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import LOGIN_FAILURE, Credentials, KafkaSecurity
 
 ATTEMPTS: Final = 3
