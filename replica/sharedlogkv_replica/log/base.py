@@ -32,6 +32,7 @@ from sharedlogkv_replica.core.records import RECORD_OVERHEAD_BYTES, START, Batch
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
+from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.throttle import Throttle
 
 if TYPE_CHECKING:
@@ -110,11 +111,13 @@ class SharedLog(ABC):
     Attributes:
         counters: counters of this handle.
         throttle: the pause that a quota demands. `append` does not wait for it, so the caller must hold back writes.
+        own_batches: the batches that a leader applies by itself. `read` may yield them a little later.
     """
 
     def __init__(self, name: str, *, expected_id: str | None, query_timeout_seconds: float) -> None:
         self.counters = LogCounters()
         self.throttle = Throttle()
+        self.own_batches = OwnBatches()
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False
@@ -207,7 +210,10 @@ class SharedLog(ABC):
         """
         async with self._query():
             self._continuity.check_whole()
-            return await self._find_end()
+            end = await self._find_end()
+        if end > self.own_batches.end:
+            self.own_batches.withdraw()
+        return end
 
     async def stable_end(self) -> Position:
         """Return the position up to which the log can be read now (Kafka: the last stable offset).
@@ -255,6 +261,7 @@ class SharedLog(ABC):
         except FAILURES as failure:
             self.counters.failed_appends[outcome_of(failure)] += 1
             raise
+        self.own_batches.withdraw()
         return first
 
     @abstractmethod

@@ -60,7 +60,7 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.leadership.election import Election
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
-from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
+from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
@@ -289,6 +289,7 @@ class Committer:
     def end_term(self, reason: str) -> None:
         """Accept no more writes. Writes that were not sent yet fail with `NoLeader`."""
         self.term = self._heartbeat_term = None
+        self._log.own_batches.withdraw()
         self._state.store.leases.stop_timers()
         self.queue.refusal = _NOT_LEADING
         self.queue.fail_waiting(NoLeader(f"{reason}; nothing was written"))
@@ -527,6 +528,8 @@ class Committer:
         in_flight = self.in_flight = asyncio.get_running_loop().create_future()
         self.in_doubt.add(batch)
         self.queue.outage = self._failure
+        if self.term is not None and not self._is_map_behind():
+            self._log.own_batches.announce(Position(position + len(entries)))
         try:
             if not uses_claim:
                 self._check_append_without_claim(batch)
@@ -543,6 +546,8 @@ class Committer:
             self._process_success(batch, entries, first, sent_at=sent_at)
             return Offset(first + len(entries) - 1)
         finally:
+            if self._state.position != position + len(entries):
+                self._log.own_batches.withdraw()
             self.queue.outage = self.in_flight = None
             in_flight.set_result(None)
 

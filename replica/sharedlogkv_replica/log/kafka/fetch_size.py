@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from sharedlogkv_replica.log.kafka.protocol import PARTITION
+from sharedlogkv_replica.log.kafka.produce import PARTITION
 
 TARGET_MEMORY_BYTES: Final = 4 << 20
 """Memory that the records of one fetch should take."""
@@ -87,6 +87,10 @@ class FetchSizer:
         """Return the limits for a new consumer, whose statistics begin at 0."""
         self._before = _Statistics()
         return self.limits
+
+    def enlarge(self, fetch_bytes: int) -> None:
+        """Use fetches of at least this size, until their records take too much memory."""
+        self.limits = self.limits._replace(fetch_bytes=max(self.limits.fetch_bytes, fetch_bytes))
 
     def note_statistics(self, text: str) -> None:
         """Process the statistics of the current consumer, which are JSON."""

@@ -35,7 +35,8 @@ from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, PARTITION, Address, BrokerConnection, connect
+from sharedlogkv_replica.log.kafka.produce import PARTITION
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, Address, BrokerConnection, connect
 from sharedlogkv_replica.log.kafka.reader import KafkaReader
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries, is_topic_missing
@@ -255,6 +256,7 @@ class KafkaLog(SharedLog):
             client_id=self._client_id,
             known_end=lambda: max(self._last_end, self._continuity.acknowledged_end),
             in_sync_servers=lambda: _format_addresses(self._in_sync_brokers),
+            own_batches=self.own_batches,
         )
         if self._closed:
             self._reader.stop()

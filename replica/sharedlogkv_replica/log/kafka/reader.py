@@ -4,6 +4,7 @@ The thread polls the consumer, decodes a batch to plain tuples, and hands it ove
 waits if the event loop is more than a few batches behind. librdkafka has threads of its own that fetch ahead. They
 retry and reconnect without a limit, and follow the partition's leader. Errors that they report are counted, and logged
 once per outage. A consumer that gets no records although there are some is replaced (`stall_detector.py`).
+A leader's reader rests between its fetches, while they bring only its own batches (`fetch_pacer.py`).
 
 The memory is bounded at each stage: librdkafka's queue and one more fetch (`fetch_size.py`), the batch that the thread
 takes from this queue, and the batches that are handed over. Each stage admits one record or batch above its limit.
@@ -36,7 +37,7 @@ import math
 import threading
 import time
 from collections.abc import AsyncGenerator, Callable
-from typing import Final
+from typing import Final, NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, ThrottleEvent, TopicPartition
 
@@ -46,10 +47,13 @@ from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, ReplicaErro
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.kafka.decode import Decoded, count_bytes, decode
 from sharedlogkv_replica.log.kafka.errors import GROUP_ERRORS
-from sharedlogkv_replica.log.kafka.fetch_size import FetchSizer
-from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID, PARTITION
+from sharedlogkv_replica.log.kafka.fetch_pacer import PACED_FETCH_BYTES, PACED_PROPERTIES, FetchPacer
+from sharedlogkv_replica.log.kafka.fetch_size import FetchLimits, FetchSizer
+from sharedlogkv_replica.log.kafka.produce import PARTITION
+from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import Credentials, KafkaSecurity
 from sharedlogkv_replica.log.kafka.stall_detector import StallDetector
+from sharedlogkv_replica.log.own_batches import OwnBatches
 
 logger = logging.getLogger(__name__)
 
@@ -88,6 +92,14 @@ MISSED_CHECKS_LIMIT: Final = 5
 event loop. The watchdog counts checks instead of seconds, because the clock also advances in a suspended process."""
 
 
+class _Settings(NamedTuple):
+    """The settings of a consumer that may change. A change needs a new consumer."""
+
+    zone: str
+    limits: FetchLimits
+    is_paced: bool
+
+
 class KafkaReader:
     """One pass through one partition. Create a new reader for each pass.
 
@@ -102,6 +114,7 @@ class KafkaReader:
         known_end: returns a position that the log is known to have reached. The thread calls it.
         in_sync_servers: returns the addresses of the partition's in-sync brokers in librdkafka's format; empty if they
             are unknown. The thread calls it after a stall, to avoid the broker that has failed.
+        own_batches: the batches that need not be read at once. By default there are none.
     """
 
     def __init__(
@@ -116,6 +129,7 @@ class KafkaReader:
         client_id: str = DEFAULT_CLIENT_ID,
         known_end: Callable[[], Position] = lambda: START,
         in_sync_servers: Callable[[], str] = str,
+        own_batches: OwnBatches | None = None,
     ) -> None:
         self._bootstrap_servers = bootstrap_servers
         self._topic = topic
@@ -138,6 +152,7 @@ class KafkaReader:
         self._stalls = StallDetector()
         self._mean_record_bytes = 0
         self._fetch_sizer = FetchSizer()
+        self._pacer = FetchPacer(own_batches or OwnBatches())
         self._has_failed = False  # an error came, and no record since
         self._damaged_offset = -1  # the last record that could not be decoded
         self._damaged_since = math.inf  # the time of the first attempt to read it
@@ -258,29 +273,16 @@ class KafkaReader:
         """Read until the reader is stopped, or needs a new connection. Return the position at which to continue.
 
         It needs one if reading fails and the credentials have changed, if a record is damaged, after a stall, to
-        return to its zone, and for another size of its fetches.
+        return to its zone, and for another size or pace of its fetches.
         """
-        zone, limits = self._choose_zone(), self._fetch_sizer.begin_consumer()
-        own = {
-            "bootstrap.servers": self._bootstrap_servers,
-            "client.id": self._client_id,
-            "client.rack": zone,
-            "max.partition.fetch.bytes": limits.fetch_bytes,
-            "queued.min.messages": limits.queue_records,  # Despite its name, an upper limit.
-            "error_cb": self._on_error,
-            "stats_cb": self._fetch_sizer.note_statistics,
-            "throttle_cb": self._on_throttle,
-        }
-        consumer = Consumer({**PROPERTIES, **own, **self._security.client_properties(credentials)}, logger=_Quiet())
+        settings = self._choose_settings()
+        consumer = self._create_consumer(settings, credentials)
         self._has_failed = False
         try:
             offset, leader_epoch = self._resume_at or (position, None)
             self._assign(consumer, offset, leader_epoch)
             begins_later = False
-            while not self._stopping.is_set() and (zone, limits) == (
-                self._choose_zone(),
-                self._fetch_sizer.limits,
-            ):
+            while not self._stopping.is_set() and settings == self._choose_settings():
                 first = consumer.poll(POLL_SECONDS)
                 self._was_thread_active = True
                 if first is None:
@@ -307,6 +309,8 @@ class KafkaReader:
                     self._resume_at = last_offset + 1, decoded.last_leader_epoch
                 if decoded.undecodable is None:
                     self._hand_over(decoded)
+                    if decoded.batch.records:
+                        self._pace(position)
                     continue
                 if not self._may_skip(position):
                     self._hand_over(Decoded(decoded.batch, errors=[*decoded.errors, decoded.undecodable]))
@@ -330,8 +334,30 @@ class KafkaReader:
         """Return how many records fit into a batch after `first`, if they are as large as it or as the last ones."""
         return min(BATCH_RECORDS - 1, BATCH_BYTES // (1 + max(len(first), self._mean_record_bytes)))
 
-    def _choose_zone(self) -> str:
-        return self._zone if self._stalls.may_use_zone(time.monotonic()) else ""
+    def _choose_settings(self) -> _Settings:
+        zone = self._zone if self._stalls.may_use_zone(time.monotonic()) else ""
+        return _Settings(zone, self._fetch_sizer.limits, self._pacer.is_paced)
+
+    def _create_consumer(self, settings: _Settings, credentials: Credentials) -> Consumer:
+        limits = self._fetch_sizer.begin_consumer()
+        own = {
+            "bootstrap.servers": self._bootstrap_servers,
+            "client.id": self._client_id,
+            "client.rack": settings.zone,
+            "max.partition.fetch.bytes": limits.fetch_bytes,
+            "queued.min.messages": limits.queue_records,  # Despite its name, an upper limit.
+            "error_cb": self._on_error,
+            "stats_cb": self._fetch_sizer.note_statistics,
+            "throttle_cb": self._on_throttle,
+            **(PACED_PROPERTIES if settings.is_paced else {}),
+        }
+        return Consumer({**PROPERTIES, **own, **self._security.client_properties(credentials)}, logger=_Quiet())
+
+    def _pace(self, position: Position) -> None:
+        was_paced = self._pacer.is_paced
+        self._pacer.note_read(position)
+        if self._pacer.is_paced and not was_paced:
+            self._fetch_sizer.enlarge(PACED_FETCH_BYTES)
 
     def _may_skip(self, position: Position) -> bool:
         """Return whether the damaged record at `position` was read often enough.

@@ -1,0 +1,62 @@
+"""Tells the reader that the next records are batches of this replica, so that it need not read them at once.
+
+A leader applies its batches to its map when they are acknowledged. Its reader delivers them a second time, and only
+confirms that nothing else is in the log. A fetch for each batch would double the broker's work for a small write.
+
+The leader announces each batch before it is sent. The reader may rest while it has read nothing beyond the announced
+batches. The announcement is withdrawn, and the reader wakes, as soon as the log may have another record:
+
+| sign | noticed by |
+|---|---|
+| a batch is acknowledged at an unexpected offset, or it fails | the committer |
+| the term ends | the committer |
+| a batch without a claim is appended, such as a barrier | `SharedLog.append` |
+| the log's end is beyond the announced batches | `SharedLog.end` |
+
+No rule of the replica depends on these signs. Without one, a record is read `REST_SECONDS` later at most.
+"""
+
+import threading
+from typing import Final
+
+from sharedlogkv_replica.core.records import START, Position
+
+REST_SECONDS: Final = 0.05
+
+UNREAD_LIMIT_RECORDS: Final = 1_000
+"""The reader does not rest while it has so many records to read. After a foreign record, writes wait until it has read
+them."""
+
+
+class OwnBatches:
+    """The batches that this replica has announced as the leader. The reader's thread calls `rest` and reads `end`.
+
+    Attributes:
+        end: position after the last announced batch; `START` if there is no announcement.
+    """
+
+    def __init__(self) -> None:
+        self.end = START
+        self._rest_position: int | None = None  # of the reader, while it rests
+        self._wake = threading.Event()
+
+    def announce(self, end: Position) -> None:
+        """Announce a batch that will end at `end`, unless a foreign record comes first. The map has all before it."""
+        self.end = end
+        position = self._rest_position
+        if position is not None and end - position >= UNREAD_LIMIT_RECORDS:
+            self._wake.set()
+
+    def withdraw(self) -> None:
+        """Have the reader read every record at once, until the next announcement."""
+        if self.end != START:
+            self.end = START
+            self._wake.set()
+
+    def rest(self, position: Position) -> None:
+        """Block the reader at `position` for up to `REST_SECONDS`, if it has nothing else to read than own batches."""
+        self._wake.clear()  # before the check, so that no change after the check is missed
+        self._rest_position = position
+        if 0 <= self.end - position < UNREAD_LIMIT_RECORDS:
+            self._wake.wait(REST_SECONDS)
+        self._rest_position = None
