@@ -105,9 +105,11 @@ COMPILED = (
     "log/kafka/produce",
     #
     "replication/applied_state",
+    "replication/batch_builder",
     "replication/commit_delay",
     "replication/history_recorder",
     "replication/in_doubt",
+    "replication/in_flight",
     "replication/load",
     "replication/pending_write",
     "replication/waiters",
@@ -134,7 +136,7 @@ COMPILED = (
     "service/watch_cache",
     "service/writes",
 )
-"""Modules of `replica/sharedlogkv_replica/` to compile: those that run for each request or record.
+"""Modules of `replica/sharedlogkv_replica/` to compile: those that run for each request, record or batch.
 
 Modules that run for each connection or second are not compiled. Nor is any module with a coroutine: a compiled
 coroutine reads the exception that it handles from `sys.exc_info()`, which other tasks change while it waits. As a

@@ -3,35 +3,16 @@
 While one batch is in flight, the next one collects writes. So all writes of a batch share the latency of one append,
 and throughput rises with the load. Measurements showed no gain from more than one batch in flight.
 
-A batch contains the waiting writes. In the write mode `Leader`, it begins with a batch header, which carries the term,
-and it is appended under the leader's claim (`FencedWriter`). Claims and resignations are appended between two batches.
-A batch header without writes is a heartbeat.
+This module decides when to append, and waits for the log. The steps before and after this wait need no coroutine, and
+are compiled: `replication/batch_builder.py` decides what a batch contains, and `replication/in_flight.py` carries out
+the result of its append.
 
-If only barriers were requested, the batch contains one record that changes nothing. An `UnreachableReport`
-changes nothing either, so it is appended as a barrier.
+In the write mode `Leader`, a batch is appended under the leader's claim (`FencedWriter`). Claims and resignations are
+appended between two batches.
 
 In the write mode `Leader`, a replica has two committers. One appends writes, heartbeats, claims and resignations. The
 other one appends only barriers, so that linearizable reads never wait for a claim. In the write mode `Leaderless`, one
 committer does both.
-
-In the write mode `Leaderless`, offsets number the changes. If a leader has counted them before, the first batch begins
-with a record that says so (`core/revisions.py`).
-
-If the log does not name its owner yet, the first batch does (`core/leadership/ownership.py`). Writes wait until the map
-has applied this batch.
-
-The result of the append decides about the writes, and about the claim:
-
-| result of the append | writes | claim |
-|---|---|---|
-| acknowledged | are answered; a leader applies the batch to its map at once | holds |
-| `LogUnavailable`, `LogRefused`, `RecordTooLarge` | fail: nothing was written | holds |
-| `Fenced` | fail with `NoLeader`: nothing was written, and another replica leads | lost |
-| `OutcomeUnknown` with a term | wait until the log shows the outcome (`replication/in_doubt.py`) | lost |
-| `OutcomeUnknown` without a term | fail with this error | there is none |
-
-After a failure, the next batch tests the log, and new writes are refused until it ends (a half-open circuit breaker).
-If a batch of several writes is too large for the log, its writes are sent again in smaller batches.
 
 Caller's duties: run `run()` in one supervised task, and await `drain()` before cancelling it. In the write mode
 `Leader`, call `record_applied` for each control record that the map applies, and `map_lost` when the map is dropped.
@@ -48,21 +29,14 @@ from typing import Any, Final, Protocol, TypeAlias
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.control_records import (
     ControlRecord,
-    LeaderNumbering,
-    OffsetNumbering,
-    Ownership,
     ProducerIdentity,
     Resignation,
     Term,
     UnreachableReport,
     encode_control_record,
 )
-from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.leadership.election import Election
-from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
-from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Position, Revision
-from sharedlogkv_replica.core.revisions import record_bound_bytes
-from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
+from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import (
     Fenced,
@@ -76,9 +50,11 @@ from sharedlogkv_replica.errors import (
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.applied_state import AppliedState
+from sharedlogkv_replica.replication.batch_builder import BatchBuilder
 from sharedlogkv_replica.replication.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
-from sharedlogkv_replica.replication.write_queue import BATCH_RECORDS, PlannedWrite, QueueLimits, WriteQueue
+from sharedlogkv_replica.replication.in_flight import InFlightBatch
+from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteQueue
 
 MAX_STANDBYS: Final = 8
 """Maximum number of standbys in a batch header. A name has up to 63 bytes."""
@@ -101,9 +77,6 @@ READ_BACK_TIMEOUT_SECONDS: Final = 5.0
 
 RETRY_PAUSE_SECONDS: Final = 0.05
 """Pause after a failed batch."""
-
-REWRITE_INTERVAL_SECONDS: Final = 1.0
-"""Shortest time between two batches that rewrite foreign records, so that writes of clients are not held up."""
 
 TERM_CHECK_SECONDS: Final = 0.25
 """Interval at which the committer checks whether the term has ended, while it waits for the map."""
@@ -151,10 +124,6 @@ class Committer:
         queue: the accepted writes.
         in_doubt: sent batches whose outcome is not known yet.
         term: the term in which this replica accepts writes as the leader; None while it does not lead.
-        committed_offset: offset of the last record acknowledged in this term. A read index is never below it.
-        standbys: names of the standbys for the next batch header; empty if there is nothing new.
-        in_flight: future that ends with the current batch; None while no batch is in flight. Other replicas may have
-            applied the batch before this replica receives the acknowledgement.
         barriers: number of requested barriers, for the metrics.
         heartbeats: number of acknowledged heartbeats, for the metrics.
         resignations: number of acknowledged resignations, for the metrics.
@@ -188,9 +157,8 @@ class Committer:
         """
         self._log = log
         self._fenced_writer = log.fenced_writer() if needs_term else None
-        self._only_barriers = only_barriers
+        self._writes_without_term = not needs_term and not only_barriers
         self._state = state
-        self._window = window
         self._clock = clock
         self._election: Election | None = None
         self._callbacks: CommitterCallbacks | None = None
@@ -204,21 +172,22 @@ class Committer:
             refusal=_NOT_LEADING if needs_term else None,
         )
         self.in_doubt = InDoubtBatches(self.queue)
+        self._builder = BatchBuilder(state, self.queue, leader_lease_holds=self._lease_holds, clock=clock)
+        self._in_flight = InFlightBatch(
+            state,
+            self.queue,
+            in_doubt=self.in_doubt,
+            builder=self._builder,
+            window=window,
+            commit_delay=self._commit_delay,
+            own_batches=log.own_batches,
+            clock=clock,
+        )
         self.term: Term | None = None
-        self.committed_offset = Offset(-1)
-        self.standbys: tuple[str, ...] = ()
-        self.in_flight: asyncio.Future[None] | None = None
         self.barriers = self.heartbeats = self.resignations = 0
-        self._batch_number = 0
-        self._committed_revision = Revision(0)  # after the last acknowledged batch
-        self._producer_id = -1  # of the last claim
         self._election_requests: collections.deque[_ElectionRequest] = collections.deque()
         self._heartbeat_term: Term | None = None  # None unless a heartbeat is due
         self._open_barriers: list[asyncio.Future[Offset]] = []  # in order of arrival, including the batch in flight
-        self._barrier_entry = BARRIER  # record of the next batch without writes
-        self._failure: ReplicaError | None = None  # why the log could not be written last time
-        self._next_rewrite_at = clock()
-        self._is_clients_turn = False  # True after a rewrite, so that slow rewrites do not starve clients
         self._busy_since: float | None = None
         self._idle = asyncio.Event()
         self._idle.set()
@@ -226,6 +195,28 @@ class Committer:
     def attach_election(self, election: Election, callbacks: CommitterCallbacks) -> None:
         """Connect the committer to the election; required before `run` if the committer needs a term."""
         self._election, self._callbacks = election, callbacks
+
+    @property
+    def in_flight(self) -> "asyncio.Future[None] | None":
+        """Future that ends with the current batch; None while no batch is in flight.
+
+        Other replicas may have applied the batch before this replica receives the acknowledgement.
+        """
+        return self._in_flight.ended
+
+    @property
+    def committed_offset(self) -> Offset:
+        """Offset of the last record acknowledged in this term. A read index is never below it."""
+        return self._builder.committed_offset
+
+    @property
+    def standbys(self) -> tuple[str, ...]:
+        """Names of the standbys for the next batch header; empty if there is nothing new."""
+        return self._builder.standbys
+
+    @standbys.setter
+    def standbys(self, names: tuple[str, ...]) -> None:
+        self._builder.standbys = names
 
     @property
     def append_age_seconds(self) -> float:
@@ -258,7 +249,7 @@ class Committer:
     def send_report(self, report: UnreachableReport) -> None:
         """Append `report` as a barrier. A failure is ignored, because reports are repeated."""
         if self.queue.outage is None:
-            self._barrier_entry = encode_control_record(report)
+            self._builder.barrier_entry = encode_control_record(report)
             self.barrier().cancel()
 
     def claim(
@@ -331,6 +322,8 @@ class Committer:
                     self._wake.clear()
                     await self._wake.wait()
                     self._idle.clear()
+                    if self._has_lone_write():  # it has waited for one turn already
+                        await self._commit()
         finally:
             self._idle.set()
             self._election_requests.clear()
@@ -342,6 +335,10 @@ class Committer:
             self._end_barriers(len(self._open_barriers), stopped)
             if self._fenced_writer is not None:
                 await self._fenced_writer.close()
+
+    def _has_lone_write(self) -> bool:
+        """Return whether a single write waits, and neither other writes nor the election are expected to go first."""
+        return len(self.queue) == 1 and not self._election_requests and not self._commit_delay.is_useful(1)
 
     async def drain(self) -> None:
         """Wait until nothing is queued or in flight. The caller sets the timeout."""
@@ -364,60 +361,53 @@ class Committer:
         except _APPEND_ERRORS as error:
             callbacks.on_claim_failed(error)
         else:
-            self._failure = None
-            self.committed_offset = claimed.offset
-            self._producer_id = claimed.producer.producer_id
-            self._batch_number = 0
+            self._in_flight.failure = None
+            self._builder.note_claim(claimed.offset, claimed.producer.producer_id)
             callbacks.on_claimed(claimed, sent_at=sent_at)
         finally:
             self._busy_since = None
 
     async def _resign(self, entry: Entry, callbacks: CommitterCallbacks) -> None:
+        assert self._fenced_writer is not None
+        self._busy_since = self._clock()
         try:
-            await self._append([entry], timeout_seconds=APPEND_TIMEOUT_SECONDS, uses_claim=True)
+            await self._fenced_writer.append([entry], timeout_seconds=APPEND_TIMEOUT_SECONDS)
         except _APPEND_ERRORS as error:
             callbacks.on_resigned(error)
         else:
             self.resignations += 1
             callbacks.on_resigned(None)
-
-    async def _append(self, entries: Sequence[Entry], *, timeout_seconds: float, uses_claim: bool) -> Offset:
-        """Append one batch, and return the offset of its first record. Raises the errors of the log's writers."""
-        writer = self._fenced_writer if uses_claim else self._log
-        assert writer is not None
-        self._busy_since = self._clock()
-        try:
-            return await writer.append(entries, timeout_seconds=timeout_seconds)
         finally:
             self._busy_since = None
 
     async def _commit(self) -> None:
         """Append one batch: the owner of the log, the waiting writes, a heartbeat that is due, or a barrier."""
-        await self._wait_applied()
+        if self._builder.is_map_behind:
+            await self._wait_applied()
         if self._end_overdue_term():
             return
         # A new leader sends heartbeats before `start_term`. The term is None if this committer needs none.
         term = self._heartbeat_term if self.term is None else self.term
-        ownership = self._missing_ownership()
-        planner, writes = self._plan(term, ownership)
         barrier_count = len(self._open_barriers)  # barriers that are requested later need a later batch
-        if not writes and not planner.entries and not barrier_count and self._heartbeat_term is None:
+        is_writer = self.term is not None or self._writes_without_term
+        batch = self._builder.build(term, is_writer, barrier_count > 0 or self._heartbeat_term is not None)
+        if batch is None:
             return
         self._heartbeat_term = None
-        batch, entries = self._build_batch(term, planner, writes)
         try:
-            last = await self._send(batch, entries)
+            last = await self._send(batch)
         except _APPEND_ERRORS as error:
             is_too_large = isinstance(error, RecordTooLarge)
             if not is_too_large:  # otherwise the barriers go with the next, smaller batch
                 self._end_barriers(barrier_count, error)
             if term is not None and self._callbacks is not None and isinstance(error, (Fenced, OutcomeUnknown)):
                 self._callbacks.on_claim_lost(fenced=isinstance(error, Fenced))
-            elif not is_too_large or not writes:
+            elif not is_too_large or not batch.writes:
                 await asyncio.sleep(RETRY_PAUSE_SECONDS)
             return
-        self._end_barriers(barrier_count, last)
-        if term is None and ownership is not None:  # another owner may have appended its record at the same time
+        if barrier_count:
+            self._end_barriers(barrier_count, last)
+        if batch.names_owner:  # another owner may have appended its record at the same time
             with contextlib.suppress(ReplicaError):
                 await self._state.offset_waiters.wait(last, timeout_seconds=READ_BACK_TIMEOUT_SECONDS)
 
@@ -430,85 +420,8 @@ class Committer:
         self._callbacks.on_append_deadline()
         return True
 
-    def _missing_ownership(self) -> Ownership | None:
-        """Return the record about the log's owner that the next batch must contain; None if there is none."""
-        is_writer = self.term is not None or (self._fenced_writer is None and not self._only_barriers)
-        return self._state.ownership.missing_record() if is_writer and not self._is_map_behind() else None
-
-    def _plan(self, term: Term | None, ownership: Ownership | None) -> tuple[BatchPlanner, list[PlannedWrite]]:
-        """Plan the next batch, and take its writes from the queue.
-
-        | situation | planned records |
-        |---|---|
-        | The map has not applied the leader's last batch. | none: writes can't be planned, and heartbeats continue |
-        | The log does not name its owner yet. | `ownership` |
-        | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
-        | otherwise | the effects of the waiting writes |
-        """
-        state, is_map_behind = self._state, self._is_map_behind()
-        revision = None  # without a leader, offsets number the changes
-        if term is not None:
-            revision = self._committed_revision if is_map_behind else state.revisions.revision
-            if ownership is not None and state.ownership.current is not None:
-                revision = first_revision_after_take_over(revision, now_us=time.time_ns() // 1000)
-        planner = BatchPlanner(
-            state.store,
-            revision=revision,
-            room_bytes=self.queue.batch_room_bytes,
-            now=self._clock(),
-            past_views=state.recorder.past_views,
-            compact_revision=state.compact_revision,
-        )
-        if is_map_behind:
-            return planner, []
-        if ownership is not None:
-            planner.entries.append(encode_control_record(ownership))
-            return planner, []
-        if state.store.foreign.pending and self._may_rewrite():
-            self._plan_rewrites(planner)
-            self._is_clients_turn = True
-            return planner, []
-        self._is_clients_turn = False
-        return planner, self.queue.take_batch(planner, leader_lease_holds=self._lease_holds)
-
-    def _may_rewrite(self) -> bool:
-        is_due = self.term is not None and self._clock() >= self._next_rewrite_at
-        return is_due and not (self._is_clients_turn and self.queue)
-
-    def _plan_rewrites(self, planner: BatchPlanner) -> None:
-        """Fill a batch with foreign records. A record that is too large for any batch keeps its weak ETag."""
-        self._next_rewrite_at = self._clock() + REWRITE_INTERVAL_SECONDS
-        room_bytes = self.queue.batch_room_bytes
-        for key, (_, value) in self._state.store.foreign.pending.items():
-            size_bytes = record_bound_bytes(key, value)
-            if size_bytes > self.queue.batch_room_bytes:
-                continue
-            room_bytes -= size_bytes
-            if room_bytes < 0 or len(planner.entries) >= self.queue.batch_records:
-                return
-            planner.add_rewrite(key, value, position=self._state.position)
-
     def _lease_holds(self) -> bool:
         return self._callbacks is not None and self._callbacks.lease_holds()
-
-    def _build_batch(
-        self, term: Term | None, planner: BatchPlanner, writes: list[PlannedWrite]
-    ) -> tuple[SentBatch, list[Entry]]:
-        """Return the planned batch and its records. The first record of a leader's batch is the batch header."""
-        if term is not None:
-            if not self._state.revisions.has_batch:
-                planner.entries.insert(0, encode_control_record(LeaderNumbering()))
-            self._batch_number += 1
-            batch_header = planner.batch_header(term, batch=self._batch_number, standbys=self.standbys)
-            self.standbys = ()
-            entries = [encode_control_record(batch_header), *planner.entries]
-            return SentBatch(writes, batch_header, self._producer_id, self._state.position), entries
-        assert self._fenced_writer is None, "a leader appends nothing without a term"
-        entries = planner.entries or [self._barrier_entry]
-        self._barrier_entry = BARRIER
-        if writes and self._state.revisions.is_numbered_by_leader:
-            entries = [encode_control_record(OffsetNumbering()), *entries]
-        return SentBatch(writes), entries
 
     def _end_barriers(self, count: int, result: Offset | ReplicaError) -> None:
         """End the first `count` barriers."""
@@ -519,37 +432,28 @@ class Committer:
             elif not barrier.done():
                 barrier.set_result(result)
 
-    async def _send(self, batch: SentBatch, entries: Sequence[Entry]) -> Offset:
-        """Append a batch, and end its writes by the table at the top of this module. Return its last offset.
-
-        Raises the errors of the log's writers.
-        """
-        sent_at, position, uses_claim = self._clock(), self._state.position, batch.header is not None
-        in_flight = self.in_flight = asyncio.get_running_loop().create_future()
-        self.in_doubt.add(batch)
-        self.queue.outage = self._failure
-        if self.term is not None and not self._is_map_behind():
-            self._log.own_batches.announce(Position(position + len(entries)))
+    async def _send(self, batch: SentBatch) -> Offset:
+        """Append a batch, and end its writes. Return its last offset. Raises the errors of the log's writers."""
+        sent_at = self._busy_since = self._clock()
+        self._in_flight.begin(batch, self.term is not None)
         try:
-            if not uses_claim:
+            if self._fenced_writer is None:
                 self._check_append_without_claim(batch)
-            first = await self._append(entries, timeout_seconds=self._append_timeout(batch), uses_claim=uses_claim)
-            # An offset below the position of the map belongs to another log.
-            if first < position or not self._state.has_map:
-                self.in_doubt.fail_all("the log was replaced")
-                raise OutcomeUnknown("the log was replaced while the batch was on its way")
+                first = await self._log.append(batch.entries, timeout_seconds=self._timeout_without_claim(batch))
+            else:
+                assert batch.header is not None, "a leader appends nothing without a term"
+                first = await self._fenced_writer.append(batch.entries, timeout_seconds=APPEND_TIMEOUT_SECONDS)
+            last = self._in_flight.succeed(batch, first, sent_at)
         except _APPEND_ERRORS as error:
-            records = sum(not is_reserved(entry.key) for entry in entries)
-            self._process_failure(batch, error, records=records)
+            self._in_flight.fail(batch, error)
             raise
-        else:
-            self._process_success(batch, entries, first, sent_at=sent_at)
-            return Offset(first + len(entries) - 1)
         finally:
-            if self._state.position != position + len(entries):
-                self._log.own_batches.withdraw()
-            self.queue.outage = self.in_flight = None
-            in_flight.set_result(None)
+            self._busy_since = None
+            self._in_flight.end()
+        if self._election is not None:
+            self.heartbeats += not batch.writes
+            self._election.renew_lease(sent_at)
+        return last
 
     def _check_append_without_claim(self, batch: SentBatch) -> None:
         """Check that this replica may append a batch without a claim. For a leader, the election checks this.
@@ -567,51 +471,12 @@ class Committer:
         if batch.writes and revisions.is_numbered_by_leader and revisions.revision > state.position:
             raise LogRefused("after a copy, take-over or import, revisions are above the offsets; use writeMode Leader")
 
-    def _append_timeout(self, batch: SentBatch) -> float:
-        """Return the timeout in seconds. The constants at the top of this module explain the three cases."""
-        if batch.header is not None:
-            return APPEND_TIMEOUT_SECONDS
+    def _timeout_without_claim(self, batch: SentBatch) -> float:
+        """Return the timeout in seconds. The constants at the top of this module explain the two cases."""
         if not batch.writes:
             return BARRIER_TIMEOUT_SECONDS
         left_seconds = batch.writes[0][0].deadline - asyncio.get_running_loop().time()
         return min(APPEND_TIMEOUT_SECONDS, max(0.001, APPEND_TIMEOUT_SHARE * left_seconds))
-
-    def _process_failure(self, batch: SentBatch, error: ReplicaError, *, records: int) -> None:
-        """End the writes of a batch that was not acknowledged. `records` does not include control records."""
-        parts = len(batch.writes) or records  # a transaction can't be split
-        if isinstance(error, RecordTooLarge) and parts > 1:  # the log accepts less than it has reported
-            self.queue.batch_records = parts // 2
-            self.in_doubt.take_back(batch)
-            return
-        if not isinstance(error, (Fenced, RecordTooLarge)):  # these two are not outages of the log
-            self._failure = error
-        if isinstance(error, Fenced):
-            error = NoLeader("another replica leads by now; nothing was written")
-        if batch.header is None or not isinstance(error, OutcomeUnknown):
-            self.in_doubt.batch_failed(batch, error)
-
-    def _process_success(self, batch: SentBatch, entries: Sequence[Entry], first: Offset, *, sent_at: float) -> None:
-        """End the writes of an acknowledged batch. A leader also renews its lease, and applies the batch to its map.
-
-        `first` is the offset of the batch's first record.
-        """
-        self._failure = None
-        self.queue.batch_records = min(self.queue.batch_records * 9 // 8 + 1, BATCH_RECORDS)
-        seconds = self._clock() - sent_at
-        self._commit_delay.batch_committed(len(batch.writes), queued=len(self.queue), duration_seconds=seconds)
-        # Callbacks run in the next turn, after the map has applied the batch.
-        self.in_doubt.batch_written(batch, 0 if batch.header else first + len(entries) - len(batch.writes))
-        if batch.header is not None and self._election is not None:
-            self.committed_offset = Offset(first + len(entries) - 1)
-            self._committed_revision = batch.header.revision
-            self.heartbeats += not batch.writes
-            self._election.renew_lease(sent_at)
-            if self._state.apply_own_batch(first, entries) and batch.header.requests:
-                self._window.add(batch.header, timestamp_ms=self._state.lag.applied_ms, now=self._clock())
-
-    def _is_map_behind(self) -> bool:
-        """Return whether the map has not applied the last batch of this leader yet."""
-        return self._state.position <= self.committed_offset
 
     async def _wait_applied(self) -> None:
         """Wait until the map has applied the last batch, because the next plan depends on it.
@@ -619,6 +484,6 @@ class Committer:
         The wait also ends with the term, or when a heartbeat is due. An open transaction of another program may hold up
         the map for minutes, and heartbeats keep the term meanwhile.
         """
-        while self.term is not None and self._heartbeat_term is None and self._is_map_behind():
+        while self.term is not None and self._heartbeat_term is None and self._builder.is_map_behind:
             with contextlib.suppress(ReplicaError):
                 await self._state.offset_waiters.wait(self.committed_offset, timeout_seconds=TERM_CHECK_SECONDS)

@@ -18,15 +18,14 @@ If a claim or `ProducerFenced` arrives first, the log refuses the batch from the
 But a gap may hide the batch header: compaction may have removed it, or the reader has skipped it as damaged.
 """
 
-from dataclasses import dataclass
+from collections.abc import Sequence
 
 from sharedlogkv_replica.core.control_records import BatchHeader, ControlRecord, Term, rules_out_batches
-from sharedlogkv_replica.core.records import START, Offset, Position
+from sharedlogkv_replica.core.records import START, Entry, Offset, Position
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.replication.write_queue import PlannedWrite, WriteQueue
 
 
-@dataclass(slots=True)
 class SentBatch:
     """A batch, and the writes that wait for its outcome.
 
@@ -35,17 +34,28 @@ class SentBatch:
         header: the batch header; None if the batch is appended without a leader.
         producer_id: producer id with which a leader appends the batch.
         position: position of the map before the batch was sent.
+        entries: the records of the batch.
+        names_owner: True if the batch is appended without a leader, and names the owner of the log.
+        key: term and number of the batch, by which its header in the log is recognized.
     """
 
-    writes: list[PlannedWrite]
-    header: BatchHeader | None = None
-    producer_id: int = -1
-    position: Position = START
-
-    @property
-    def key(self) -> tuple[Term, int] | None:
-        """Term and number of the batch, by which its header in the log is recognized."""
-        return None if self.header is None else (self.header.term, self.header.batch)
+    def __init__(
+        self,
+        writes: list[PlannedWrite],
+        header: BatchHeader | None = None,
+        producer_id: int = -1,
+        position: Position = START,
+        *,
+        entries: Sequence[Entry] = (),
+        names_owner: bool = False,
+    ) -> None:
+        self.writes = writes
+        self.header = header
+        self.producer_id = producer_id
+        self.position = position
+        self.entries = entries
+        self.names_owner = names_owner
+        self.key: tuple[Term, int] | None = None if header is None else (header.term, header.batch)
 
 
 class InDoubtBatches:

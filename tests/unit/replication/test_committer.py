@@ -28,6 +28,7 @@ from sharedlogkv_replica.core.writes.transactions import (
 )
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, RecordTooLarge, StoreFull
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.replica.transactions import (
     condition_failed,
@@ -229,6 +230,21 @@ async def test_a_full_store_refuses_new_keys_until_a_key_is_deleted(needs_term: 
         await made.write(put(b"key-3", b"v"))
         counters = made.committer.queue.counters
         assert (counters.written, counters.store_full) == (5, 3)
+
+
+def test_a_single_client_never_waits_for_the_commit_delay() -> None:
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+        async with bench() as made:
+            term = await made.take_over()
+            began = loop.time()
+            for number in range(20):
+                if number % 3 == 0:
+                    made.committer.send_heartbeat(term)
+                await made.write(put(b"k", b"%d" % number))
+            assert loop.time() == began
+
+    virtual_time.run(main())
 
 
 class SlowWriter:

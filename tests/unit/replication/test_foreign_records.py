@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.storage.foreign_records import NO_VERSION
 from sharedlogkv_replica.core.writes.transactions import Get, Transaction, TransactionResult
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication.committer import REWRITE_INTERVAL_SECONDS
+from sharedlogkv_replica.replication.batch_builder import REWRITE_INTERVAL_SECONDS
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
 from sharedlogkv_replica.replication.write_queue import BATCH_RECORDS
 from tests.support.eventually import eventually

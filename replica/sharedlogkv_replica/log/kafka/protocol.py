@@ -33,7 +33,13 @@ from aiokafka.record.default_records import DefaultRecordBatchBuilder
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.base import REV_HEADER
-from sharedlogkv_replica.log.kafka.produce import NEWEST_VERSION, OLDEST_VERSION, PARTITION, PRODUCE_KEY, ProduceProtocol
+from sharedlogkv_replica.log.kafka.produce import (
+    NEWEST_VERSION,
+    OLDEST_VERSION,
+    PARTITION,
+    PRODUCE_KEY,
+    ProduceProtocol,
+)
 
 # aiokafka logs each failed attempt as an error. At debug level, it also logs requests with the users' values. The
 # writer itself logs each outage once.

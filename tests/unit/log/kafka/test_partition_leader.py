@@ -53,6 +53,8 @@ class Cluster:
 
 
 class Connection:
+    """A connection to one broker of the cluster."""
+
     def __init__(self, cluster: Cluster, address: Address) -> None:
         self._cluster, self._address, self._has_rights = cluster, address, cluster.has_rights
         self._closed: asyncio.Future[None] = asyncio.get_running_loop().create_future()

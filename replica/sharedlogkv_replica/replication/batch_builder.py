@@ -1,0 +1,160 @@
+"""Decides what the committer's next batch contains, and builds its records. `replication/committer.py` appends them.
+
+A batch contains the waiting writes. In the write mode `Leader`, it begins with a batch header, which carries the term.
+A batch header without writes is a heartbeat.
+
+If only barriers were requested, the batch contains one record that changes nothing. An `UnreachableReport`
+changes nothing either, so it is appended as a barrier.
+
+In the write mode `Leaderless`, offsets number the changes. If a leader has counted them before, the first batch begins
+with a record that says so (`core/revisions.py`).
+
+| situation | planned records |
+|---|---|
+| The map has not applied the leader's last batch. | none: writes can't be planned, and heartbeats continue |
+| The log does not name its owner yet (`core/leadership/ownership.py`). | the owner; writes wait until the map has it |
+| Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
+| otherwise | the effects of the waiting writes |
+"""
+
+import time
+from collections.abc import Callable
+from typing import Final
+
+from sharedlogkv_replica.core.control_records import (
+    LeaderNumbering,
+    OffsetNumbering,
+    Ownership,
+    Term,
+    encode_control_record,
+)
+from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
+from sharedlogkv_replica.core.records import BARRIER, Offset, Revision
+from sharedlogkv_replica.core.revisions import record_bound_bytes
+from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
+from sharedlogkv_replica.replication.applied_state import AppliedState
+from sharedlogkv_replica.replication.in_doubt import SentBatch
+from sharedlogkv_replica.replication.write_queue import PlannedWrite, WriteQueue
+
+REWRITE_INTERVAL_SECONDS: Final = 1.0
+"""Shortest time between two batches that rewrite foreign records, so that writes of clients are not held up."""
+
+
+class BatchBuilder:
+    """Builds the batches of one committer.
+
+    Args:
+        state: has the map against which conditions are checked.
+        queue: the accepted writes.
+        leader_lease_holds: see `WriteQueue.take_batch`.
+        clock: monotonic clock in seconds.
+
+    Attributes:
+        committed_offset: offset of the last record acknowledged in this term.
+        committed_revision: revision of the store after the last acknowledged batch.
+        standbys: names of the standbys for the next batch header; empty if there is nothing new.
+        barrier_entry: record of the next batch that has neither a term nor writes.
+    """
+
+    def __init__(
+        self,
+        state: AppliedState,
+        queue: WriteQueue,
+        *,
+        leader_lease_holds: Callable[[], bool],
+        clock: Callable[[], float],
+    ) -> None:
+        self._state = state
+        self._queue = queue
+        self._leader_lease_holds = leader_lease_holds
+        self._clock = clock
+        self.committed_offset = Offset(-1)
+        self.committed_revision = Revision(0)
+        self.standbys: tuple[str, ...] = ()
+        self.barrier_entry = BARRIER
+        self._batch_number = 0
+        self._producer_id = -1  # of the last claim
+        self._next_rewrite_at = clock()
+        self._is_clients_turn = False  # True after a rewrite, so that slow rewrites do not starve clients
+
+    @property
+    def is_map_behind(self) -> bool:
+        """True if the map has not applied the last batch of this leader yet."""
+        return self._state.position <= self.committed_offset
+
+    def note_claim(self, offset: Offset, producer_id: int) -> None:
+        """Note that a claim was acknowledged at `offset`. The following batches belong to its term."""
+        self.committed_offset, self._producer_id, self._batch_number = offset, producer_id, 0
+
+    def build(self, term: Term | None, is_writer: bool, is_due: bool) -> SentBatch | None:
+        """Return the next batch, with its writes taken from the queue. Return None if there is nothing to append.
+
+        Args:
+            term: term of the batch header; None for a batch without a header.
+            is_writer: False if the batch may only be a heartbeat or a barrier.
+            is_due: True if a heartbeat or a barrier needs a batch, even if there is nothing to write.
+        """
+        is_map_behind = self.is_map_behind
+        ownership = self._state.ownership.missing_record() if is_writer and not is_map_behind else None
+        planner = self._create_planner(term, ownership)
+        writes: list[PlannedWrite] = []
+        if ownership is not None:
+            planner.entries.append(encode_control_record(ownership))
+        elif not is_map_behind:
+            self._is_clients_turn = is_writer and term is not None and self._is_rewrite_due()
+            if self._is_clients_turn:
+                self._plan_rewrites(planner)
+            else:
+                writes = self._queue.take_batch(planner, leader_lease_holds=self._leader_lease_holds)
+        if not writes and not planner.entries and not is_due:
+            return None
+        if term is not None:
+            return self._build_with_header(term, planner, writes)
+        entries = planner.entries or [self.barrier_entry]
+        self.barrier_entry = BARRIER
+        if writes and self._state.revisions.is_numbered_by_leader:
+            entries = [encode_control_record(OffsetNumbering()), *entries]
+        return SentBatch(writes, position=self._state.position, entries=entries, names_owner=ownership is not None)
+
+    def _create_planner(self, term: Term | None, ownership: Ownership | None) -> BatchPlanner:
+        state = self._state
+        revision: Revision | None = None  # without a leader, offsets number the changes
+        if term is not None:
+            revision = self.committed_revision if self.is_map_behind else state.revisions.revision
+            if ownership is not None and state.ownership.current is not None:
+                revision = first_revision_after_take_over(revision, now_us=time.time_ns() // 1000)
+        return BatchPlanner(
+            state.store,
+            revision=revision,
+            room_bytes=self._queue.batch_room_bytes,
+            now=self._clock(),
+            past_views=state.recorder.past_views,
+            compact_revision=state.compact_revision,
+        )
+
+    def _is_rewrite_due(self) -> bool:
+        if not self._state.store.foreign.pending or self._clock() < self._next_rewrite_at:
+            return False
+        return not (self._is_clients_turn and len(self._queue) > 0)
+
+    def _plan_rewrites(self, planner: BatchPlanner) -> None:
+        """Fill a batch with foreign records. A record that is too large for any batch keeps its weak ETag."""
+        self._next_rewrite_at = self._clock() + REWRITE_INTERVAL_SECONDS
+        room_bytes = self._queue.batch_room_bytes
+        for key, (_, value) in self._state.store.foreign.pending.items():
+            size_bytes = record_bound_bytes(key, value)
+            if size_bytes > self._queue.batch_room_bytes:
+                continue
+            room_bytes -= size_bytes
+            if room_bytes < 0 or len(planner.entries) >= self._queue.batch_records:
+                return
+            planner.add_rewrite(key, value, position=self._state.position)
+
+    def _build_with_header(self, term: Term, planner: BatchPlanner, writes: list[PlannedWrite]) -> SentBatch:
+        if not self._state.revisions.has_batch:
+            planner.entries.insert(0, encode_control_record(LeaderNumbering()))
+        self._batch_number += 1
+        header = planner.batch_header(term, batch=self._batch_number, standbys=self.standbys)
+        self.standbys = ()
+        entries = [encode_control_record(header), *planner.entries]
+        return SentBatch(writes, header, self._producer_id, self._state.position, entries=entries)

@@ -1,0 +1,131 @@
+"""The batch in flight: everything that happens when it is sent, and when its append ends.
+
+The result of the append decides about the writes, and about the claim:
+
+| result of the append | writes | claim |
+|---|---|---|
+| acknowledged | are answered; a leader applies the batch to its map at once | holds |
+| `LogUnavailable`, `LogRefused`, `RecordTooLarge` | fail: nothing was written | holds |
+| `Fenced` | fail with `NoLeader`: nothing was written, and another replica leads | lost |
+| `OutcomeUnknown` with a term | wait until the log shows the outcome (`replication/in_doubt.py`) | lost |
+| `OutcomeUnknown` without a term | fail with this error | there is none |
+
+After a failure, the next batch tests the log, and new writes are refused until it ends (a half-open circuit breaker).
+If a batch of several writes is too large for the log, its writes are sent again in smaller batches.
+
+For each batch, `replication/committer.py` calls `begin`, then `succeed` or `fail` unless it is cancelled, then `end`.
+"""
+
+import asyncio
+from collections.abc import Callable
+
+from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import Offset, Position
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, RecordTooLarge, ReplicaError
+from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.replication.applied_state import AppliedState
+from sharedlogkv_replica.replication.batch_builder import BatchBuilder
+from sharedlogkv_replica.replication.commit_delay import CommitDelay
+from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
+from sharedlogkv_replica.replication.write_queue import BATCH_RECORDS, WriteQueue
+
+
+class InFlightBatch:
+    """Carries out the effects of one committer's batches, one batch at a time.
+
+    Args:
+        state: has the map, which applies the batches of a leader.
+        queue: has the writes.
+        in_doubt: answers the writes of a batch.
+        builder: needs the last acknowledged batch for the next one.
+        window: gets the requests that were carried out.
+        commit_delay: learns the size and the duration of each batch.
+        own_batches: tells the reader which records it need not read at once.
+        clock: monotonic clock in seconds.
+
+    Attributes:
+        ended: future that ends with the current batch; None while no batch is in flight.
+        failure: why the log could not be written last time; None if it could.
+    """
+
+    def __init__(
+        self,
+        state: AppliedState,
+        queue: WriteQueue,
+        *,
+        in_doubt: InDoubtBatches,
+        builder: BatchBuilder,
+        window: IdempotencyWindow,
+        commit_delay: CommitDelay,
+        own_batches: OwnBatches,
+        clock: Callable[[], float],
+    ) -> None:
+        self._state = state
+        self._queue = queue
+        self._in_doubt = in_doubt
+        self._builder = builder
+        self._window = window
+        self._commit_delay = commit_delay
+        self._own_batches = own_batches
+        self._clock = clock
+        self._announced_end: Position | None = None  # of the current batch
+        self.ended: asyncio.Future[None] | None = None
+        self.failure: ReplicaError | None = None
+
+    def begin(self, batch: SentBatch, is_leading: bool) -> None:
+        """Note that `batch` is sent now. `is_leading` is True if this replica accepts writes as the leader."""
+        self.ended = asyncio.get_running_loop().create_future()
+        self._in_doubt.add(batch)
+        self._queue.outage = self.failure
+        if is_leading and not self._builder.is_map_behind:
+            self._announced_end = end = Position(batch.position + len(batch.entries))
+            self._own_batches.announce(end)
+
+    def succeed(self, batch: SentBatch, first: Offset, sent_at: float) -> Offset:
+        """Answer the writes of a batch that was acknowledged at the offset `first`. Return its last offset.
+
+        Raises:
+            OutcomeUnknown: another log has taken the batch.
+        """
+        state, queue, header = self._state, self._queue, batch.header
+        if first < batch.position or not state.has_map:  # an offset below the map's position belongs to another log
+            self._in_doubt.fail_all("the log was replaced")
+            raise OutcomeUnknown("the log was replaced while the batch was on its way")
+        end = first + len(batch.entries)
+        self.failure = None
+        queue.batch_records = min(queue.batch_records * 9 // 8 + 1, BATCH_RECORDS)
+        seconds = self._clock() - sent_at
+        self._commit_delay.batch_committed(len(batch.writes), queued=len(queue), duration_seconds=seconds)
+        # Callbacks run in the next turn, after the map has applied the batch.
+        self._in_doubt.batch_written(batch, end - len(batch.writes) if header is None else 0)
+        if header is not None:
+            self._builder.committed_offset = Offset(end - 1)
+            self._builder.committed_revision = header.revision
+            if state.apply_own_batch(first, batch.entries) and header.requests:
+                self._window.add(header, timestamp_ms=state.lag.applied_ms, now=self._clock())
+        return Offset(end - 1)
+
+    def fail(self, batch: SentBatch, error: ReplicaError) -> None:
+        """End the writes of a batch that was not acknowledged."""
+        # A transaction can't be split, and control records do not count.
+        parts = len(batch.writes) or sum(not is_reserved(entry.key) for entry in batch.entries)
+        if isinstance(error, RecordTooLarge) and parts > 1:  # the log accepts less than it has reported
+            self._queue.batch_records = parts // 2
+            self._in_doubt.take_back(batch)
+            return
+        if not isinstance(error, (Fenced, RecordTooLarge)):  # these two are not outages of the log
+            self.failure = error
+        if isinstance(error, Fenced):
+            error = NoLeader("another replica leads by now; nothing was written")
+        if batch.header is None or not isinstance(error, OutcomeUnknown):
+            self._in_doubt.batch_failed(batch, error)
+
+    def end(self) -> None:
+        """Note that no batch is in flight any more."""
+        if self._announced_end is not None and self._announced_end != self._state.position:
+            self._own_batches.withdraw()
+        ended, self.ended = self.ended, None
+        assert ended is not None, "`begin` comes first"
+        self._queue.outage = self._announced_end = None
+        ended.set_result(None)
