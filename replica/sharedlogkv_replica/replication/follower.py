@@ -349,6 +349,7 @@ class Follower:
         with no_garbage_collection():
             if self.state.position == START:
                 self.state.store.clear()  # its new shards are frozen with the replayed objects, even if they stay empty
+                self.state.store.begin_load()
             while not self.state.completeness.is_visible:
                 if self.copy_problem and self.state.position >= replay.target:
                     self.state.readiness = Readiness(False, Reason.COPY_INCOMPLETE, self.copy_problem)
@@ -380,6 +381,9 @@ class Follower:
                     logged_at = now
                     logger.info("replaying", extra={**replay.describe(now), "keys": len(self.state.store)})
                 await asyncio.sleep(0)  # probes and metrics are answered during a replay
+            while self.state.store.end_load_slice():
+                self._memory.check_replay()
+                await asyncio.sleep(0)
         now = time.monotonic()
         replay.seconds = now - replay.started
         self._replay_time_check.check(began.seconds_until(self._now()), tombstone_seconds=description.tombstone_seconds)

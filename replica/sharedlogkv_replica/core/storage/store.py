@@ -1,8 +1,7 @@
 """The map: all keys and values of the log, up to one position.
 
-Only the thread of the event loop may use it. Values are plain tuples, not instances of a class. Python's garbage
-collector stops tracking a tuple of integers and bytes after one pass, but it tracks instances forever. With millions of
-keys, instances would cause pauses of half a second.
+Only the thread of the event loop may use it. `sorted_map.py` holds the keys and values. A read returns a copy of a small
+value, and a large value itself (`entries.py`).
 """
 
 from collections.abc import Container, Iterable, Iterator
@@ -13,19 +12,20 @@ from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX
 from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.records import LogRecord
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, lease_of
+from sharedlogkv_replica.core.storage.bulk_loader import BulkLoader
+from sharedlogkv_replica.core.storage.entries import Versioned as Versioned  # noqa: PLC0414 # a part of this interface
 from sharedlogkv_replica.core.storage.foreign_records import ForeignRecords
 from sharedlogkv_replica.core.storage.garbage import Garbage
-from sharedlogkv_replica.core.storage.key_index import KeyIndex
-from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
-
-Versioned: TypeAlias = tuple[bytes, bytes]
-"""Header `slkv-rev` and value of a key (`core/revisions.py`). The version of a key is the revision in this header."""
+from sharedlogkv_replica.core.storage.sorted_map import SortedMap
 
 Event: TypeAlias = tuple[bytes, bytes, bytes | None, Versioned | None]
 """One change of the map: key, header `slkv-rev`, value (None for a deletion), and the previous header and value."""
 
 KEY_OVERHEAD_BYTES: Final = 300
-"""Approximate memory that the map takes for each key, beside the key and its value."""
+"""Bytes that `max_bytes` counts for each key, beside the key and its value.
+
+This map takes far less, but the number must not fall. Replicas of earlier releases need this much memory, and may follow
+the same log. A leader that counted less would accept more keys than they can hold."""
 
 LEASE_OVERHEAD_BYTES: Final = 600
 """Approximate memory that a lease takes, with its timer and its set of keys."""
@@ -50,7 +50,7 @@ class Store:
     """
 
     __slots__ = (
-        "_index",
+        "_loader",
         "_map",
         "data_bytes",
         "foreign",
@@ -63,8 +63,8 @@ class Store:
     )
 
     def __init__(self) -> None:
-        self._map: ShardedDict[bytes, Versioned] = ShardedDict()
-        self._index = KeyIndex(self._map)
+        self._map = SortedMap()
+        self._loader: BulkLoader | None = None
         self.garbage = Garbage()
         self.data_bytes = 0
         self.max_bytes = NO_LIMIT
@@ -75,20 +75,20 @@ class Store:
         self.leases = Leases(self.garbage)
 
     def __len__(self) -> int:
-        return len(self._map)
+        return len(self._map) if self._loader is None else len(self._loader)
 
     @property
     def size_bytes(self) -> int:
         """Size of the store, as `max_bytes` counts it: the sum of `entry_size` over all keys, and the leases."""
-        return self.data_bytes + KEY_OVERHEAD_BYTES * len(self._map) + LEASE_OVERHEAD_BYTES * len(self.leases.granted)
+        return self.data_bytes + KEY_OVERHEAD_BYTES * len(self) + LEASE_OVERHEAD_BYTES * len(self.leases.granted)
 
     def get(self, key: bytes) -> Versioned | None:
         """Return header and value of a key; None if it does not exist."""
-        return self._map.get(key)
+        return self._sorted().get(key)
 
     def get_visible(self, key: bytes) -> Versioned | None:
         """Return header and value of a key as clients see them: a foreign record has `FOREIGN_REV`."""
-        found = self._map.get(key)
+        found = self._sorted().get(key)
         return (FOREIGN_REV, found[1]) if found is not None and key in self.foreign.pending else found
 
     def apply(self, records: Iterable[LogRecord], events: list[Event] | None = None) -> list[LogRecord]:
@@ -97,7 +97,7 @@ class Store:
         A value puts the key, and a null value deletes it. A record without a user key (`core/keys.py`) is only counted.
         Each other record adds one event to `events`. This is the hot loop of a replay.
         """
-        data, index, leases = self._map, self._index, self.leases
+        data, loader, leases = self._map, self._loader, self.leases
         grown = skipped = uncounted = 0
         reserved: list[LogRecord] = []
         for record in records:
@@ -114,7 +114,10 @@ class Store:
             if rev is None or not is_rev(rev):
                 rev = b"%d" % (offset + 1)
                 uncounted += 1
-            old = data.pop(key) if value is None else data.put(key, (rev, value))
+            if loader is None:
+                old = data.pop(key) if value is None else data.put(key, rev, value)
+            else:
+                old = loader.pop(key) if value is None else loader.put(key, rev, value)
             if events is not None:
                 events.append((key, rev, value, old))
             if old is not None:
@@ -125,19 +128,36 @@ class Store:
                 grown += len(key) + len(value)
                 if lease_id := lease_of(rev):
                     leases.attach(lease_id, key)
-                if old is None:
-                    index.add(key)
-            elif old is not None:
-                index.discard(key)
         self.data_bytes += grown
         self.skipped_records += skipped
         self.records_without_rev += uncounted
         return reserved
 
+    def begin_load(self) -> None:
+        """Let `apply` fill the empty store in bulk, which is faster and has the same results.
+
+        Call `end_load_slice` before the first read. A read would do all the remaining work in one step.
+        """
+        self._loader = BulkLoader(self._map)
+
+    def end_load_slice(self) -> bool:
+        """Sort some thousand keys of a load, and return whether more remain. While they do, `apply` must wait."""
+        if self._loader is not None and not self._loader.move_slice():
+            self._loader = None
+        return self._loader is not None
+
+    def _sorted(self) -> SortedMap:
+        """Return the map with all keys."""
+        while self._loader is not None:
+            self.end_load_slice()
+        return self._map
+
     def clear(self) -> None:
         """Remove all keys, so that no data of a lost log is served."""
+        if self._loader is not None:
+            self._loader.abandon(self.garbage)
+            self._loader = None
         self._map.clear(self.garbage)
-        self._index.clear(self.garbage)
         self.data_bytes = 0
         self.left_out = LeftOutRecords()
         self.foreign.clear()
@@ -149,23 +169,20 @@ class Store:
         return _mark_foreign(self.scan(start, end), foreign) if foreign else self.scan(start, end)
 
     def scan(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, Versioned]]:
-        """Yield the keys from `start` (inclusive) to `end` (exclusive) in byte order, with their versions and values.
+        """Return the keys from `start` (inclusive) to `end` (exclusive) in byte order, with their versions and values.
 
         None as `end` means no upper bound. The caller must finish the iteration before the map changes, so within one
         step of the event loop.
         """
-        for key in self._index.scan(start, end):
-            found = self._map.get(key)
-            assert found is not None, "the index has only keys of the map"
-            yield key, found
+        return self._sorted().scan(start, end)
 
     def scan_keys(self, start: bytes, end: bytes | None) -> Iterable[bytes]:
-        """Return the keys of `scan` alone, which is several times faster."""
-        return self._index.scan(start, end)
+        """Return the keys of `scan` alone, which is faster."""
+        return self._sorted().scan_keys(start, end)
 
     def count(self, start: bytes, end: bytes | None) -> int:
         """Return the number of keys that `scan` would yield, without visiting them."""
-        return self._index.count(start, end)
+        return self._sorted().count(start, end)
 
 
 def _mark_foreign(

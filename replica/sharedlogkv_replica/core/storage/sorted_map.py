@@ -1,0 +1,205 @@
+"""Keys in byte order with their headers and values: a B+ tree with three levels. See ADR 20.
+
+The leaves are blocks (`blocks.py`), and a *group* is a list of adjacent blocks. Each block and each group covers the keys
+from its own lower *bound* up to the next bound. No key has a Python object of its own.
+
+Invariants:
+    1. The bounds of all blocks strictly ascend, and the first is the empty string. A group has its first block's bound.
+    2. A block has at most `block_entries` entries, and at least a third of that unless it is the only block.
+    3. A group has at most `group_blocks` blocks, and at least a third of that unless it is the only group.
+"""
+
+from bisect import bisect_right
+from collections.abc import Iterator
+from typing import Final, final
+
+from sharedlogkv_replica.core.storage import blocks
+from sharedlogkv_replica.core.storage.entries import EntryCodec, Versioned, key_at, size_at
+from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
+
+BLOCK_ENTRIES: Final = 24  # a write copies its block, and each block costs about 130 bytes
+GROUP_BLOCKS: Final = 512
+
+
+@final
+class _Group:
+    """Adjacent blocks with their bounds."""
+
+    __slots__ = ("blocks", "bounds", "key_count")
+
+    def __init__(self, bounds: list[bytes], members: list[bytes]) -> None:
+        untrack(bounds)
+        untrack(members)
+        self.bounds: Final = bounds
+        self.blocks: Final = members
+        self.key_count = _count_entries(members)
+
+
+@final
+class SortedMap:
+    """Map from keys to headers and values.
+
+    Args:
+        block_entries: from 3 to 254.
+        group_blocks: at least 6.
+
+    Attributes:
+        codec: encodes the entries of this map.
+    """
+
+    __slots__ = ("_block_entries", "_bounds", "_group_blocks", "_groups", "_length", "codec")
+
+    def __init__(self, block_entries: int = BLOCK_ENTRIES, group_blocks: int = GROUP_BLOCKS) -> None:
+        self.codec: Final = EntryCodec()
+        self._block_entries: Final = block_entries
+        self._group_blocks: Final = group_blocks
+        self._bounds = [b""]
+        self._groups = [_Group([b""], [blocks.EMPTY])]
+        self._length = 0
+
+    def __len__(self) -> int:
+        return self._length
+
+    # --- reading ---
+
+    def get(self, key: bytes) -> Versioned | None:
+        """Return header and value of a key; None if it does not exist."""
+        group = self._groups[bisect_right(self._bounds, key) - 1]
+        block = group.blocks[bisect_right(group.bounds, key) - 1]
+        at = blocks.find(block, key)
+        return None if at == blocks.NOT_FOUND else self.codec.decode(block, at)
+
+    def scan(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, Versioned]]:
+        """Yield the keys from `start` (inclusive) to `end` (exclusive), with their headers and values.
+
+        None as `end` means no upper bound. The map must not change before the iteration has ended.
+        """
+        for block, first_at, end_at in self._scan_blocks(start, end):
+            at = first_at
+            while at < end_at:
+                yield key_at(block, at), self.codec.decode(block, at)
+                at += size_at(block, at)
+
+    def scan_keys(self, start: bytes, end: bytes | None) -> Iterator[bytes]:
+        """Yield the keys of `scan`."""
+        for block, first_at, end_at in self._scan_blocks(start, end):
+            at = first_at
+            while at < end_at:
+                yield key_at(block, at)
+                at += size_at(block, at)
+
+    def count(self, start: bytes, end: bytes | None) -> int:
+        """Return the number of keys that `scan` would yield. It visits the blocks of two groups at most."""
+        if end is not None and end <= start:
+            return 0
+        first_group, first_block = self._locate(start)
+        last_group, last_block = self._locate(end)
+        first, last = self._groups[first_group].blocks, self._groups[last_group].blocks
+        count = blocks.count_entries(last[last_block]) if end is None else blocks.seek(last[last_block], end)[0]
+        count -= blocks.seek(first[first_block], start)[0]
+        if first_group == last_group:
+            return count + _count_entries(first[first_block:last_block])
+        for number in range(first_group + 1, last_group):
+            count += self._groups[number].key_count
+        return count + _count_entries(first[first_block:]) + _count_entries(last[:last_block])
+
+    def _locate(self, key: bytes | None) -> tuple[int, int]:
+        """Return the number of the group that covers `key`, and of the block in it. None is above all keys."""
+        if key is None:
+            return len(self._groups) - 1, len(self._groups[-1].blocks) - 1
+        group_number: int = bisect_right(self._bounds, key) - 1
+        return group_number, bisect_right(self._groups[group_number].bounds, key) - 1
+
+    def _scan_blocks(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, int, int]]:
+        """Yield the blocks of a range, each with the beginning and the end of its entries in the range."""
+        first_group, first_block = self._locate(start)
+        last_group, last_block = self._locate(end)
+        for group_number in range(first_group, last_group + 1):
+            members = self._groups[group_number].blocks
+            is_first, is_last = group_number == first_group, group_number == last_group
+            for number in range(first_block if is_first else 0, last_block + 1 if is_last else len(members)):
+                block = members[number]
+                at, end_at = blocks.first_entry_at(block), len(block)
+                if is_first and number == first_block:
+                    at = blocks.seek(block, start)[1]
+                if is_last and number == last_block and end is not None:
+                    end_at = blocks.seek(block, end)[1]
+                yield block, at, end_at
+
+    # --- changing ---
+
+    def put(self, key: bytes, rev: bytes, value: bytes) -> Versioned | None:
+        """Set header and value of a key, and return the previous ones. See `EntryCodec.encode` for the limits."""
+        return self._write(key, self.codec.encode(key, rev, value))
+
+    def pop(self, key: bytes) -> Versioned | None:
+        """Remove a key, and return its header and value; None if it did not exist."""
+        return self._write(key, b"")
+
+    def extend(self, entries: list[bytes]) -> None:
+        """Add sorted entries of `codec`, whose keys are above all keys of the map."""
+        group_number, number = self._locate(None)
+        group = self._groups[group_number]
+        group.key_count += len(entries)
+        self._length += len(entries)
+        self._repack(group_number, number, number + 1, blocks.unpack(group.blocks[number]) + entries)
+
+    def clear(self, garbage: Garbage) -> None:
+        """Remove all keys, and leave them to `garbage`."""
+        for group in self._groups:
+            garbage.add([group.bounds, group.blocks])
+        self.codec.clear(garbage)
+        self._bounds, self._groups, self._length = [b""], [_Group([b""], [blocks.EMPTY])], 0
+
+    def _write(self, key: bytes, entry: bytes) -> Versioned | None:
+        """Replace the entry of `key`, and return the previous header and value. An empty `entry` deletes the key."""
+        group_number, number = self._locate(key)
+        group = self._groups[group_number]
+        block = group.blocks[number]
+        index, at = blocks.seek(block, key)
+        previous = self.codec.release(block, at) if at < len(block) and key_at(block, at) == key else None
+        changed = group.blocks[number] = blocks.splice(block, index, at, removes=previous is not None, entry=entry)
+        count = blocks.count_entries(changed)
+        growth = count - blocks.count_entries(block)
+        group.key_count += growth
+        self._length += growth
+        if count > self._block_entries:
+            self._repack(group_number, number, number + 1, blocks.unpack(changed))
+        elif count < self._block_entries // 3 and len(group.blocks) > 1:
+            left = max(0, number - 1)
+            entries = blocks.unpack(group.blocks[left]) + blocks.unpack(group.blocks[left + 1])
+            self._repack(group_number, left, left + 2, entries)
+        return previous
+
+    def _repack(self, group_number: int, first: int, end: int, entries: list[bytes]) -> None:
+        """Replace the blocks from `first` to `end` of a group by as few blocks as `entries` need."""
+        group = self._groups[group_number]
+        parts = divide(entries, self._block_entries)
+        group.blocks[first:end] = [blocks.pack(part) for part in parts]
+        group.bounds[first + 1 : end] = [key_at(part[0], 0) for part in parts[1:]]
+        if len(group.blocks) > self._group_blocks:
+            self._regroup(group_number, group_number + 1)
+        elif len(group.blocks) < self._group_blocks // 3 and len(self._groups) > 1:
+            left = max(0, group_number - 1)
+            self._regroup(left, left + 2)
+
+    def _regroup(self, first: int, end: int) -> None:
+        """Replace the groups from `first` to `end` by as few groups as their blocks need."""
+        groups = self._groups[first:end]
+        bounds = divide([bound for group in groups for bound in group.bounds], self._group_blocks)
+        members = divide([block for group in groups for block in group.blocks], self._group_blocks)
+        self._groups[first:end] = [_Group(bounds[number], members[number]) for number in range(len(bounds))]
+        self._bounds[first:end] = [part[0] for part in bounds]
+
+
+def divide(items: list[bytes], most: int) -> list[list[bytes]]:
+    """Divide `items` evenly into as few parts of up to `most` items as possible, but at least into one part."""
+    count = max(1, (len(items) + most - 1) // most)
+    return [items[len(items) * part // count : len(items) * (part + 1) // count] for part in range(count)]
+
+
+def _count_entries(members: list[bytes]) -> int:
+    count = 0
+    for block in members:
+        count += blocks.count_entries(block)
+    return count

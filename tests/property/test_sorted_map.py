@@ -1,0 +1,125 @@
+"""The sorted map and its bulk loader against a plain dict. Tiny blocks, groups and runs split and merge often."""
+
+from collections.abc import Iterator
+from random import Random
+
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
+from sharedlogkv_replica.core.storage import blocks
+from sharedlogkv_replica.core.storage.bulk_loader import RUN_WEIGHT, BulkLoader
+from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES, Versioned, key_at
+from sharedlogkv_replica.core.storage.garbage import Garbage
+from sharedlogkv_replica.core.storage.sorted_map import SortedMap
+
+SEEDS = st.integers(min_value=0, max_value=1 << 32)
+BLOCK_ENTRIES = st.sampled_from([3, 4, 7, 24])
+GROUP_BLOCKS = 6
+LONGEST_REV = b" ".join([b"9" * 18] * 3 + [b"f" * 16])
+VALUE_SIZES = (0, 1, 4, 100, 255, 256, INLINE_VALUE_BYTES, INLINE_VALUE_BYTES + 1, 70_000)
+
+Model = dict[bytes, Versioned]
+
+
+def draw_key(random: Random) -> bytes:
+    stem = random.choice([b"", b"", b"", b"key/", b"\xff" * 254, b"k" * (KEY_LIMIT_BYTES - 4)])
+    return stem + bytes(random.choices(b"\x00\x01a\x80\xff", k=random.randint(1, 4)))
+
+
+def draw_writes(random: Random, model: Model) -> Iterator[tuple[bytes, bytes, bytes | None]]:
+    """Yield a series of puts or deletions, in ascending, descending or random order."""
+    present = random.sample(sorted(model), round(len(model) * random.choice([0, 0.3, 0.9, 1])))
+    keys = present + [draw_key(random) for _ in range(random.choice([1, 20, 200]))]
+    if random.random() < 0.5:
+        keys.sort(reverse=random.random() < 0.5)
+    deleted_share = random.choice([0, 0, 0.5, 1])
+    for key in keys:
+        rev = random.choice([b"%d" % random.randrange(1000), LONGEST_REV])
+        value = random.randbytes(1) * random.choice(VALUE_SIZES)
+        yield key, rev, None if random.random() < deleted_share else value
+
+
+def write_series(random: Random, target: SortedMap | BulkLoader, model: Model) -> None:
+    for key, rev, value in draw_writes(random, model):
+        if value is None:
+            assert target.pop(key) == model.pop(key, None)
+        else:
+            assert target.put(key, rev, value) == model.get(key)
+            model[key] = rev, value
+        assert len(target) == len(model)
+
+
+def check_reads(random: Random, actual: SortedMap, model: Model) -> None:
+    items = sorted(model.items())
+    assert len(actual) == len(model)
+    assert list(actual.scan(b"", None)) == items
+    assert all(actual.get(key) == found for key, found in items)
+    for _ in range(10):
+        start, end = random.choice([b"", draw_key(random), draw_key(random)]), random.choice([None, draw_key(random)])
+        expected = [item for item in items if start <= item[0] and (end is None or item[0] < end)]
+        assert list(actual.scan(start, end)) == expected
+        assert list(actual.scan_keys(start, end)) == [key for key, _ in expected]
+        assert actual.count(start, end) == len(expected)
+        assert actual.get(start) == model.get(start)
+
+
+def check_invariants(actual: SortedMap, model: Model, block_entries: int) -> None:
+    groups = actual._groups
+    bounds = [bound for group in groups for bound in group.bounds]
+    assert bounds[0] == b""
+    assert bounds == sorted(set(bounds))
+    assert actual._bounds == [group.bounds[0] for group in groups]
+    all_blocks = [block for group in groups for block in group.blocks]
+    for block, low, high in zip(all_blocks, bounds, [*bounds[1:], None], strict=True):
+        keys = [key_at(entry, 0) for entry in blocks.unpack(block)]
+        assert all(low <= key and (high is None or key < high) for key in keys)
+        assert (block_entries // 3 if len(all_blocks) > 1 else 0) <= len(keys) <= block_entries
+    for group in groups:
+        assert (GROUP_BLOCKS // 3 if len(groups) > 1 else 1) <= len(group.blocks) <= GROUP_BLOCKS
+        assert group.key_count == sum(len(blocks.unpack(block)) for block in group.blocks)
+    assert len(actual.codec) == sum(len(value) > INLINE_VALUE_BYTES for _, value in model.values())
+
+
+@given(SEEDS, BLOCK_ENTRIES)
+@settings(max_examples=40)
+def test_the_map_behaves_like_a_sorted_dict(seed: int, block_entries: int) -> None:
+    random, actual, model = Random(seed), SortedMap(block_entries, GROUP_BLOCKS), Model()
+    for _ in range(8):
+        write_series(random, actual, model)
+        check_reads(random, actual, model)
+        check_invariants(actual, model, block_entries)
+        if random.random() < 0.1:
+            actual.clear(Garbage())
+            model.clear()
+
+
+@given(SEEDS, BLOCK_ENTRIES, st.sampled_from([2_000, 50_000, RUN_WEIGHT]))
+@settings(max_examples=40)
+def test_a_loaded_map_behaves_like_a_sorted_dict(seed: int, block_entries: int, run_weight: int) -> None:
+    random, actual, model = Random(seed), SortedMap(block_entries, GROUP_BLOCKS), Model()
+    loader = BulkLoader(actual, run_weight)
+    for _ in range(random.randrange(8)):
+        write_series(random, loader, model)
+    while loader.move_slice():
+        assert len(loader) == len(model)
+    for _ in range(2):
+        check_reads(random, actual, model)
+        check_invariants(actual, model, block_entries)
+        write_series(random, actual, model)
+
+
+def test_a_large_value_is_shared_and_not_copied() -> None:
+    actual, value = SortedMap(), bytes(INLINE_VALUE_BYTES + 1)
+    actual.put(b"key", b"1", value)
+    reads = [actual.get(b"key"), next(actual.scan(b"", None))[1], actual.pop(b"key")]
+    assert all(found is not None and found[1] is value for found in reads)
+
+
+def test_a_cleared_map_is_freed_in_slices() -> None:
+    actual, garbage = SortedMap(3, GROUP_BLOCKS), Garbage()
+    for number in range(10_000):
+        actual.put(b"%d" % number, b"1", b"")
+    actual.clear(garbage)
+    garbage.free_slice()
+    assert garbage
