@@ -41,14 +41,15 @@ def first_entry_at(block: bytes) -> int:
     return 1 + SLOT_BYTES * block[0]
 
 
-def find(block: bytes, key: bytes) -> int:
-    """Return where the entry of `key` begins, or `NOT_FOUND`."""
-    tag, at = tag_of(key), first_entry_at(block)
-    for slot_at in range(1, at, SLOT_BYTES):
+def find(block: bytes, key: bytes) -> tuple[int, int]:
+    """Return the number of entries before the entry of `key`, and where it begins. Both may be `NOT_FOUND`."""
+    tag, at, slot_at = tag_of(key), first_entry_at(block), 1
+    for index in range(block[0]):
         if block[slot_at] == tag and key_at(block, at) == key:
-            return at
+            return index, at
         at += size_at(block, slot_at)
-    return NOT_FOUND
+        slot_at += SLOT_BYTES
+    return NOT_FOUND, NOT_FOUND
 
 
 def seek(block: bytes, key: bytes) -> tuple[int, int]:
@@ -79,6 +80,4 @@ def splice(block: bytes, index: int, at: int, *, removes: bool, entry: bytes) ->
     count, end = block[0] + (1 if entry else 0), at
     if removes:
         count, slot_end, end = count - 1, slot_at + SLOT_BYTES, at + size_at(block, at)
-    return b"".join(
-        [_COUNTS[count], block[1:slot_at], entry[:SLOT_BYTES], block[slot_end:at], entry, block[end : len(block)]]
-    )
+    return b"%b%b%b%b%b%b" % (_COUNTS[count], block[1:slot_at], entry[:SLOT_BYTES], block[slot_end:at], entry, block[end:])

@@ -65,7 +65,7 @@ class EntryCodec:
             value = self._hold(value).to_bytes(_NUMBER_BYTES, "little")
         size = _KEY_AT + len(key) + len(rev) + len(value)
         fields = tag_of(key) | size << 8 | len(key) << 24 | rev_field << 40
-        return b"".join([fields.to_bytes(_KEY_AT, "little"), key, rev, value])
+        return b"%b%b%b%b" % (fields.to_bytes(_KEY_AT, "little"), key, rev, value)  # compiled, this beats `join`
 
     def decode(self, data: bytes, at: int) -> Versioned:
         """Return header and value of the entry that begins at `at`."""

@@ -66,7 +66,7 @@ class SortedMap:
         """Return header and value of a key; None if it does not exist."""
         group = self._groups[bisect_right(self._bounds, key) - 1]
         block = group.blocks[bisect_right(group.bounds, key) - 1]
-        at = blocks.find(block, key)
+        _, at = blocks.find(block, key)
         return None if at == blocks.NOT_FOUND else self.codec.decode(block, at)
 
     def scan(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, Versioned]]:
@@ -156,8 +156,10 @@ class SortedMap:
         group_number, number = self._locate(key)
         group = self._groups[group_number]
         block = group.blocks[number]
-        index, at = blocks.seek(block, key)
-        previous = self.codec.release(block, at) if at < len(block) and key_at(block, at) == key else None
+        index, at = blocks.find(block, key)
+        previous = None if at == blocks.NOT_FOUND else self.codec.release(block, at)
+        if previous is None:
+            index, at = blocks.seek(block, key)
         changed = group.blocks[number] = blocks.splice(block, index, at, removes=previous is not None, entry=entry)
         count = blocks.count_entries(changed)
         growth = count - blocks.count_entries(block)
