@@ -1,8 +1,10 @@
 """The sorted map and its bulk loader against a plain dict. Tiny blocks, groups and runs split and merge often."""
 
+import tracemalloc
 from collections.abc import Iterator
 from random import Random
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -107,6 +109,22 @@ def test_a_loaded_map_behaves_like_a_sorted_dict(seed: int, block_entries: int, 
         check_reads(random, actual, model)
         check_invariants(actual, model, block_entries)
         write_series(random, actual, model)
+
+
+@pytest.mark.parametrize("is_queue", [False, True], ids=["overwrites", "queue"])
+def test_a_load_needs_no_memory_for_replaced_and_deleted_entries(is_queue: bool) -> None:
+    loader, live_keys, value = BulkLoader(SortedMap(), RUN_WEIGHT // 8), 300, bytes(100)
+    tracemalloc.start()
+    try:
+        for number in range(15 * live_keys):
+            loader.put(b"%020d" % (number if is_queue else number % live_keys), b"1", value)
+            if is_queue:
+                loader.pop(b"%020d" % (number - live_keys))
+        used_bytes, _ = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert len(loader) == live_keys
+    assert used_bytes < 1000 * live_keys  # all entries together take 1,900 bytes for each live key
 
 
 def test_a_large_value_is_shared_and_not_copied() -> None:

@@ -1,11 +1,14 @@
 """The map against a plain dict, whatever the log holds."""
 
-from hypothesis import given
+from random import Random
+
+from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.keys import is_reserved
-from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LogRecord, Offset
-from sharedlogkv_replica.core.storage.store import Store, Versioned, entry_size, prefix_end
+from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Entry, LeaseId, LogRecord, Offset, records_from
+from sharedlogkv_replica.core.storage.store import Event, Store, Versioned, entry_size, prefix_end
 
 KEYS = st.one_of(
     st.none(),
@@ -80,5 +83,54 @@ def test_a_cleared_map_is_as_new(records: list[LogRecord]) -> None:
     store.apply(records)
     store.clear()
     assert (len(store), store.data_bytes, list(store.scan(b"", None))) == (0, 0, [])
+    store.apply(records)
+    assert dict(store.scan(b"", None)) == expected(records)
+
+
+def draw_log(random: Random, count: int) -> list[LogRecord]:
+    """Return puts and deletions with and without leases and headers, leases, and records that the map leaves out."""
+    entries = []
+    for _ in range(count):
+        lease_id = LeaseId(random.choice("abc") * 16)
+        key = (
+            b"%d" % random.randrange(count) if random.random() < 0.98 else random.choice([b"", b"\x00B", b"\x00Zones"])
+        )
+        value = random.choice([None, b"", random.randbytes(100), random.randbytes(500), random.randbytes(600)])
+        entries.append(Entry(key, value, random.choice([None, b"x", b"7", b"8 7 2", b"8 7 2 " + lease_id.encode()])))
+        if random.random() < 0.02:
+            entries.append(encode_lease(lease_id, random.choice([None, Lease(60, "", False)])))
+    return records_from(Offset(0), entries)
+
+
+def describe(store: Store) -> tuple[object, ...]:
+    leases = store.leases
+    counts = len(store), store.size_bytes, store.skipped_records, store.records_without_rev, len(store.left_out)
+    return counts, dict(leases.granted.items()), dict(leases.keys.items()), dict(leases.deletion_bytes.items())
+
+
+@given(st.integers(min_value=0, max_value=1 << 32), st.sampled_from([0, 10, 3000]), st.booleans())
+@settings(max_examples=15)
+def test_a_load_has_the_same_results_as_single_writes(seed: int, count: int, is_read_early: bool) -> None:
+    records, loaded, written = draw_log(Random(seed), count), Store(), Store()
+    loaded_events, written_events = list[Event](), list[Event]()
+    loaded.begin_load()
+    assert loaded.apply(records, loaded_events) == written.apply(records, written_events)
+    assert loaded_events == written_events
+    assert describe(loaded) == describe(written)
+    while not is_read_early and loaded.end_load_slice():
+        assert len(loaded) == len(written)
+    assert list(loaded.scan(b"", None)) == list(written.scan(b"", None))
+    assert describe(loaded) == describe(written)
+
+
+def test_a_store_that_is_cleared_during_a_load_is_as_new() -> None:
+    store, records = Store(), draw_log(Random(1), 3000)
+    store.begin_load()
+    store.apply(records)
+    assert store.end_load_slice()
+    store.clear()
+    assert (len(store), store.memory_bytes, list(store.scan(b"", None))) == (0, 0, [])
+    while store.garbage:
+        store.garbage.free_slice()
     store.apply(records)
     assert dict(store.scan(b"", None)) == expected(records)

@@ -4,7 +4,7 @@ This module decides when records are read and applied. `applied_state.py` applie
 
 A run of the follower has these steps. If the map is dropped, the next run begins:
 
-    open the log -> replay up to an end that the log had a moment ago -> Ready -> follow the log
+    open the log -> replay up to an end that the log had a moment ago -> sort -> Ready -> follow the log
 
 If the log belongs to another owner (`core/leadership/ownership.py`), the replica follows it, but does not become Ready.
 

@@ -80,4 +80,11 @@ def splice(block: bytes, index: int, at: int, *, removes: bool, entry: bytes) ->
     count, end = block[0] + (1 if entry else 0), at
     if removes:
         count, slot_end, end = count - 1, slot_at + SLOT_BYTES, at + size_at(block, at)
-    return b"%b%b%b%b%b%b" % (_COUNTS[count], block[1:slot_at], entry[:SLOT_BYTES], block[slot_end:at], entry, block[end:])
+    return b"%b%b%b%b%b%b" % (
+        _COUNTS[count],
+        block[1:slot_at],
+        entry[:SLOT_BYTES],
+        block[slot_end:at],
+        entry,
+        block[end:],
+    )

@@ -1,8 +1,8 @@
 """Fills an empty `SortedMap` faster than single writes do, because it copies no block for a write. See ADR 20.
 
-The keys are divided into ranges. Each range has a *run*: a buffer to which its entries (`entries.py`) are appended, and a
-small hash table. The table finds the previous value of a key, so a write has the same result as in the map. A full run
-is sorted and divided. At the end, one run after the other is sorted and moved to the map.
+The keys are divided into ranges. Each range has a *run*: a buffer to which its entries (`entries.py`) are appended, and
+a small hash table. The table finds the previous value of a key, so a write has the same result as in the map. A full
+run is sorted and divided. At the end, one run after the other is sorted and moved to the map.
 
 No step handles more than two runs, so the time grows linearly, and no step is long. A run is measured by *weight*:
 
@@ -16,13 +16,13 @@ from array import array
 from bisect import bisect_right
 from typing import Final, final
 
-from sharedlogkv_replica.core.storage.entries import Versioned, key_at, size_at
+from sharedlogkv_replica.core.storage.entries import SLOT_BYTES, Versioned, key_at, size_at
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
 
 RUN_WEIGHT: Final = 768 << 10
-"""Highest weight of a run. Each run has its own limit, between a half and all of this. Otherwise evenly spread keys would
-fill all runs at the same time, and one batch would sort hundreds of them."""
+"""Highest weight of a run. Each run has its own limit, between a half and all of this. Otherwise evenly spread keys
+would fill all runs at the same time, and one batch would sort many of them."""
 
 _MIN_WEIGHT: Final = 256
 _DEAD_FACTOR: Final = 16
@@ -51,35 +51,38 @@ class _Run:
         self.dead_places: Final = array("I")
         self.weight = self.live_weight = 0
 
-    def add(self, key: bytes, entry: bytes) -> None:
-        """Add the entry of a key that the run does not have."""
+    def write(self, key: bytes, entry: bytes) -> bytes | None:
+        """Replace the entry of a key, and return the previous one. An empty `entry` deletes the key."""
         code = hash(key) & _HASH_MASK
-        cell = code % _CELLS
-        while self.table[cell] != _FREE:
-            cell = (cell + 1) % _CELLS
-        self.table[cell] = code // _CELLS * _PLACES + len(self.buffer) + 1
-        self.buffer += entry
-        self.weight += _weigh(entry)
-        self.live_weight += _weigh(entry)
-
-    def remove(self, key: bytes) -> bytes | None:
-        """Remove a key, and return its entry; None if the run does not have it."""
-        code = hash(key) & _HASH_MASK
-        cell = code % _CELLS
+        cell, mark, previous = code % _CELLS, code // _CELLS, None
         while True:
             content: int = self.table[cell]
             if content == _FREE:
-                return None
-            if content // _PLACES == code // _CELLS and content != _DELETED:
-                at = content % _PLACES - 1
-                entry = bytes(self.buffer[at : at + size_at(bytes(self.buffer[at : at + 3]), 0)])
-                if key_at(entry, 0) == key:
-                    self.table[cell] = _DELETED
-                    self.dead_places.append(at)
-                    self.weight += _DEAD_FACTOR * len(entry)
-                    self.live_weight -= _weigh(entry)
-                    return entry
+                break
+            if content // _PLACES == mark and content != _DELETED:
+                previous = self._release(content % _PLACES - 1, key)
+                if previous is not None:
+                    break
             cell = (cell + 1) % _CELLS
+        if entry:
+            self.table[cell] = mark * _PLACES + len(self.buffer) + 1
+            self.buffer += entry
+            self.weight += _weigh(entry)
+            self.live_weight += _weigh(entry)
+        elif previous is not None:
+            self.table[cell] = _DELETED
+        return previous
+
+    def _release(self, at: int, key: bytes) -> bytes | None:
+        """Mark the entry at this place as dead, and return it; None if it has another key."""
+        size = size_at(bytes(self.buffer[at : at + SLOT_BYTES]), 0)
+        entry = bytes(self.buffer[at : at + size])
+        if key_at(entry, 0) != key:
+            return None
+        self.dead_places.append(at)
+        self.weight += _DEAD_FACTOR * size
+        self.live_weight -= _weigh(entry)
+        return entry
 
     def copy_to(self, entries: dict[bytes, bytes]) -> None:
         """Add the live entries to `entries`, by key."""
@@ -113,6 +116,11 @@ class BulkLoader:
     def __len__(self) -> int:
         return self._length
 
+    @property
+    def spare_bytes(self) -> int:
+        """Approximate memory of the runs beside their live entries: the tables, and as much for the buffers."""
+        return 2 * len(_EMPTY_TABLE) * len(self._runs)
+
     def put(self, key: bytes, rev: bytes, value: bytes) -> Versioned | None:
         """See `SortedMap.put`."""
         return self._write(key, self._target.codec.encode(key, rev, value))
@@ -134,11 +142,11 @@ class BulkLoader:
         garbage.add([self._runs])
 
     def _write(self, key: bytes, entry: bytes) -> Versioned | None:
+        assert len(self._runs) == len(self._bounds), "no run has been moved"
         number: int = bisect_right(self._bounds, key) - 1
         run = self._runs[number]
-        previous = run.remove(key)
+        previous = run.write(key, entry)
         if entry:
-            run.add(key, entry)
             self._length += 1
         if previous is not None and run.live_weight < run.limit // _SMALL_RUN_SHARE and len(self._runs) > 1:
             left = max(0, number - 1)
@@ -165,7 +173,7 @@ class BulkLoader:
                 run = self._create_run(key)
                 bounds.append(key)
                 runs.append(run)
-            run.add(key, entries[key])
+            run.write(key, entries[key])
         self._bounds[first:end] = bounds
         self._runs[first:end] = runs
 

@@ -1,4 +1,4 @@
-"""Keys of the map in byte order. They are sorted only when they are read.
+"""Keys of a dict in byte order, for leases and past views. They are sorted only when they are read.
 
 The keys are divided into buckets. A bucket holds the keys from its own lower bound up to the bound of the next bucket.
 A new key is appended to its bucket, behind the keys that are already sorted. A scan sorts only the buckets that it

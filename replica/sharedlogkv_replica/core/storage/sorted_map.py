@@ -1,7 +1,7 @@
 """Keys in byte order with their headers and values: a B+ tree with three levels. See ADR 20.
 
-The leaves are blocks (`blocks.py`), and a *group* is a list of adjacent blocks. Each block and each group covers the keys
-from its own lower *bound* up to the next bound. No key has a Python object of its own.
+The leaves are blocks (`blocks.py`), and a *group* is a list of adjacent blocks. Each block and each group covers the
+keys from its own lower *bound* up to the next bound. No key has a Python object of its own.
 
 Invariants:
     1. The bounds of all blocks strictly ascend, and the first is the empty string. A group has its first block's bound.

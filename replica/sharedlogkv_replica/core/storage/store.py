@@ -1,7 +1,7 @@
 """The map: all keys and values of the log, up to one position.
 
-Only the thread of the event loop may use it. `sorted_map.py` holds the keys and values. A read returns a copy of a small
-value, and a large value itself (`entries.py`).
+Only the thread of the event loop may use it. `sorted_map.py` holds the keys and values. A read returns a copy of a
+small value, and a large value itself (`entries.py`).
 """
 
 from collections.abc import Container, Iterable, Iterator
@@ -24,8 +24,10 @@ Event: TypeAlias = tuple[bytes, bytes, bytes | None, Versioned | None]
 KEY_OVERHEAD_BYTES: Final = 300
 """Bytes that `max_bytes` counts for each key, beside the key and its value.
 
-This map takes far less, but the number must not fall. Replicas of earlier releases need this much memory, and may follow
-the same log. A leader that counted less would accept more keys than they can hold."""
+This map takes far less, but the number must not fall. Replicas of earlier releases need this much memory, and may
+follow the same log. A leader that counted less would accept more keys than they can hold."""
+
+_KEY_MEMORY_BYTES: Final = 30  # approximate memory that this map takes for each key, beside the key and its value
 
 LEASE_OVERHEAD_BYTES: Final = 600
 """Approximate memory that a lease takes, with its timer and its set of keys."""
@@ -81,6 +83,12 @@ class Store:
     def size_bytes(self) -> int:
         """Size of the store, as `max_bytes` counts it: the sum of `entry_size` over all keys, and the leases."""
         return self.data_bytes + KEY_OVERHEAD_BYTES * len(self) + LEASE_OVERHEAD_BYTES * len(self.leases.granted)
+
+    @property
+    def memory_bytes(self) -> int:
+        """Approximate memory of the store. It is below `size_bytes`, unless few keys are being loaded."""
+        size_bytes = self.size_bytes - (KEY_OVERHEAD_BYTES - _KEY_MEMORY_BYTES) * len(self)
+        return size_bytes if self._loader is None else size_bytes + self._loader.spare_bytes
 
     def get(self, key: bytes) -> Versioned | None:
         """Return header and value of a key; None if it does not exist."""
