@@ -86,7 +86,7 @@ class MemoryKeeper:
 
     def _give_back(self) -> None:
         """Give freed memory back to the kernel, in a shortage or if much may have gathered. Then measure again."""
-        counted_bytes = self._store.size_bytes + self._history.size_bytes + self._budget.transfer_bytes
+        counted_bytes = self._store.memory_bytes + self._history.size_bytes + self._budget.transfer_bytes
         uncounted_bytes = self._budget.used_bytes - counted_bytes
         self._least_uncounted_bytes = min(self._least_uncounted_bytes, uncounted_bytes)
         has_gathered = uncounted_bytes > self._least_uncounted_bytes + _TRIM_STEP_BYTES
