@@ -228,19 +228,21 @@ class RemoteLeader:
     async def _run(self) -> None:
         limits = self._connector.limits
         pause = limits.first_backoff_seconds
-        was_open = False  # the previous attempt has led to an open connection
+        was_open = False  # since the last open connection, no attempt was refused or has timed out
         while not self._is_retired:
             try:
                 connection = await self._open_connection()
             except PeerRefused as refused:
                 self._count_failure(refused)
-                if isinstance(refused.__cause__, ConnectionRefusedError):
+                is_refused = isinstance(refused.__cause__, ConnectionRefusedError)
+                if is_refused:
                     self._connected_or_refused.set()
                     if was_open:
                         self._detector.note_refused()
                 else:
                     self._connected_or_refused.clear()
-                was_open = False
+                # A dying process may still accept a connection, and then reset it.
+                was_open = was_open and not is_refused and not isinstance(refused.__cause__, TimeoutError)
             else:
                 was_open = True
                 pause = limits.first_backoff_seconds

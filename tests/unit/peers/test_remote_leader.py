@@ -351,6 +351,24 @@ async def test_a_refusal_after_an_open_connection_is_a_hint() -> None:
         assert hints == [Hint.REFUSED, Hint.SILENT, Hint.ALIVE]
 
 
+async def test_a_refusal_is_a_hint_even_if_the_dying_leader_has_reset_an_attempt_before() -> None:
+    network, hints, resets = Network(), [], []
+    serve(network)
+
+    async def connect(protocol: asyncio.Protocol, address: str) -> None:
+        if resets:
+            raise resets.pop()
+        await network.connect(protocol, address)
+
+    async with remote_leader(network, connect=connect, on_hint=hints.append) as (client, _):
+        await connected(client)
+        resets.append(ConnectionResetError())
+        network.servers.clear()
+        network.cut()
+        await asyncio.sleep(0.2)
+        assert (resets, hints) == ([], [Hint.REFUSED])
+
+
 async def test_a_leader_that_was_never_reached_gives_no_hint_and_is_not_waited_for() -> None:
     hints: list[Hint] = []
     async with remote_leader(Network(), on_hint=hints.append) as (client, _):
