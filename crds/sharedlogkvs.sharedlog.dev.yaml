@@ -386,8 +386,8 @@ spec:
                       x-kubernetes-int-or-string: true
                       description: >-
                         Duration of the leader's lease, from 2 to 60 seconds. The leader keeps its term through an outage
-                        of Kafka of up to twice this time. A frozen leader is replaced after half of it, and a crashed
-                        leader after a tenth of it (at least 0.3 seconds).
+                        of Kafka of up to twice this time. A frozen leader is replaced after half of it (at least 1.2
+                        seconds), and a crashed leader after a tenth of it (at least 0.3 seconds).
                       default: 3
                       maxLength: 32
                       # `m` must be in lower case, because M may mean months.

@@ -754,8 +754,9 @@ spec:
                     default: 3
                     description: Duration of the leader's lease, from 2 to 60 seconds.
                       The leader keeps its term through an outage of Kafka of up to
-                      twice this time. A frozen leader is replaced after half of it,
-                      and a crashed leader after a tenth of it (at least 0.3 seconds).
+                      twice this time. A frozen leader is replaced after half of it
+                      (at least 1.2 seconds), and a crashed leader after a tenth of
+                      it (at least 0.3 seconds).
                     maxLength: 32
                     pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
                     x-kubernetes-int-or-string: true

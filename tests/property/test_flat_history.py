@@ -11,13 +11,16 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.changes import history_index
-from sharedlogkv_replica.core.changes.event_list import CHUNK_EVENTS, MAX_COPIED_BYTES, Selection
+from sharedlogkv_replica.core.changes.event_list import CHUNK_EVENTS, Selection
 from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES
 from sharedlogkv_replica.core.storage.store import Event
 
 KEYS = st.binary(min_size=1, max_size=2) | st.sampled_from([b"\x00", b"\xff" * 300, b"k" * 70_000])
-VALUES = st.binary(max_size=3) | st.sampled_from([255, 256, MAX_COPIED_BYTES, MAX_COPIED_BYTES + 1, 70_000]).map(bytes)
+VALUES = st.binary(max_size=3) | st.sampled_from([255, 256, INLINE_VALUE_BYTES, INLINE_VALUE_BYTES + 1, 70_000]).map(
+    bytes
+)
 CHANGES = st.tuples(KEYS, st.none() | VALUES, st.none() | st.tuples(st.just(b"1 1 1"), VALUES))
 STEPS = st.one_of(
     st.tuples(st.just("add"), st.lists(st.lists(CHANGES, max_size=6), max_size=4)),
@@ -34,8 +37,8 @@ def assert_same(history: History, model: list[Event]) -> None:
     for number, expected in enumerate(model, events.first):
         found = events.get(number)
         assert found == expected
-        assert len(expected[2] or b"") <= MAX_COPIED_BYTES or found[2] is expected[2]
-        assert expected[3] is None or len(expected[3][1]) <= MAX_COPIED_BYTES or found[3][1] is expected[3][1]
+        assert len(expected[2] or b"") <= INLINE_VALUE_BYTES or found[2] is expected[2]
+        assert expected[3] is None or len(expected[3][1]) <= INLINE_VALUE_BYTES or found[3][1] is expected[3][1]
     assert events.read(events.first, events.end) == model
     assert events.read(events.first + 2, events.end - 1) == model[2:-1]
     for revision in range(history.revision + 2):
@@ -98,13 +101,13 @@ def write(keys: int, value_bytes: int, count: int, shared: dict[int, bytes]) -> 
     for number in range(count):
         at, value = number % keys, bytes(value_bytes)
         old = shared.get(at) or bytes(value_bytes)
-        if value_bytes > MAX_COPIED_BYTES:
+        if value_bytes > INLINE_VALUE_BYTES:
             shared[at] = value
         previous = None if number < keys else (b"%d 1000000 2" % (1_000_000 + number - keys), old)
         yield b"key/%016d" % at, b"%d 1000000 3" % (1_000_000 + number), value, previous
 
 
-@pytest.mark.parametrize("value_bytes", [0, 100, MAX_COPIED_BYTES, MAX_COPIED_BYTES + 1, 5000])
+@pytest.mark.parametrize("value_bytes", [0, 100, INLINE_VALUE_BYTES, INLINE_VALUE_BYTES + 1, 5000])
 @pytest.mark.parametrize("count", [CHUNK_EVENTS - 1, 8 * CHUNK_EVENTS + 1])
 @pytest.mark.parametrize("keys", [10, 100_000], ids=["overwrites", "new keys"])
 def test_the_size_is_a_close_upper_bound_of_the_memory(keys: int, count: int, value_bytes: int) -> None:

@@ -2,7 +2,7 @@
 
 | observation | hint |
 |---|---|
-| An open connection has ended, and the next attempt is refused. | `REFUSED` |
+| An open connection has ended, and a new one is refused. | `REFUSED` |
 | The leader has sent no byte for `PeerLimits.silent_ticks` after a ping. | `SILENT` |
 | The leader sends a byte after one of these hints. | `ALIVE` |
 
@@ -14,9 +14,12 @@ stall of this process, the answer may still be unread.
 
 import asyncio
 from collections.abc import Callable
+from typing import Final
 
 from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.peers.limits import PeerLimits
+
+_PING_AT_TICK: Final = 2  # the first tick after a byte only begins a quiet interval
 
 
 class FailureDetector:
@@ -50,7 +53,7 @@ class FailureDetector:
             self._report(Hint.ALIVE)
 
     def note_refused(self) -> None:
-        """Note that the first attempt after an open connection was refused."""
+        """Note that a connection was refused after the end of an open one."""
         self._report(Hint.REFUSED)
 
     def stop(self) -> None:
@@ -62,13 +65,12 @@ class FailureDetector:
         self._ticker = asyncio.get_running_loop().call_later(self._limits.ping_tick_seconds, self._tick)
 
     def _tick(self) -> None:
-        ticks_since_ping = self._quiet_ticks - 1  # the first tick after a byte only begins a quiet interval
         self._quiet_ticks += 1
-        if ticks_since_ping == self._limits.silent_ticks:
+        if self._quiet_ticks == _PING_AT_TICK + self._limits.silent_ticks:
             self._ticker = None
             self._report(Hint.SILENT)
             return
-        if ticks_since_ping == 0:
+        if self._quiet_ticks == _PING_AT_TICK:
             self._ping()
         self._schedule_tick()
 

@@ -88,7 +88,7 @@ _NOT_LEADING: Final = NoLeader("this replica does not lead; nothing was written"
 class CommitterCallbacks(Protocol):
     """The part of the `ElectionDriver` that the committer uses."""
 
-    def lease_holds(self) -> bool:
+    def read_lease_holds(self) -> bool:
         """Return whether this replica leads, and no other replica can lead now."""
         ...
 
@@ -421,7 +421,7 @@ class Committer:
         return True
 
     def _lease_holds(self) -> bool:
-        return self._callbacks is not None and self._callbacks.lease_holds()
+        return self._callbacks is not None and self._callbacks.read_lease_holds()
 
     def _end_barriers(self, count: int, result: Offset | ReplicaError) -> None:
         """End the first `count` barriers."""

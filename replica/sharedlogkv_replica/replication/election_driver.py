@@ -158,12 +158,12 @@ class ElectionDriver:
         return self._election.holds_term(term, self._clock())
 
     def now(self) -> float:
-        """Return the time of the election's clock, for `lease_holds`."""
+        """Return the time of the election's clock, for `read_lease_holds`."""
         return self._clock()
 
-    def lease_holds(self, at: float | None = None) -> bool:
-        """Return whether this replica accepts writes, and no later leader can have led at `at`; by default now."""
-        return self._committer.term is not None and self._election.lease_holds(self._clock() if at is None else at)
+    def read_lease_holds(self, at: float | None = None) -> bool:
+        """Return whether this replica accepts writes, and its read lease ends after `at` (default: now)."""
+        return self._committer.term is not None and self._election.read_lease_holds(self._clock() if at is None else at)
 
     def long_lease_holds(self) -> bool:
         """Return whether this replica accepts writes, and the log acknowledges them. This does not permit a read."""

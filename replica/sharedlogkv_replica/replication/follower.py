@@ -348,7 +348,7 @@ class Follower:
         logger.info("replay started", extra={"log": description.log_id, "target": replay.target})
         with no_garbage_collection():
             if self.state.position == START:
-                self.state.store.clear()  # its new shards are frozen with the replayed objects, even if they stay empty
+                self.state.store.clear()  # only an empty map can be loaded
                 self.state.store.begin_load()
             while not self.state.completeness.is_visible:
                 if self.copy_problem and self.state.position >= replay.target:

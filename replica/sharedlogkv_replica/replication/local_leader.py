@@ -14,7 +14,7 @@ from sharedlogkv_replica.replication.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 
 RENEWAL_TIMEOUT_SECONDS: Final = 0.5
-"""Time for which a read waits for the heartbeat that renews the read lease. Then it uses a barrier."""
+"""Longest wait of the leader for the heartbeat that renews the read lease. A read without an index uses a barrier."""
 
 
 class LocalLeader:
@@ -36,17 +36,17 @@ class LocalLeader:
     async def read_index(self) -> Offset | None:
         """See `Leader`. If the read lease has ended, a heartbeat renews it first.
 
-        The lease must cover the arrival of the read, not the answer. So a batch that was sent after the arrival is
-        enough, even if its acknowledgement takes longer than a read lease.
+        The lease must hold when the read arrives, and may have ended when the answer is sent. So a batch that was sent
+        after the arrival is enough, even if its acknowledgement takes longer than a read lease.
         """
         driver = self._election_driver
         if not driver.long_lease_holds():
             return None
         arrived_at = driver.now()
         await self._wait_for_batch_in_flight()
-        if not driver.lease_holds(arrived_at):
+        if not driver.read_lease_holds(arrived_at):
             await self._renew_lease()
-        return self._find_read_index() if driver.lease_holds(arrived_at) else None
+        return self._find_read_index() if driver.read_lease_holds(arrived_at) else None
 
     async def _wait_for_batch_in_flight(self) -> None:
         if self._committer.in_flight is not None:
@@ -69,7 +69,7 @@ class LocalLeader:
         The result is False without a valid read lease. It is also False while a batch is in flight, because other
         replicas may show the batch already.
         """
-        if self._committer.in_flight is not None or not self._election_driver.lease_holds():
+        if self._committer.in_flight is not None or not self._election_driver.read_lease_holds():
             return False
         return self._find_read_index() < self._state.position
 

@@ -1,5 +1,6 @@
 """Patroni keeps PostgreSQL available on the store, with its default timeouts."""
 
+import signal
 import tempfile
 import time
 from collections.abc import Iterator
@@ -67,9 +68,11 @@ def test_the_primary_stays_when_the_leader_of_the_store_is_killed(store: RecipeS
     lock = store.cluster.etcdctl("get", "/service/shop/leader", "--write-out=fields")
     leader = store.cluster.leader()
 
-    # Kill the leader just before the primary renews its lease, so that the renewal meets the store's failover.
+    # Freeze the leader just before the primary renews its lease, so that the renewal is in flight when it is killed.
     renewal = primary.status()["dcs_last_seen"] + LOOP_WAIT_SECONDS
     time.sleep(max(0, renewal - 0.5 - time.time()))
+    leader.process.send_signal(signal.SIGSTOP)
+    time.sleep(1.5)
     leader.kill()
     expiry = time.time() + TTL_SECONDS
     wait_until(

@@ -110,7 +110,7 @@ class Cluster:
             if not replica.alive or replica.applied >= self.acknowledged:
                 continue
             missed, missed_at = self._acknowledgements[bisect.bisect(self._acknowledgements, (replica.applied + 1,))]
-            if replica.election.lease_holds(replica.clock_at(missed_at)):
+            if replica.election.read_lease_holds(replica.clock_at(missed_at)):
                 raise AssertionError(
                     f"at {self.now:.3f} {replica.name} answers reads from a map at {replica.applied}, "
                     f"and {missed} was acknowledged at {missed_at:.3f}\n" + "\n".join(self.trace[-60:])

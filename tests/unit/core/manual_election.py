@@ -104,5 +104,5 @@ def leader() -> ManualElection:
     assert manual.step(acknowledged(manual)) == ()
     assert manual.step(RecordApplied(Offset(TERM), MY_CLAIM)) == (BecomeLeader(TERM), SendHeartbeat(TERM))
     manual.election.renew_lease(manual.now)
-    assert manual.election.lease_holds(manual.now)
+    assert manual.election.read_lease_holds(manual.now)
     return manual

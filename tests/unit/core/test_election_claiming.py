@@ -73,9 +73,9 @@ def test_a_claim_alone_is_no_lease() -> None:
     """Invariant 2."""
     driver = candidate()
     driver.step(acknowledged(driver), RecordApplied(Offset(TERM), MY_CLAIM))
-    assert not driver.election.lease_holds(driver.now)
+    assert not driver.election.read_lease_holds(driver.now)
     driver.election.renew_lease(driver.now)
-    assert driver.election.lease_holds(driver.now)
+    assert driver.election.read_lease_holds(driver.now)
 
 
 @pytest.mark.parametrize("seen_first", [True, False])
@@ -117,7 +117,7 @@ def test_a_new_leader_waits_out_the_lease_of_the_old_one_from_the_receipt_of_its
     effects = driver.wait(wait_seconds - 0.01)
     assert BecomeLeader(TERM) not in effects
     assert (SendHeartbeat(TERM) in effects) == (wait_seconds > 1), "the others must not suspect it meanwhile"
-    assert not driver.election.lease_holds(driver.now)
+    assert not driver.election.read_lease_holds(driver.now)
     assert BecomeLeader(TERM) in driver.wait(0.02)
 
 

@@ -45,7 +45,7 @@ def test_a_leader_hands_over_to_whom_a_person_names() -> None:
         StepDown(TERM, StepDownReason.TRANSFERRED),
         SendResignation(TERM, MY_CLAIM, "third"),
     )
-    assert not driver.election.lease_holds(driver.now), "it is given up before the resignation is sent"
+    assert not driver.election.read_lease_holds(driver.now), "it is given up before the resignation is sent"
     assert driver.step(ResignationAcknowledged()) == ()
     assert driver.wait(3.1) == (), "the successor has the first word"
 

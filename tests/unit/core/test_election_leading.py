@@ -32,8 +32,8 @@ def test_a_lease_counts_from_before_the_production_of_what_was_acknowledged() ->
     started = driver.now
     driver.now += 0.9
     driver.election.renew_lease(started)
-    assert driver.election.lease_holds(started + 0.29)
-    assert not driver.election.lease_holds(started + 0.3)
+    assert driver.election.read_lease_holds(started + 0.29)
+    assert not driver.election.read_lease_holds(started + 0.3)
     assert driver.election.long_lease_holds(started + 2.99)
     assert not driver.election.long_lease_holds(started + 3)
 
@@ -42,7 +42,7 @@ def test_acknowledgements_out_of_order_do_not_shorten_a_lease() -> None:
     driver = leader()
     driver.election.renew_lease(driver.now)
     driver.election.renew_lease(driver.now - 1)
-    assert driver.election.lease_holds(driver.now + 0.29)
+    assert driver.election.read_lease_holds(driver.now + 0.29)
 
 
 def test_an_idle_leader_sends_heartbeats() -> None:
@@ -62,7 +62,7 @@ def test_a_leader_without_acknowledgements_answers_no_reads_and_then_stands_down
     """Invariants 2 and 4."""
     driver = leader()
     assert driver.wait(3) == (SendHeartbeat(TERM),) * 3
-    assert not driver.election.lease_holds(driver.now)
+    assert not driver.election.read_lease_holds(driver.now)
     assert driver.election.may_append(driver.now)
     assert driver.wait(2.99) == (SendHeartbeat(TERM),) * 2
     assert driver.wait(0.02) == (StepDown(TERM, StepDownReason.NOT_ACKNOWLEDGED),)
@@ -85,7 +85,7 @@ def test_a_leader_that_sees_a_later_claim_follows_it() -> None:
     assert driver.step(RecordApplied(Offset(200), claim_of("rival", ProducerIdentity(7, 6)))) == (
         StepDown(TERM, StepDownReason.SUPERSEDED),
     )
-    assert not driver.election.lease_holds(driver.now)
+    assert not driver.election.read_lease_holds(driver.now)
     assert driver.election.view == LeaderView(Role.FOLLOWER, Term(200), "rival", "rival:8081")
 
 

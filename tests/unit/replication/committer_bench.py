@@ -57,7 +57,7 @@ class RecordingCallbacks:
         del sent_at
         self.committed += 1
 
-    def lease_holds(self) -> bool:
+    def read_lease_holds(self) -> bool:
         return self.has_lease
 
     def on_append_deadline(self) -> None:

@@ -24,7 +24,7 @@ def test_a_single_replica_becomes_the_leader_and_accepts_writes() -> None:
             leader = await group.leader()
             result = await leader.write(put(b"k", b"1"))
             assert is_written(result)
-            assert leader.election_driver.lease_holds()
+            assert leader.election_driver.read_lease_holds()
 
     virtual_time.run(main())
 

@@ -119,7 +119,7 @@ def test_a_heartbeat_that_takes_longer_than_the_read_lease_still_gives_a_read_in
             acknowledge = delay_acknowledgements(leader, monkeypatch)
             asyncio.get_running_loop().call_later(0.4, acknowledge.set)
             assert await local_leader_of(leader).read_index() == group.broker.end - 1
-            assert not leader.election_driver.lease_holds()
+            assert not leader.election_driver.read_lease_holds()
 
     virtual_time.run(main())
 

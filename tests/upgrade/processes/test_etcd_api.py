@@ -32,7 +32,7 @@ def store(release, kafka_cluster, tmp_path):
         try:
             start(old)
             assert store.leader() is old
-            impatient.start(lease_seconds=10, write_seconds=0.5)
+            impatient.start(lease_seconds=30, write_seconds=0.5)
             start(patient)
             impatient.await_ready()
             yield store
@@ -41,7 +41,7 @@ def store(release, kafka_cluster, tmp_path):
 
 
 def start(replica):
-    replica.start(lease_seconds=10, write_seconds=LONG_SECONDS)  # so that a busy machine causes no election
+    replica.start(lease_seconds=30, write_seconds=LONG_SECONDS)  # so that a busy machine causes no election
     replica.await_ready()
 
 

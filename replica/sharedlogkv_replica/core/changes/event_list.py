@@ -4,8 +4,8 @@ An event has a *number*: the count of the events before it, including the droppe
 *chunk*. The newest chunk keeps its events as objects, so a lone write and a live watch convert nothing. A full chunk is
 *sealed*: its events become one MessagePack array, and each read decodes them again.
 
-A value of more than `MAX_COPIED_BYTES` is not copied: the chunk refers to the object. The map keeps the same object,
-and passes it on as the previous value of the key's next event. So only this next event counts it.
+A value of more than `INLINE_VALUE_BYTES` is not copied: the chunk refers to the object. The map keeps the same object,
+and passes it on as the previous value of the key's next event. So it counts only after this event has replaced it.
 """
 
 from array import array
@@ -17,13 +17,11 @@ import msgspec
 
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import revision_of
+from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES
 from sharedlogkv_replica.core.storage.garbage import untrack
 from sharedlogkv_replica.core.storage.store import Event
 
 CHUNK_EVENTS: Final = 256
-
-MAX_COPIED_BYTES: Final = 512
-"""The map must keep longer values as objects of their own. Otherwise `EventList.size_bytes` is too low."""
 
 _CHUNK_BYTES: Final = 600  # the objects of an empty chunk, and its entries in the lists of `EventList`
 _OFFSET_BYTES: Final = 4
@@ -42,7 +40,7 @@ _decode_events: Final = msgspec.msgpack.Decoder(list[_Stored]).decode
 
 
 def _is_large(value: bytes) -> bool:
-    return len(value) > MAX_COPIED_BYTES
+    return len(value) > INLINE_VALUE_BYTES
 
 
 def object_bytes(event: Event) -> int:
@@ -193,7 +191,7 @@ class Chunk:
         return low
 
     def find_cut(self, size_bytes: int) -> int:
-        """Return the number of an event, so that the events up to it take `size_bytes`; at most the last one."""
+        """Return the number of the last event to drop in order to free `size_bytes`, or of the chunk's last event."""
         events, offsets = self._events, self._offsets
         for at in range(self.end - self.first):
             if events is None:
@@ -285,7 +283,7 @@ class EventList:
         return Selection(numbers, [self._find_chunk(max(start, self.first)) for start in starts], size)
 
     def find_cut(self, size_bytes: int) -> int:
-        """Return the number of an event, so that the events up to it take about `size_bytes`; at most the last one."""
+        """Return the number of the last event to drop in order to free about `size_bytes`, or of the newest event."""
         for chunk in self._sealed:
             if chunk.size_bytes >= size_bytes:
                 return chunk.find_cut(size_bytes)

@@ -63,8 +63,8 @@ means the read lease (`core/leadership/leader_lease.py`).
 6. At most one claim or resignation is in flight.
 7. An eligible replica in FOLLOWING always has a deadline. So if eligible replicas can read the log to its end within
    a check, one of them leads in the end.
-8. A healthy leader stays. Before a replica claims, it asks the last leader that it knows, unless a hint shows that
-   there will be no answer. It also reads the log to its end, which may name a newer leader.
+8. A healthy leader stays, unless a false hint meets a silent log. Before a replica claims without a hint, it asks the
+   last leader that it knows. With or without a hint, it reads the log to its end, which may name a newer leader.
    Only the first claim of a log and that of a named successor need no check.
 
 **Limit.** A machine that was frozen together with its clock (a paused virtual machine) can't notice this. It may answer
@@ -154,7 +154,7 @@ class Election:
             return False
         return current_term.claim.producer.producer_id == producer.producer_id
 
-    def lease_holds(self, at: float) -> bool:
+    def read_lease_holds(self, at: float) -> bool:
         """Return whether this replica leads, and its read lease ends after `at`, which is now or in the past.
 
         Then no later leader has written before `at`. So the map has every write that was acknowledged before `at`.

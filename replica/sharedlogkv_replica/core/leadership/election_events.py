@@ -13,8 +13,8 @@ Duties of the caller:
    `SendResignation` with exactly one `ResignationAcknowledged` or `ResignationFailed`. Both need a deadline, so that an
    answer always comes.
 3. Call `Election.may_append` before each batch is sent, and pass a `Tick` if it returns False. Call
-   `Election.renew_lease` when the batch is acknowledged. Call `Election.lease_holds` in the same turn of the event loop
-   in which a read index or a failed condition is determined.
+   `Election.renew_lease` when the batch is acknowledged. Call `Election.read_lease_holds` in the same turn of the event
+   loop in which a read index or a failed condition is determined.
 4. Pass `EligibilityChanged(True)` only while the map is caught up, as far as this replica knows.
 5. Answer only the newest `CheckLeader`.
 6. Call `Election.should_withdraw_claim` before each `ClaimSent`. If it returns True, fail the claim as `FENCED`.

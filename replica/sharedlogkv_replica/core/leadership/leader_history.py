@@ -3,8 +3,8 @@
 `LeaderHistory` only keeps track, and `core/leadership/election.py` decides. It receives every control record in log
 order.
 
-The length of a lease is the read lease in its leader's claim, never that of this replica. If the claim has none, or if
-compaction has removed the claim, the long lease counts.
+The length of a lease is the read lease in its leader's claim, never the read lease of this replica. If the claim has
+none, its long lease counts. If compaction has removed the claim, this replica's long lease counts.
 
 A lease is counted from the time at which this replica receives a batch. The leader counts it from the time before it
 sent the batch. So a lease never ends here before it ends for the leader, if the rates of their clocks differ by at most

@@ -4,10 +4,11 @@ Every acknowledged batch renews two leases. While the short *read lease* holds, 
 without asking another replica or the log. A successor waits only for this lease. While the *long lease* holds, the
 leader tells its peers and the operator that it leads. So it keeps its term through a short outage of the log.
 
-    batch sent ...... read_lease_end .......... long_lease_end ................ append_deadline
-    |<- read lease ->|                               |                               |
-    |<---------------- long lease ------------------>|<--------- long lease -------->|
-      answers reads  | a read needs another batch    | appends, but answers no reads | steps down
+| without a further acknowledgement, until | the leader |
+|---|---|
+| `read_lease_end` | answers reads |
+| `long_lease_end` | answers a read after another batch |
+| `append_deadline`, one more long lease later | appends, but answers no reads; then it steps down |
 
 The read lease of an idle leader ends between two heartbeats. The next read renews it (`replication/local_leader.py`).
 

@@ -6,7 +6,7 @@ These are the leases of clients. `core/leadership/leader_lease.py` has the lease
 |---|---|
 | a lease | in the log: a record with the key `\0E<id>`, and its deletion when the lease ends |
 | the lease of a key | in the log: the header `slkv-rev` of the key's record (`core/revisions.py`) |
-| the deadline of a lease | only in the leader's memory (`lease_timers.py`), so that a keepalive needs no append |
+| the deadline of a lease | only in the leader's memory (`lease_timers.py`), so that a keepalive needs no record |
 | a *checkpoint*: the time that a lease had left | in the log: the lease's record, written again |
 
 A new leader does not know the deadlines of its predecessor. It gives each lease the time of its checkpoint, or its
