@@ -24,8 +24,8 @@ from sharedlogkv_replica.core.records import START, Position
 REST_SECONDS: Final = 0.05
 
 UNREAD_LIMIT_RECORDS: Final = 1_000
-"""The reader does not rest while it has so many records to read. After a foreign record, writes wait until it has read
-them."""
+"""The reader does not rest while it has at least this many records to read. After a foreign record, writes wait until
+it has read them."""
 
 
 class OwnBatches:
@@ -41,7 +41,7 @@ class OwnBatches:
         self._wake = threading.Event()
 
     def announce(self, end: Position) -> None:
-        """Announce a batch that will end at `end`, unless a foreign record comes first. The map has all before it."""
+        """Announce the expected end of the next batch. The map must have applied all earlier records."""
         self.end = end
         position = self._rest_position
         if position is not None and end - position >= UNREAD_LIMIT_RECORDS:

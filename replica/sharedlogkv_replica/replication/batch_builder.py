@@ -86,7 +86,7 @@ class BatchBuilder:
         """Note that a claim was acknowledged at `offset`. The following batches belong to its term."""
         self.committed_offset, self._producer_id, self._batch_number = offset, producer_id, 0
 
-    def build(self, term: Term | None, is_writer: bool, is_due: bool) -> SentBatch | None:
+    def build(self, term: Term | None, *, is_writer: bool, is_due: bool) -> SentBatch | None:
         """Return the next batch, with its writes taken from the queue. Return None if there is nothing to append.
 
         Args:

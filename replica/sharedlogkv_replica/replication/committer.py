@@ -322,7 +322,7 @@ class Committer:
                     self._wake.clear()
                     await self._wake.wait()
                     self._idle.clear()
-                    if self._has_lone_write():  # it has waited for one turn already
+                    if self._has_lone_write():  # waking took a turn of the loop, so other writes have had their chance
                         await self._commit()
         finally:
             self._idle.set()
@@ -390,7 +390,8 @@ class Committer:
         term = self._heartbeat_term if self.term is None else self.term
         barrier_count = len(self._open_barriers)  # barriers that are requested later need a later batch
         is_writer = self.term is not None or self._writes_without_term
-        batch = self._builder.build(term, is_writer, barrier_count > 0 or self._heartbeat_term is not None)
+        is_due = barrier_count > 0 or self._heartbeat_term is not None
+        batch = self._builder.build(term, is_writer=is_writer, is_due=is_due)
         if batch is None:
             return
         self._heartbeat_term = None
@@ -435,7 +436,7 @@ class Committer:
     async def _send(self, batch: SentBatch) -> Offset:
         """Append a batch, and end its writes. Return its last offset. Raises the errors of the log's writers."""
         sent_at = self._busy_since = self._clock()
-        self._in_flight.begin(batch, self.term is not None)
+        self._in_flight.begin(batch, is_leading=self.term is not None)
         try:
             if self._fenced_writer is None:
                 self._check_append_without_claim(batch)

@@ -63,7 +63,7 @@ logger = logging.getLogger(__name__)
 POLL_SECONDS: Final = 1.0
 """Interval at which the log is asked for its end and its id. A replaced log is noticed after this interval and the time
 of the answer. If the new log is shorter than the map, the next write notices it too
-(replication/committer.py)."""
+(replication/in_flight.py)."""
 MIN_POLL_SECONDS: Final = 0.05
 """Shortest interval, while records are held back until the end is known."""
 

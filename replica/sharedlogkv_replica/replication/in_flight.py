@@ -73,7 +73,7 @@ class InFlightBatch:
         self.ended: asyncio.Future[None] | None = None
         self.failure: ReplicaError | None = None
 
-    def begin(self, batch: SentBatch, is_leading: bool) -> None:
+    def begin(self, batch: SentBatch, *, is_leading: bool) -> None:
         """Note that `batch` is sent now. `is_leading` is True if this replica accepts writes as the leader."""
         self.ended = asyncio.get_running_loop().create_future()
         self._in_doubt.add(batch)
@@ -97,8 +97,9 @@ class InFlightBatch:
         queue.batch_records = min(queue.batch_records * 9 // 8 + 1, BATCH_RECORDS)
         seconds = self._clock() - sent_at
         self._commit_delay.batch_committed(len(batch.writes), queued=len(queue), duration_seconds=seconds)
+        revision_base = end - len(batch.writes) if header is None else 0  # a leader's writes have their revisions
         # Callbacks run in the next turn, after the map has applied the batch.
-        self._in_doubt.batch_written(batch, end - len(batch.writes) if header is None else 0)
+        self._in_doubt.batch_written(batch, revision_base)
         if header is not None:
             self._builder.committed_offset = Offset(end - 1)
             self._builder.committed_revision = header.revision
@@ -127,5 +128,6 @@ class InFlightBatch:
             self._own_batches.withdraw()
         ended, self.ended = self.ended, None
         assert ended is not None, "`begin` comes first"
-        self._queue.outage = self._announced_end = None
+        self._queue.outage = None
+        self._announced_end = None
         ended.set_result(None)

@@ -18,7 +18,7 @@ ends. A write is refused at once if it can't wait so long, or if too many are he
 and checkpoints of leases pass, and so do heartbeats: a quota must end neither a client's lease nor the leader's term. A
 pause that Kafka names in the answer to these batches is ignored.
 
-This module handles single writes, and `replication/committer.py` handles batches.
+This module handles single writes. `committer.py`, `batch_builder.py` and `in_flight.py` handle batches.
 """
 
 import asyncio

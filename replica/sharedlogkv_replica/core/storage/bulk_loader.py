@@ -165,7 +165,8 @@ class BulkLoader:
         for old in self._runs[first:end]:
             old.copy_to(entries)
             weight += old.live_weight
-        new_weight = weight // max(1, weight * _NEW_RUN_SHARE // self._run_weight)
+        run_count = max(1, weight * _NEW_RUN_SHARE // self._run_weight)
+        new_weight = weight // run_count
         run = self._create_run(self._bounds[first])
         bounds, runs = [self._bounds[first]], [run]
         for key in sorted(entries):

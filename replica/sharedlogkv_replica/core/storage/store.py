@@ -86,7 +86,7 @@ class Store:
 
     @property
     def memory_bytes(self) -> int:
-        """Approximate memory of the store. It is below `size_bytes`, unless few keys are being loaded."""
+        """Approximate memory of the store. During the load of a small store, it can exceed `size_bytes`."""
         size_bytes = self.size_bytes - (KEY_OVERHEAD_BYTES - _KEY_MEMORY_BYTES) * len(self)
         return size_bytes if self._loader is None else size_bytes + self._loader.spare_bytes
 

@@ -6,13 +6,14 @@ consumer, whose queue is full with one record. It fetches nothing while the read
 cut short. And `Consumer.pause` and `resume` may block with the GIL held (see `reader.py`).
 
 A paced consumer fetches nothing ahead, so it would slow down a replay or a follower. A change needs a new consumer. So
-the reader changes only after `CHANGE_AFTER_READS` reads of the other kind in a row, and not during a change of leader.
+the reader changes only after `CHANGE_AFTER_READS` reads of the other kind in a row. A leader's reader that is far
+behind its own batches counts as a follower.
 """
 
 from typing import Final
 
 from sharedlogkv_replica.core.records import START, Position
-from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.log.own_batches import UNREAD_LIMIT_RECORDS, OwnBatches
 
 CHANGE_AFTER_READS: Final = 100
 
@@ -21,7 +22,7 @@ PACED_PROPERTIES: Final = {"queued.min.messages": 1, "fetch.queue.backoff.ms": Q
 
 PACED_FETCH_BYTES: Final = 256 << 10
 """Smallest size of the fetches with which a paced consumer begins. It holds the small writes of one rest. Own batches
-are not compressed, so they do not expand."""
+are not compressed, unless the topic sets `compression.type`."""
 
 
 class FetchPacer:
@@ -38,9 +39,10 @@ class FetchPacer:
         self._target = START  # end of the own batches after the last rest
 
     def note_read(self, position: Position) -> None:
-        """Note that records up to `position` were read. Then rest, if the batches of the last rest are all read."""
-        is_own = position <= self._own_batches.end
-        self._other_reads = 0 if is_own == self.is_paced else self._other_reads + 1
+        """Note that records up to `position` were read. Rest once the batches announced in the last rest are read."""
+        is_own = 0 <= self._own_batches.end - position < UNREAD_LIMIT_RECORDS
+        fits_consumer = is_own == self.is_paced
+        self._other_reads = 0 if fits_consumer else self._other_reads + 1
         if self._other_reads >= CHANGE_AFTER_READS:
             self.is_paced, self._other_reads = is_own, 0
         elif self.is_paced and is_own and position >= self._target:

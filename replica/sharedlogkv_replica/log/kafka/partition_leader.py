@@ -1,8 +1,8 @@
 """Keeps one connection to the broker that leads the partition, and finds the coordinator of a transactional id.
 
-Each call makes one attempt, so the caller decides on retries and deadlines. No task outlives a call, so none can get
-stuck. The bootstrap addresses always stay among the brokers to ask. So all brokers may disappear for any time, and may
-return at any address that the bootstrap addresses lead to.
+Each call makes one attempt, so the caller decides on retries and deadlines. No task outlives an attempt, so none can
+get stuck. The bootstrap addresses always stay among the brokers to ask. So all brokers may disappear for any time, and
+may return at any address that the bootstrap addresses lead to.
 
 A lost node or a frozen broker refuses nothing. So while the leader does not accept a connection, or does not answer a
 batch, another broker is asked who leads. The wait ends as soon as it names another leader. All look-ups of one outage

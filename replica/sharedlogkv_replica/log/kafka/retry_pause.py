@@ -17,7 +17,7 @@ FAILOVER_SECONDS: Final = 15.0
 LONG_PAUSE_SECONDS: Final = 0.32
 
 OUTAGE_GAP_SECONDS: Final = 10.0
-"""A failure after this time without one begins a new outage. No attempt takes as long."""
+"""A failure begins a new outage if the previous failure is older than this. It is longer than any attempt."""
 
 
 class RetryPause:

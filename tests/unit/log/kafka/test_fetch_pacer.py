@@ -2,7 +2,7 @@
 
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.log.kafka.fetch_pacer import CHANGE_AFTER_READS, FetchPacer
-from sharedlogkv_replica.log.own_batches import OwnBatches
+from sharedlogkv_replica.log.own_batches import UNREAD_LIMIT_RECORDS, OwnBatches
 
 
 class BusyLeader(OwnBatches):
@@ -46,6 +46,13 @@ def test_the_reader_catches_up_between_two_rests() -> None:
     pacer, leader = build_paced()
     read(pacer, 1000, 1002, 1008, 1010, 1012, 1020)
     assert leader.rests == [1000, 1010, 1020]
+
+
+def test_a_reader_that_stays_far_behind_its_own_batches_returns_to_a_consumer_that_fetches_ahead() -> None:
+    pacer, leader = build_paced()
+    leader.announce(Position(1000 + 2 * UNREAD_LIMIT_RECORDS))
+    read(pacer, *range(1001, 1001 + CHANGE_AFTER_READS))
+    assert (pacer.is_paced, leader.rests) == (False, [])
 
 
 def test_after_the_term_the_reader_never_rests_and_returns_to_a_consumer_that_fetches_ahead() -> None:
