@@ -22,6 +22,7 @@ async def test_a_resting_reader_wakes_for_a_foreign_record(site: KafkaSite, monk
     log = await opened(site)
     writer = log.fenced_writer()
     end = (await claim(writer)).offset + 1
+    log.own_batches.announce(Position(end))  # so the claim counts as own, however late the reader's thread checks it
     offsets: list[int] = []
 
     async def read() -> None:
@@ -38,7 +39,7 @@ async def test_a_resting_reader_wakes_for_a_foreign_record(site: KafkaSite, monk
     async with in_background(read):
         try:
             await eventually(lambda: len(offsets) == end, timeout_seconds=DEADLINE_SECONDS)
-            for _ in range(4):  # three reads change the consumer, and the fourth one ends in a rest
+            for _ in range(3):  # the claim and two batches change the consumer, and the third batch ends in a rest
                 await append_own()
                 await eventually(lambda: len(offsets) == end, timeout_seconds=DEADLINE_SECONDS)
             read_before_rest = len(offsets)

@@ -87,7 +87,7 @@ class Cluster:
         self.trace.append(f"{self.now:9.3f}  {who:<3}  {what}")
 
     def leader(self) -> SimulatedReplica | None:
-        """Who leads under a valid long lease."""
+        """Return the only replica that leads under a valid long lease, or None."""
         found = [replica for replica in self.replicas.values() if replica.holds_long_lease()]
         return found[0] if len(found) == 1 else None
 
