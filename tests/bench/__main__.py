@@ -59,6 +59,7 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "replay": replay.measure,
     "start": start.measure,
     "led-puts": puts.measure_led,
+    "further-led-puts": puts.measure_further_led,
     "leaderless-puts": puts.measure_leaderless,
     "transactions": transactions.measure,
     "watch-latency": watches.measure_latency,

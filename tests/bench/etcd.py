@@ -66,9 +66,15 @@ class Etcd(Program):
         super().__init__("etcd", command, log=folder / f"{member.name}.log", core=core)
 
     def await_ready(self) -> float:
-        """Wait until the member accepts requests, and return the seconds waited."""
+        """Wait until the member is healthy, and return the seconds waited. It listens before it has loaded its keys."""
         begin = time.monotonic()
-        self.await_port(self.port)
+
+        def is_healthy() -> bool:
+            self.require_alive()
+            with ReplicaClient("127.0.0.1", self.port) as client:
+                return client.request("GET", "/health").status == 200
+
+        wait_until(is_healthy, what="etcd to be healthy", timeout_seconds=120, every_seconds=0.01)
         return time.monotonic() - begin
 
     @property

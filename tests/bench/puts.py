@@ -87,20 +87,25 @@ def _led(size: int, connections: int, depth: int, least_ratio: float) -> Case:
     )
 
 
+def _flushed(connections: int) -> Case:
+    name = f"led-put-{connections}-both-flush"
+    return Case(name=name, says="led, both flush", connections=connections, is_led=True, pairs=3, topic=_FLUSH)
+
+
 LED: Final = (
     _led(1, 1, 1, least_ratio=1.1),
-    _led(1, _BUSY, 1, least_ratio=2.4),
-    _led(1, _CROWD, 1, least_ratio=2.7),
-    _led(1, _CROWD // _DEPTH, _DEPTH, least_ratio=2.7),
     _led(3, 1, 1, least_ratio=0.7),
     _led(3, _BUSY, 1, least_ratio=3),
     _led(3, _CROWD, 1, least_ratio=4),
-    _led(3, _CROWD // _DEPTH, _DEPTH, least_ratio=2.7),
+    _flushed(_BUSY),
 )
 
-FLUSHED: Final = tuple(
-    Case(name=f"led-put-{count}-both-flush", says="led, both flush", connections=count, is_led=True, topic=_FLUSH)
-    for count in (_BUSY, _CROWD)
+FURTHER_LED: Final = (
+    _led(1, _BUSY, 1, least_ratio=2.4),
+    _led(1, _CROWD, 1, least_ratio=2.7),
+    _led(1, _CROWD // _DEPTH, _DEPTH, least_ratio=2.7),
+    _led(3, _CROWD // _DEPTH, _DEPTH, least_ratio=2.7),
+    _flushed(_CROWD),
 )
 
 LEADERLESS: Final = (
@@ -129,7 +134,12 @@ def measure_leaderless(site: Site) -> Iterator[Figure]:
 
 def measure_led(site: Site) -> Iterator[Figure]:
     """Yield the figures of puts to a led store, each as soon as it is measured."""
-    return (_measure(site, case) for case in (*LED, *FLUSHED))
+    return (_measure(site, case) for case in LED)
+
+
+def measure_further_led(site: Site) -> Iterator[Figure]:
+    """Yield the figures of the cases of a led store that the manual does not show."""
+    return (_measure(site, case) for case in FURTHER_LED)
 
 
 def _measure(site: Site, case: Case) -> Figure:

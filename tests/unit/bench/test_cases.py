@@ -4,13 +4,14 @@ from tests.bench import failover, puts
 
 
 def test_every_case_has_a_name_of_its_own() -> None:
-    names = [case.name for case in (*puts.LED, *puts.FLUSHED, *puts.LEADERLESS)]
+    names = [case.name for case in (*puts.LED, *puts.FURTHER_LED, *puts.LEADERLESS)]
     names += [change.name for change in failover.CHANGES]
     assert len(set(names)) == len(names)
 
 
 def test_a_led_store_is_held_to_its_targets_alone_and_with_three_of_each() -> None:
-    targets = {(one.size, one.connections, one.depth): str(one.target) for one in puts.LED if one.target is not None}
+    cases = (*puts.LED, *puts.FURTHER_LED)
+    targets = {(one.size, one.connections, one.depth): str(one.target) for one in cases if one.target is not None}
     assert targets == {
         (1, 1, 1): "≥ 1.1",
         (1, 64, 1): "≥ 2.4",
