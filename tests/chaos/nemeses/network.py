@@ -53,7 +53,8 @@ async def _isolate_leader(scene: Scene, victim: Replica, faults: Sequence[tuple[
         await scene.fault("heal", victim.host)
     await scene.until_steady()
     await scene.until_leader_is_known()
-    if _has_deposed_a_working_leader(victim, scene.watch.seen[seen:]):
+    # The release a98a1b3 claims without reading the log to its end, so it may miss its successor's claim.
+    if not victim.has_earlier_release and _has_deposed_a_working_leader(victim, scene.watch.seen[seen:]):
         scene.breaches.append(f"{victim.name} has ended the term of its successor")
 
 
