@@ -27,7 +27,7 @@ _CHUNK_BYTES: Final = 600  # the objects of an empty chunk, and its entries in t
 _OFFSET_BYTES: Final = 4
 _POINTER_BYTES: Final = 9  # with the spare room of a list
 _TUPLE_BYTES: Final = 80
-_BYTES_OBJECT_BYTES: Final = 56  # the header of a bytes object, and that of its allocation
+_BYTES_OBJECT_BYTES: Final = 56  # the headers of a bytes object and of its allocation
 
 _Stored: TypeAlias = tuple[bytes, bytes, bytes | int | None, tuple[bytes, bytes | int] | None]
 """An event of a sealed chunk. `_LARGE` stands for a large value."""

@@ -56,7 +56,7 @@ class Changes(NamedTuple):
     Attributes:
         first_revision: revision of the first event that was read. It is lower only if revisions are merged.
         revision: revision of the store after these events.
-        events: the events, one for each key. Those of a transaction that exceeds a read are not decoded yet.
+        events: the events, one for each key. A transaction that exceeds a read is not decoded yet.
     """
 
     first_revision: Revision
