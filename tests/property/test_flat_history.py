@@ -16,6 +16,7 @@ from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES
 from sharedlogkv_replica.core.storage.store import Event
+from tests.support.traced_memory import tracing_memory
 
 KEYS = st.binary(min_size=1, max_size=2) | st.sampled_from([b"\x00", b"\xff" * 300, b"k" * 70_000])
 VALUES = st.binary(max_size=3) | st.sampled_from([255, 256, INLINE_VALUE_BYTES, INLINE_VALUE_BYTES + 1, 70_000]).map(
@@ -112,8 +113,7 @@ def write(keys: int, value_bytes: int, count: int, shared: dict[int, bytes]) -> 
 @pytest.mark.parametrize("keys", [10, 100_000], ids=["overwrites", "new keys"])
 def test_the_size_is_a_close_upper_bound_of_the_memory(keys: int, count: int, value_bytes: int) -> None:
     history, shared = History(500_000), dict[int, bytes]()
-    tracemalloc.start()
-    try:
+    with tracing_memory():
         for event in write(keys, value_bytes, count, shared):
             history.add([event], revision_of_event(event))
             history.trim()
@@ -123,8 +123,6 @@ def test_the_size_is_a_close_upper_bound_of_the_memory(keys: int, count: int, va
         del history
         gc.collect()
         freed_bytes = with_history - tracemalloc.get_traced_memory()[0]
-    finally:
-        tracemalloc.stop()
     assert freed_bytes <= size_bytes
     assert freed_bytes >= (0.8 if count > CHUNK_EVENTS else 0.4) * size_bytes  # empty values take no objects
 

@@ -30,7 +30,7 @@ from sharedlogkv_replica.service.long_poll import LongPoll
 Start: TypeAlias = Revision | Token | Literal["now", "oldest"]
 """A watch shows the events after this revision."""
 
-WATCHER_BYTES: Final = 2500
+WATCHER_BYTES: Final = 2650
 """Approximate memory of a watcher with its range, beside the bounds of the range."""
 
 MAX_WATCHERS_BYTES: Final = 256 << 20

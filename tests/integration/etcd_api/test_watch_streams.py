@@ -15,6 +15,7 @@ from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.etcd_calls import PROGRESS_SECONDS, etcd_calls
+from tests.support.traced_memory import tracing_memory
 
 DENIED = "rpc error: code = PermissionDenied desc = etcdserver: permission denied"
 MEGABYTE = bytes(1 << 20)
@@ -175,15 +176,12 @@ async def test_the_memory_of_the_watches_is_limited() -> None:
         limit_bytes = 1 << 20
         store.replica.watches.follow_budget(MemoryBudget(8 * limit_bytes))
         stream, count = store.watch(), 0
-        tracemalloc.start()
-        try:
+        with tracing_memory():
             while not (response := await stream.open(b"%d" % count, progress_notify=True)).canceled:
                 count += 1
             # The cancelled timeouts of `open` belong to the test. The loop has had no turn in which to free them.
             snapshot = tracemalloc.take_snapshot().filter_traces([tracemalloc.Filter(False, "*/asyncio/timeouts.py")])
             used_bytes = sum(trace.size for trace in snapshot.traces)
-        finally:
-            tracemalloc.stop()
         assert refusal_of(response) == "rpc error: code = ResourceExhausted desc = etcdserver: too many requests"
         assert count > limit_bytes // WATCHER_BYTES * 0.9
         assert used_bytes < limit_bytes

@@ -18,6 +18,7 @@ from tests.support.eventually import eventually
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import LATER, NOW, ScriptedHandler, bodies, turn
 from tests.support.replica.transport import RecordingTransport
+from tests.support.traced_memory import tracing_memory
 
 pytestmark = pytest.mark.asyncio
 
@@ -167,13 +168,10 @@ TINY_CHUNKS = b"PUT /now HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r
 async def test_input_in_tiny_parts_is_counted_with_the_memory_that_it_takes(data: bytes) -> None:
     port = Port()
     client = port.send(b"")
-    tracemalloc.start()
-    try:
+    with tracing_memory():
         client.connection.data_received(data)
         await eventually(lambda: not port.transfers.cpu_queue)
         allocated_bytes, _ = tracemalloc.get_traced_memory()
-    finally:
-        tracemalloc.stop()
     assert allocated_bytes < 2 * port.budget.transfer_bytes
 
 
