@@ -1,6 +1,7 @@
 """The sorted map and its bulk loader against a plain dict. Tiny blocks, groups and runs split and merge often."""
 
 import tracemalloc
+from bisect import bisect_right
 from collections.abc import Iterator
 from random import Random
 
@@ -10,10 +11,12 @@ from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
 from sharedlogkv_replica.core.storage import blocks
+from sharedlogkv_replica.core.storage.bounds import Bounds
 from sharedlogkv_replica.core.storage.bulk_loader import RUN_WEIGHT, BulkLoader
 from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES, Versioned, key_at
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
+from tests.support.traced_memory import tracing_memory
 
 SEEDS = st.integers(min_value=0, max_value=1 << 32)
 BLOCK_ENTRIES = st.sampled_from([3, 4, 7, 24])
@@ -68,10 +71,10 @@ def check_reads(random: Random, actual: SortedMap, model: Model) -> None:
 
 def check_invariants(actual: SortedMap, model: Model, block_entries: int) -> None:
     groups = actual._groups
-    bounds = [bound for group in groups for bound in group.bounds]
+    bounds = [bound for group in groups for bound in group.bounds.keys]
     assert bounds[0] == b""
     assert bounds == sorted(set(bounds))
-    assert actual._bounds == [group.bounds[0] for group in groups]
+    assert actual._bounds.keys == [group.bounds.keys[0] for group in groups]
     all_blocks = [block for group in groups for block in group.blocks]
     for block, low, high in zip(all_blocks, bounds, [*bounds[1:], None], strict=True):
         keys = [key_at(entry, 0) for entry in blocks.unpack(block)]
@@ -81,6 +84,28 @@ def check_invariants(actual: SortedMap, model: Model, block_entries: int) -> Non
         assert (GROUP_BLOCKS // 3 if len(groups) > 1 else 1) <= len(group.blocks) <= GROUP_BLOCKS
         assert group.key_count == sum(len(blocks.unpack(block)) for block in group.blocks)
     assert len(actual.codec) == sum(len(value) > INLINE_VALUE_BYTES for _, value in model.values())
+
+
+@given(SEEDS)
+def test_bounds_find_the_range_that_a_binary_search_finds(seed: int) -> None:
+    random = Random(seed)
+    stem = random.choice([b"", b"a", b"a\x00a/"])
+
+    def draw() -> bytes:
+        prefix = stem[: random.choice([len(stem), len(stem), len(stem), 1, 0])]
+        return prefix + bytes(random.choices(b"\x00a\xff", weights=[5, 1, 1], k=random.randint(0, 9)))
+
+    bounds, model = Bounds([b""]), [b""]
+    for _ in range(10):
+        first = random.randint(1, len(model))
+        end = random.randint(first, len(model))
+        drawn = sorted({draw() for _ in range(random.choice([0, 1, 20]))})
+        new = [key for key in drawn if model[first - 1] < key and (end == len(model) or key < model[end])]
+        model[first:end] = new
+        bounds.replace(first, end, new)
+        assert bounds.keys == model
+        for key in [*model, *(draw() for _ in range(20))]:
+            assert bounds.find(key) == bisect_right(model, key) - 1
 
 
 @given(SEEDS, BLOCK_ENTRIES)
@@ -114,15 +139,12 @@ def test_a_loaded_map_behaves_like_a_sorted_dict(seed: int, block_entries: int, 
 @pytest.mark.parametrize("is_queue", [False, True], ids=["overwrites", "queue"])
 def test_a_load_needs_no_memory_for_replaced_and_deleted_entries(is_queue: bool) -> None:
     loader, live_keys, value = BulkLoader(SortedMap(), RUN_WEIGHT // 8), 300, bytes(100)
-    tracemalloc.start()
-    try:
+    with tracing_memory():
         for number in range(15 * live_keys):
             loader.put(b"%020d" % (number if is_queue else number % live_keys), b"1", value)
             if is_queue:
                 loader.pop(b"%020d" % (number - live_keys))
         used_bytes, _ = tracemalloc.get_traced_memory()
-    finally:
-        tracemalloc.stop()
     assert len(loader) == live_keys
     assert used_bytes < 1000 * live_keys  # all entries together take 1,900 bytes for each live key
 

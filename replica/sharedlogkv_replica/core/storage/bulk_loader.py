@@ -13,9 +13,9 @@ No step handles more than two runs, so the time grows linearly, and no step is l
 """
 
 from array import array
-from bisect import bisect_right
 from typing import Final, final
 
+from sharedlogkv_replica.core.storage.bounds import Bounds
 from sharedlogkv_replica.core.storage.entries import SLOT_BYTES, Versioned, key_at, size_at
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
@@ -109,7 +109,7 @@ class BulkLoader:
         assert len(target) == 0, "only an empty map can be loaded"
         self._target: Final = target
         self._run_weight: Final = run_weight
-        self._bounds: Final = [b""]
+        self._bounds: Final = Bounds([b""])
         self._runs: Final = [_Run(run_weight)]
         self._length = 0
 
@@ -142,8 +142,8 @@ class BulkLoader:
         garbage.add([self._runs])
 
     def _write(self, key: bytes, entry: bytes) -> Versioned | None:
-        assert len(self._runs) == len(self._bounds), "no run has been moved"
-        number: int = bisect_right(self._bounds, key) - 1
+        assert len(self._runs) == len(self._bounds.keys), "a write came after `move_slice`"
+        number = self._bounds.find(key)
         run = self._runs[number]
         previous = run.write(key, entry)
         if entry:
@@ -167,15 +167,16 @@ class BulkLoader:
             weight += old.live_weight
         run_count = max(1, weight * _NEW_RUN_SHARE // self._run_weight)
         new_weight = weight // run_count
-        run = self._create_run(self._bounds[first])
-        bounds, runs = [self._bounds[first]], [run]
+        bounds = [self._bounds.keys[first]]
+        run = self._create_run(bounds[0])
+        runs = [run]
         for key in sorted(entries):
             if run.weight >= new_weight:
                 run = self._create_run(key)
                 bounds.append(key)
                 runs.append(run)
             run.write(key, entries[key])
-        self._bounds[first:end] = bounds
+        self._bounds.replace(first, end, bounds)
         self._runs[first:end] = runs
 
     def _create_run(self, bound: bytes) -> _Run:

@@ -1,7 +1,7 @@
 """Keys in byte order with their headers and values: a B+ tree with three levels. See ADR 20.
 
 The leaves are blocks (`blocks.py`), and a *group* is a list of adjacent blocks. Each block and each group covers the
-keys from its own lower *bound* up to the next bound. No key has a Python object of its own.
+keys from its own lower *bound* up to the next bound (`bounds.py`). No key has a Python object of its own.
 
 Invariants:
     1. The bounds of all blocks strictly ascend, and the first is the empty string. A group has its first block's bound.
@@ -9,11 +9,11 @@ Invariants:
     3. A group has at most `group_blocks` blocks, and at least a third of that unless it is the only group.
 """
 
-from bisect import bisect_right
 from collections.abc import Iterator
 from typing import Final, final
 
 from sharedlogkv_replica.core.storage import blocks
+from sharedlogkv_replica.core.storage.bounds import Bounds
 from sharedlogkv_replica.core.storage.entries import EntryCodec, Versioned, key_at, size_at
 from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
 
@@ -28,9 +28,8 @@ class _Group:
     __slots__ = ("blocks", "bounds", "key_count")
 
     def __init__(self, bounds: list[bytes], members: list[bytes]) -> None:
-        untrack(bounds)
         untrack(members)
-        self.bounds: Final = bounds
+        self.bounds: Final = Bounds(bounds)
         self.blocks: Final = members
         self.key_count = _count_entries(members)
 
@@ -53,7 +52,7 @@ class SortedMap:
         self.codec: Final = EntryCodec()
         self._block_entries: Final = block_entries
         self._group_blocks: Final = group_blocks
-        self._bounds = [b""]
+        self._bounds = Bounds([b""])
         self._groups = [_Group([b""], [blocks.EMPTY])]
         self._length = 0
 
@@ -64,8 +63,8 @@ class SortedMap:
 
     def get(self, key: bytes) -> Versioned | None:
         """Return header and value of a key; None if it does not exist."""
-        group = self._groups[bisect_right(self._bounds, key) - 1]
-        block = group.blocks[bisect_right(group.bounds, key) - 1]
+        group = self._groups[self._bounds.find(key)]
+        block = group.blocks[group.bounds.find(key)]
         _, at = blocks.find(block, key)
         return None if at == blocks.NOT_FOUND else self.codec.decode(block, at)
 
@@ -107,8 +106,8 @@ class SortedMap:
         """Return the number of the group that covers `key`, and of the block in it. None is above all keys."""
         if key is None:
             return len(self._groups) - 1, len(self._groups[-1].blocks) - 1
-        group_number: int = bisect_right(self._bounds, key) - 1
-        return group_number, bisect_right(self._groups[group_number].bounds, key) - 1
+        group_number = self._bounds.find(key)
+        return group_number, self._groups[group_number].bounds.find(key)
 
     def _scan_blocks(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, int, int]]:
         """Yield the blocks of a range, each with the beginning and the end of its entries in the range."""
@@ -147,9 +146,9 @@ class SortedMap:
     def clear(self, garbage: Garbage) -> None:
         """Remove all keys, and leave them to `garbage`."""
         for group in self._groups:
-            garbage.add([group.bounds, group.blocks])
+            garbage.add([group.bounds.keys, group.blocks])
         self.codec.clear(garbage)
-        self._bounds, self._groups, self._length = [b""], [_Group([b""], [blocks.EMPTY])], 0
+        self._bounds, self._groups, self._length = Bounds([b""]), [_Group([b""], [blocks.EMPTY])], 0
 
     def _write(self, key: bytes, entry: bytes) -> Versioned | None:
         """Replace the entry of `key`, and return the previous header and value. An empty `entry` deletes the key."""
@@ -178,7 +177,7 @@ class SortedMap:
         group = self._groups[group_number]
         parts = divide(entries, self._block_entries)
         group.blocks[first:end] = [blocks.pack(part) for part in parts]
-        group.bounds[first + 1 : end] = [key_at(part[0], 0) for part in parts[1:]]
+        group.bounds.replace(first + 1, end, [key_at(part[0], 0) for part in parts[1:]])
         if len(group.blocks) > self._group_blocks:
             self._regroup(group_number, group_number + 1)
         elif len(group.blocks) < self._group_blocks // 3 and len(self._groups) > 1:
@@ -188,10 +187,10 @@ class SortedMap:
     def _regroup(self, first: int, end: int) -> None:
         """Replace the groups from `first` to `end` by as few groups as their blocks need."""
         groups = self._groups[first:end]
-        bounds = divide([bound for group in groups for bound in group.bounds], self._group_blocks)
+        bounds = divide([bound for group in groups for bound in group.bounds.keys], self._group_blocks)
         members = divide([block for group in groups for block in group.blocks], self._group_blocks)
         self._groups[first:end] = [_Group(bounds[number], members[number]) for number in range(len(bounds))]
-        self._bounds[first:end] = [part[0] for part in bounds]
+        self._bounds.replace(first, end, [part[0] for part in bounds])
 
 
 def divide(items: list[bytes], most: int) -> list[list[bytes]]:
