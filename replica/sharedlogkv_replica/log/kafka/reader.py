@@ -76,6 +76,8 @@ PROPERTIES: Final = {
 
 POLL_SECONDS: Final = 0.25
 BATCH_RECORDS: Final = 500
+REPLAY_BATCH_RECORDS: Final = 2000
+"""Most records in a batch during a replay, when the replica serves no client. Fewer hand-overs make it faster."""
 BATCH_BYTES: Final = 1 << 20
 HANDED_OVER_BATCHES: Final = 8
 HANDED_OVER_BYTES: Final = 2 << 20
@@ -151,6 +153,7 @@ class KafkaReader:
         # used by the thread:
         self._stalls = StallDetector()
         self._mean_record_bytes = 0
+        self._replay_end = known_end() if start == START else START
         self._fetch_sizer = FetchSizer()
         self._pacer = FetchPacer(own_batches or OwnBatches())
         self._has_failed = False  # an error came, and no record since
@@ -296,7 +299,7 @@ class KafkaReader:
                     continue
                 if first.error() is None:
                     self._has_failed = False
-                decoded = decode([first, *consumer.consume(self._count_further_records(first), 0)], position)
+                decoded = decode([first, *consumer.consume(self._count_further_records(first, position), 0)], position)
                 if isinstance(decoded.failure, LogTruncated) and position == START and not begins_later:
                     # Offset 0 is gone, so seek to the log's beginning. Doing this at once would delay every start by
                     # half a second, for which the client itself waits.
@@ -330,9 +333,10 @@ class KafkaReader:
                 )
         return position
 
-    def _count_further_records(self, first: Message) -> int:
+    def _count_further_records(self, first: Message, position: Position) -> int:
         """Return how many records fit into a batch after `first`, if they are as large as it or as the last ones."""
-        return min(BATCH_RECORDS - 1, BATCH_BYTES // (1 + max(len(first), self._mean_record_bytes)))
+        most = REPLAY_BATCH_RECORDS if position < self._replay_end else BATCH_RECORDS
+        return min(most - 1, BATCH_BYTES // (1 + max(len(first), self._mean_record_bytes)))
 
     def _choose_settings(self) -> _Settings:
         zone = self._zone if self._stalls.may_use_zone(time.monotonic()) else ""

@@ -248,6 +248,17 @@ def build_reader(*, known_end: int) -> kafka_reader.KafkaReader:
     )
 
 
+@pytest.mark.parametrize(("start", "sizes"), [(0, [2000, 2000, 500, 500]), (1, [500] * 10)], ids=["replay", "later"])
+@pytest.mark.asyncio
+async def test_only_a_replay_has_large_batches(consumer: ScriptedConsumer, start: int, sizes: list[int]) -> None:
+    consumer.messages = [build_record(start + number, leader_epoch=3) for number in range(5000)]
+    reader = kafka_reader.KafkaReader(
+        "", "t", start=Position(start), counters=LogCounters(), security=PLAINTEXT, known_end=lambda: Position(3000)
+    )
+    async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(reader.batches()) as batches:
+        assert [len((await anext(batches)).records) for _ in sizes] == sizes
+
+
 @pytest.mark.parametrize("hanging_call", ["poll", "close"])
 @pytest.mark.asyncio
 async def test_the_log_is_unavailable_if_the_consumer_hangs(consumer: ScriptedConsumer, hanging_call: str) -> None:
