@@ -1,4 +1,4 @@
-"""Needless elections: counts the changes of leader in a store whose replicas are overloaded, but never fail.
+"""Needless elections: counts the claims of the leadership in a store whose replicas are overloaded, but never fail.
 
 Three replicas share one processor with programs that only compute. A thousand clients write and read at all three.
 With `--baseline`, the other checkout's replicas get the same load.

@@ -1,7 +1,7 @@
-"""The start of a replica: the time until it is Ready and can list its keys in order, and the longest stall meanwhile.
+"""The start of a replica: the time until it is Ready and can list its keys in order, and the longest stall until Ready.
 
-The keys are in random order, and the replica has its default settings. A release that sorts its keys after it is Ready
-must finish that before it answers a list, so the time ends with the answer to a list.
+The keys are in random order, and the replica has its default settings. Older releases sort after they are Ready,
+so the clock stops at the first answered list.
 """
 
 import statistics
@@ -20,7 +20,7 @@ from tests.support.waiting import wait_until
 RUNS: Final = 5
 LARGE_KEYS: Final = 10 * KEYS
 BASELINE_TARGET: Final = Target("ratio", "at most", 0.75)
-"""Holds for the release a98a1b3 as the baseline."""
+"""Meaningful only with the release a98a1b3 as the baseline."""
 GROWTH_TARGET: Final = Target("ratio", "at most", 12)
 STALL_TARGET: Final = Target("value", "at most", 50)
 _READY_SECONDS: Final = 600.0
