@@ -37,6 +37,11 @@ COMPILED = (
     "core/health/lag",
     "core/health/memory_budget",
     "core/keys",
+    "core/leadership/election",
+    "core/leadership/election_timer",
+    "core/leadership/leader_hints",
+    "core/leadership/leader_history",
+    "core/leadership/leader_lease",
     "core/lease/checkpoint_epoch",
     "core/lease/lease_records",
     "core/lease/lease_timers",
@@ -48,6 +53,7 @@ COMPILED = (
     "core/records",
     "core/revisions",
     "core/storage/blocks",
+    "core/storage/bounds",
     "core/storage/bulk_loader",
     "core/storage/entries",
     "core/storage/foreign_records",
@@ -108,9 +114,16 @@ COMPILED = (
     "log/kafka/decode",
     "log/kafka/produce",
     #
+    "peers/client_connection",
+    "peers/forwarded_writes",
+    "peers/frames",
+    "peers/responses",
+    "peers/server_connection",
+    #
     "replication/applied_state",
     "replication/batch_builder",
     "replication/commit_delay",
+    "replication/held_batches",
     "replication/history_recorder",
     "replication/in_doubt",
     "replication/in_flight",
@@ -144,7 +157,7 @@ COMPILED = (
 
 Modules that run for each connection or second are not compiled. Nor is any module with a coroutine: a compiled
 coroutine reads the exception that it handles from `sys.exc_info()`, which other tasks change while it waits. As a
-result, an `await` in a `finally` block lost a cancellation.
+result, an `await` in a `finally` block lost a cancellation. Modules that define msgspec's structs stay uncompiled, too.
 """
 
 DEPENDENCIES = (

@@ -21,6 +21,7 @@ from sharedlogkv_replica.core.writes.transactions import (
 from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.peers import messages
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, Challenge, ClientHandshake, Proof, Refusal
+from sharedlogkv_replica.peers.responses import result_of
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from tests.support.replica.peers import ScriptedLeader, identity, peer_server
 from tests.support.replica.scripted_connection import turn
@@ -87,4 +88,4 @@ def _check_client(payload: memoryview) -> None:
     with contextlib.suppress(PeerRefused):
         for response in messages.decode_responses(payload):
             if not isinstance(response, messages.GoAway):
-                messages.result_of(response)
+                result_of(response)

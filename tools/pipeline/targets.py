@@ -40,7 +40,7 @@ LONG_E2E_TESTS: Final = (
 """The end-to-end tests that only `make test-long` and `make e2e` run. Each waits for about a minute."""
 
 COMPILED_TESTS: Final = tuple(
-    f"tests/unit/{name}" for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "replication")
+    f"tests/unit/{name}" for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "peers", "replication")
 )
 """The quick tests of the modules that mypyc compiles. Only compiled code checks types at run time."""
 

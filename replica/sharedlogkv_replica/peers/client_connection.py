@@ -15,15 +15,14 @@ from typing import Protocol, cast
 
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.peers.counters import PeerCounters
+from sharedlogkv_replica.peers.frames import FrameSplitter, Outbox
 from sharedlogkv_replica.peers.handshake import HANDSHAKE_FRAME_LIMIT_BYTES, ClientHandshake
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
     FRAME_TARGET_BYTES,
     MESSAGE_OVERHEAD_BYTES,
     RESPONSES_LIMIT_BYTES,
-    FrameSplitter,
     GoAway,
-    Outbox,
     PeerRequest,
     PeerResponse,
     ReportRequest,
@@ -79,7 +78,7 @@ class PeerClientConnection(asyncio.Protocol):
             on_ready: called when the connection may have become ready for more requests.
             on_heard: called when the authenticated peer has sent bytes.
         """
-        loop = asyncio.get_running_loop()
+        self._loop = asyncio.get_running_loop()
         self._handshake = handshake
         self._limits = limits
         self._counters = counters
@@ -102,8 +101,8 @@ class PeerClientConnection(asyncio.Protocol):
         self._fault: PeerRefused | None = None
         self.peer = ""
         self.request_limit_bytes = 0
-        self.authenticated: asyncio.Future[None] = loop.create_future()
-        self.ended: asyncio.Future[PeerRefused] = loop.create_future()
+        self.authenticated: asyncio.Future[None] = self._loop.create_future()
+        self.ended: asyncio.Future[PeerRefused] = self._loop.create_future()
 
     # --- requests ---
 
@@ -128,7 +127,7 @@ class PeerClientConnection(asyncio.Protocol):
         self._open_request_bytes += size_bytes
         self._counters.requests += 1
         if self._outbox.add(request, size_bytes):
-            asyncio.get_running_loop().call_soon(self._flush)
+            self._loop.call_soon(self._flush)
 
     def send_report(self) -> None:
         """Send a report, even if the connection is full. The peer answers it at once."""
@@ -148,7 +147,7 @@ class PeerClientConnection(asyncio.Protocol):
             self._transport.abort()
             # If uvloop's `create_connection` is cancelled after the transport has connected, it closes the transport
             # but does not call `connection_lost`. Then `_tick` would continue, and write to a closed handle.
-            asyncio.get_running_loop().call_soon(self.connection_lost, None)
+            self._loop.call_soon(self.connection_lost, None)
 
     def _flush(self) -> None:
         transport = self._transport
@@ -177,7 +176,7 @@ class PeerClientConnection(asyncio.Protocol):
         self._idle_ticks += 1
         if not self._write_paused:
             self.send_report()
-        self._ticker = asyncio.get_running_loop().call_later(self._limits.tick_seconds, self._tick)
+        self._ticker = self._loop.call_later(self._limits.tick_seconds, self._tick)
 
     # --- events of the transport ---
 
@@ -258,4 +257,4 @@ class PeerClientConnection(asyncio.Protocol):
     def resume_writing(self) -> None:
         """Send requests again, from the next turn on, because the transport may call this method during a write."""
         self._write_paused = False
-        asyncio.get_running_loop().call_soon(self._on_ready)
+        self._loop.call_soon(self._on_ready)

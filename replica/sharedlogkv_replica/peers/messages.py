@@ -1,4 +1,4 @@
-"""Messages between replicas, and the frames that carry them.
+"""Messages between replicas, and their format. `frames.py` groups them, and `responses.py` converts results.
 
 | part | content |
 |---|---|
@@ -21,8 +21,6 @@ Compatibility: msgpack arrays identify a field by its position, and a message th
 """
 
 import struct
-from collections import deque
-from collections.abc import Iterator
 from typing import Final, TypeAlias
 
 import msgspec
@@ -34,31 +32,14 @@ from sharedlogkv_replica.core.writes.branch_rules import (
     MAX_PARTS,
     PART_BYTES,
     request_limit_bytes,
-    steps_bound_bytes,
 )
 from sharedlogkv_replica.core.writes.transactions import (
-    BranchResult,
-    LeaseState,
     Transaction,
-    TransactionResult,
     WriteResult,
 )
 from sharedlogkv_replica.errors import (
-    FutureRevision,
-    InvalidTransaction,
-    KeyNotFound,
-    LeaseNotFound,
-    LogRefused,
-    LogUnavailable,
-    NoLeader,
-    OutcomeUnknown,
     PeerFault,
     PeerRefused,
-    RecordTooLarge,
-    ReplicaError,
-    RevisionCompacted,
-    StoreFull,
-    TransactionTooLarge,
 )
 
 PROTOCOL_VERSION: Final = 2
@@ -71,11 +52,11 @@ MESSAGE_OVERHEAD_BYTES: Final = 64
 RESPONSES_LIMIT_BYTES: Final = BRANCH_RESULT_LIMIT_BYTES + FRAME_TARGET_BYTES
 """Size of the largest frame with responses."""
 
-_LENGTH: Final = struct.Struct("!I")
-_ITEM_BYTES: Final = 96  # upper bound of the encoded size of an item, without its key and value
+FRAME_LENGTH: Final = struct.Struct("!I")
+"""The field with which a frame begins."""
+
 _TRANSACTION_OVERHEAD_BYTES: Final = 64 * 1024  # upper bound of a transaction beyond the body of its HTTP request
 _MIN_REQUEST_BYTES: Final = 2 << 20  # so a replica with a low limit of values accepts the writes of the others
-_TEXT_LIMIT: Final = 1_000  # characters; longer error texts are cut
 
 
 class WriteRequest(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False):
@@ -116,7 +97,7 @@ class WriteResponse(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=Fals
 
 
 class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
-    """A write has failed; `kind` is a key of `_ERRORS`."""
+    """A write has failed; `kind` is one of the names in `responses.py`."""
 
     number: int
     kind: str
@@ -155,22 +136,6 @@ _REQUESTS: Final = msgspec.msgpack.Decoder(list[PeerRequest])
 _RESPONSES: Final = msgspec.msgpack.Decoder(list[PeerResponse | GoAway])
 _DECODE_ERRORS: Final = (msgspec.DecodeError, UnicodeDecodeError, RecursionError)  # branches may be nested
 
-_ERRORS: Final[dict[str, type[ReplicaError]]] = {
-    "no-leader": NoLeader,
-    "log-unavailable": LogUnavailable,
-    "log-refused": LogRefused,
-    "record-too-large": RecordTooLarge,
-    "invalid-transaction": InvalidTransaction,
-    "transaction-too-large": TransactionTooLarge,
-    "lease-not-found": LeaseNotFound,
-    "key-not-found": KeyNotFound,
-    "future-revision": FutureRevision,
-    "revision-compacted": RevisionCompacted,
-    "store-full": StoreFull,
-    "outcome-unknown": OutcomeUnknown,
-}
-_KINDS: Final = {error: kind for kind, error in _ERRORS.items()}
-
 
 def frame_limit_bytes(value_limit_bytes: int) -> int:
     """Return the largest frame that a replica accepts if the HTTP API accepts values of `value_limit_bytes`.
@@ -183,9 +148,9 @@ def frame_limit_bytes(value_limit_bytes: int) -> int:
 
 def encode_frame(message: object) -> bytearray:
     """Return a frame with one message, or with a list of messages."""
-    frame = bytearray(_LENGTH.size)
-    _ENCODER.encode_into(message, frame, _LENGTH.size)
-    _LENGTH.pack_into(frame, 0, len(frame) - _LENGTH.size)
+    frame = bytearray(FRAME_LENGTH.size)
+    _ENCODER.encode_into(message, frame, FRAME_LENGTH.size)
+    FRAME_LENGTH.pack_into(frame, 0, len(frame) - FRAME_LENGTH.size)
     return frame
 
 
@@ -211,117 +176,3 @@ def decode_responses(payload: memoryview) -> list[PeerResponse | GoAway]:
         return _RESPONSES.decode(payload)
     except _DECODE_ERRORS as error:
         raise PeerRefused(PeerFault.MALFORMED, f"a frame holds no responses: {error}") from None
-
-
-class FrameSplitter:
-    """Splits a stream of bytes into frames.
-
-    Attributes:
-        limit_bytes: largest frame that is accepted, without its length field. It may be changed between two frames.
-    """
-
-    __slots__ = ("_held", "_wanted", "limit_bytes")
-
-    def __init__(self, *, limit_bytes: int) -> None:
-        self.limit_bytes = limit_bytes
-        self._held = bytearray()
-        self._wanted = 0  # size of `_held` from which on it may contain a whole frame
-
-    def split(self, data: bytes) -> Iterator[memoryview]:
-        """Yield the content of each frame that `data` completes, without the length field.
-
-        At its end the generator stores the rest of `data`. So exhaust it, or close the connection.
-
-        Raises:
-            PeerRefused: a frame is larger than the limit. This is known from its length field, before the frame is
-                buffered.
-        """
-        if self._held:
-            self._held += data
-            if len(self._held) < self._wanted:
-                return
-            data = bytes(self._held)
-            self._held.clear()
-        view, start, self._wanted = memoryview(data), 0, _LENGTH.size
-        while len(data) - start >= _LENGTH.size:
-            (size,) = _LENGTH.unpack_from(data, start)
-            if size > self.limit_bytes:
-                text = f"a frame of {size} bytes is announced, and {self.limit_bytes} are the limit"
-                raise PeerRefused(PeerFault.OVERSIZE, text)
-            end = start + _LENGTH.size + size
-            if end > len(data):
-                self._wanted = _LENGTH.size + size
-                break
-            yield view[start + _LENGTH.size : end]
-            start = end
-        self._held += view[start:]
-
-
-class Outbox:
-    """Collects messages, and groups them into frames. An empty outbox is falsy.
-
-    A frame is encoded only when it is taken. Until then, its messages share their keys and values with the map.
-    """
-
-    __slots__ = ("_frames", "_last_frame_bytes")
-
-    def __init__(self) -> None:
-        self._frames: deque[list[PeerMessage]] = deque()
-        self._last_frame_bytes = 0
-
-    def __bool__(self) -> bool:
-        return bool(self._frames)
-
-    def add(self, message: PeerMessage, size_bytes: int = MESSAGE_OVERHEAD_BYTES) -> bool:
-        """Append `message`, and return True if the outbox was empty.
-
-        `size_bytes` is an upper bound of the encoded size.
-        """
-        was_empty = not self._frames
-        if was_empty or self._last_frame_bytes + size_bytes > FRAME_TARGET_BYTES:
-            self._frames.append([])
-            self._last_frame_bytes = 0
-        self._frames[-1].append(message)
-        self._last_frame_bytes += size_bytes
-        return was_empty
-
-    def pop_frame(self) -> bytearray:
-        """Remove the oldest frame, and return it as bytes to send."""
-        return encode_frame(self._frames.popleft())
-
-
-def response_bound_bytes(response: PeerResponse) -> int:
-    """Return an upper bound of the encoded size of `response`."""
-    if isinstance(response, ErrorResponse):
-        return MESSAGE_OVERHEAD_BYTES + 4 * len(response.text)  # UTF-8 has at most four bytes a character
-    size_bytes = MESSAGE_OVERHEAD_BYTES
-    if isinstance(response, WriteResponse) and isinstance(response.result, TransactionResult):
-        for result in response.result.results:
-            size_bytes += MESSAGE_OVERHEAD_BYTES
-            if isinstance(result, list):
-                size_bytes += sum(_ITEM_BYTES + len(key) + len(value) for key, _, value in result)
-            elif isinstance(result, LeaseState):
-                size_bytes += sum(_ITEM_BYTES + len(key) for key in result.keys)
-        if isinstance(response.result, BranchResult):
-            size_bytes += steps_bound_bytes(response.result.steps)
-    return size_bytes
-
-
-def response_of(number: int, result: WriteResult | BaseException) -> PeerResponse:
-    """Return the response that carries `result`. An error without an entry in `_ERRORS` becomes an unknown outcome."""
-    if not isinstance(result, BaseException):
-        return WriteResponse(number, result)
-    kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
-    return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
-
-
-def result_of(response: PeerResponse) -> WriteResult | ReplicaError:
-    """Return the result that `response` carries.
-
-    A response to another kind of request says nothing about the write, so the outcome is unknown.
-    """
-    if isinstance(response, WriteResponse):
-        return response.result
-    if isinstance(response, ErrorResponse):
-        return _ERRORS.get(response.kind, OutcomeUnknown)(response.text)
-    return OutcomeUnknown("the leader's response was to another request")

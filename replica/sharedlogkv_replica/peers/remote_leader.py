@@ -5,25 +5,23 @@ A `RemoteLeader` has no queue. While its `is_ready` is false, the write router k
 """
 
 import asyncio
-import functools
 import logging
 import secrets
 import ssl
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import Final, TypeAlias
+from typing import TypeAlias
 
-from sharedlogkv_replica.aio.deadlines import Deadlines
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Offset
-from sharedlogkv_replica.core.writes.transactions import WriteResult
-from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused, RecordTooLarge, ReplicaError
+from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.peers.address import parse_address
 from sharedlogkv_replica.peers.client_connection import PeerClientConnection
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.failure_detector import FailureDetector
+from sharedlogkv_replica.peers.forwarded_writes import ForwardedWrites
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, ClientHandshake, PeerIdentity
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
@@ -34,17 +32,11 @@ from sharedlogkv_replica.peers.messages import (
     PeerResponse,
     ReadIndexRequest,
     ReadIndexResponse,
-    WriteRequest,
-    result_of,
 )
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 
 logger = logging.getLogger(__name__)
-
-LEADER_TIMEOUT_SHARE: Final = 0.9
-"""Share of the time until a write's deadline that the leader may use. Then its answer arrives before the deadline. Only
-the leader knows whether the write was sent to the log."""
 
 Connect: TypeAlias = Callable[[asyncio.Protocol, str], Awaitable[None]]
 """Function that connects a protocol object to `host:port`. It raises OSError or ValueError if it fails."""
@@ -114,7 +106,7 @@ class RemoteLeader:
         self._detector = FailureDetector(connector.limits, ping=self._ping, on_hint=self._process_hint)
         self._connected_or_refused = asyncio.Event()
         self._is_retired = False
-        self._unanswered: Deadlines[PendingWrite] = Deadlines(self._expire)
+        self._writes = ForwardedWrites(connector.counters)
         self.connection_failure: PeerRefused | None = None
         self.task = asyncio.create_task(self._run(), name=f"leader-connection-{address}")
         self.task.add_done_callback(lambda _: self._detector.stop())
@@ -129,41 +121,13 @@ class RemoteLeader:
     @property
     def open_writes(self) -> int:
         """See `Leader`."""
-        return len(self._unanswered)
+        return len(self._writes)
 
     def write(self, pending: PendingWrite) -> None:
         """See `Leader`."""
         connection = self._connection
         assert connection is not None, "a write was sent before the leader was ready"
-        size, limit = pending.size_bytes, connection.request_limit_bytes
-        if size > limit:
-            pending.fail_attempt(RecordTooLarge(f"a write of about {size} bytes exceeds the {limit} of the leader"))
-            return
-        left_seconds = pending.deadline - asyncio.get_running_loop().time()
-        request = WriteRequest(pending.transaction, timeout_seconds=max(0.001, left_seconds * LEADER_TIMEOUT_SHARE))
-        self._unanswered.add(pending)
-        self._connector.counters.writes += 1
-        connection.send(request, functools.partial(self._end_write, pending), size_bytes=size)
-
-    def _end_write(self, pending: PendingWrite, response: PeerResponse | None, *, was_sent: bool) -> None:
-        if not self._unanswered.discard(pending):  # its deadline has come, or the next leader has it
-            return
-        result: WriteResult | ReplicaError
-        if response is not None:
-            result = result_of(response)
-        elif was_sent:
-            result = OutcomeUnknown("the connection to the leader was lost while the write was on its way")
-        else:
-            result = NoLeader("the connection to the leader was lost before the write was sent")
-        if isinstance(result, ReplicaError):
-            pending.fail_attempt(result)
-        elif not pending.done():
-            pending.set_result(result)
-
-    def _expire(self, pending: PendingWrite) -> None:
-        pending.fail_attempt(
-            OutcomeUnknown("the leader did not answer before the deadline; the write may be in the log")
-        )
+        self._writes.send(pending, connection)
 
     async def read_index(self) -> Offset | None:
         """See `Leader`."""
@@ -201,10 +165,7 @@ class RemoteLeader:
         else:
             self._connection.close_when_idle()
             self._abort_if_silent()
-        repeatable = [pending for pending in self._unanswered if pending.is_repeatable]
-        for pending in repeatable:
-            self._unanswered.discard(pending)
-        return repeatable
+        return self._writes.take_repeatable()
 
     # --- the failure detector ---
 

@@ -15,6 +15,13 @@ from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.handshake import PeerIdentity, ServerHandshake
 from sharedlogkv_replica.peers.limits import PeerLimits
+from sharedlogkv_replica.peers.messages import (
+    LeadershipRequest,
+    LeadershipResponse,
+    PeerResponse,
+    ReadIndexRequest,
+    ReadIndexResponse,
+)
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from sharedlogkv_replica.replication.leader import Leader, PeerReport
 
@@ -66,6 +73,7 @@ class PeerServer:
         self._connections: Listener[PeerServerConnection] = Listener()
         self._unauthenticated: set[PeerServerConnection] = set()
         self._ticker: asyncio.TimerHandle | None = None
+        self._tasks: set[asyncio.Task[None]] = set()
 
     @property
     def port(self) -> int:
@@ -107,6 +115,24 @@ class PeerServer:
         """Remove a closed connection."""
         self._connections.discard(connection)
         self._unauthenticated.discard(connection)
+
+    def ask_leader(
+        self, number: int, request: ReadIndexRequest | LeadershipRequest, respond: Callable[[PeerResponse], None]
+    ) -> None:
+        """Ask the leader in a task, and pass the response to `respond`. `number` identifies the request.
+
+        The task is here because `server_connection.py` is compiled, and so must have no coroutine.
+        """
+
+        async def ask() -> None:
+            if isinstance(request, ReadIndexRequest):
+                respond(ReadIndexResponse(number, await self.leader.read_index()))
+            else:
+                respond(LeadershipResponse(number, is_leader=bool(await self.leader.holds_term(request.term))))
+
+        task = asyncio.get_running_loop().create_task(ask())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
 
     def _tick(self) -> None:
         """Check all connections for timeouts. One timer serves all of them."""

@@ -14,36 +14,29 @@ Invariants:
 """
 
 import asyncio
-import functools
 import logging
 import secrets
-from typing import TYPE_CHECKING, assert_never, cast
+from typing import TYPE_CHECKING, cast
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused, ReplicaError
+from sharedlogkv_replica.peers.frames import FrameSplitter, Outbox
 from sharedlogkv_replica.peers.handshake import (
     HANDSHAKE_FRAME_LIMIT_BYTES,
     NONCE_BYTES,
     refusal_frame,
 )
 from sharedlogkv_replica.peers.messages import (
-    FrameSplitter,
     GoAway,
-    LeadershipRequest,
-    LeadershipResponse,
-    Outbox,
     PeerRequest,
     PeerResponse,
-    ReadIndexRequest,
-    ReadIndexResponse,
     ReportRequest,
     ReportResponse,
     WriteRequest,
     decode_requests,
-    response_bound_bytes,
-    response_of,
 )
+from sharedlogkv_replica.peers.responses import response_bound_bytes, response_of
 from sharedlogkv_replica.replication.leader import PeerReport
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 
@@ -62,6 +55,7 @@ class PeerServerConnection(asyncio.Protocol):
 
     def __init__(self, server: "PeerServer") -> None:
         self._server = server
+        self._loop = asyncio.get_running_loop()
         self._limits = server.limits
         self._counters = server.counters
         self._transport: asyncio.Transport
@@ -69,7 +63,6 @@ class PeerServerConnection(asyncio.Protocol):
         self._splitter = FrameSplitter(limit_bytes=HANDSHAKE_FRAME_LIMIT_BYTES)
         self._outbox = Outbox()
         self._completions = CompletionQueue()
-        self._tasks: set[asyncio.Task[None]] = set()
         self._next = 0  # number of the next request
         self._open_requests = 0
         self._open_request_bytes = 0
@@ -107,9 +100,8 @@ class PeerServerConnection(asyncio.Protocol):
             return
         self._pause_or_resume_reading()
 
-    def connection_lost(self, exc: Exception | None) -> None:
+    def connection_lost(self, _: Exception | None) -> None:
         """Remove the connection. Its open writes continue."""
-        del exc
         if self._is_authenticated:
             self._counters.open_connections -= 1
             self._server.on_peer_lost()
@@ -125,7 +117,7 @@ class PeerServerConnection(asyncio.Protocol):
     def resume_writing(self) -> None:
         """Continue in the next turn of the loop, because the transport may call this method during a write."""
         self._write_paused = False
-        asyncio.get_running_loop().call_soon(self._resume)
+        self._loop.call_soon(self._resume)
 
     def _resume(self) -> None:
         self._flush()
@@ -177,38 +169,29 @@ class PeerServerConnection(asyncio.Protocol):
         """Carry out `request`, and respond at once or when the result is known."""
         number, self._next = self._next, self._next + 1
         self._counters.requests += 1
-        match request:
-            case WriteRequest():
-                self._write(number, request)
-            case ReadIndexRequest() | LeadershipRequest():
-                self._open_requests += 1
-                task = asyncio.get_running_loop().create_task(self._ask_leader(number, request))
-                self._tasks.add(task)
-                task.add_done_callback(self._tasks.discard)
-            case ReportRequest(position=position, eligible=eligible):
-                self._server.on_report(self.peer, PeerReport(position, eligible))
-                self._send(ReportResponse(number))
-            case _:
-                assert_never(request)
+        if isinstance(request, WriteRequest):
+            self._write(number, request)
+        elif isinstance(request, ReportRequest):
+            self._server.on_report(self.peer, PeerReport(request.position, request.eligible))
+            self._send(ReportResponse(number))
+        else:
+            self._open_requests += 1
+            self._server.ask_leader(number, request, self._respond)
 
     def _write(self, number: int, request: WriteRequest) -> None:
         if self._server.stopping:
             self._send(response_of(number, NoLeader("the leader stops")))
             return
-        deadline = asyncio.get_running_loop().time() + request.timeout_seconds
+        deadline = self._loop.time() + request.timeout_seconds
         pending = PendingWrite(request.transaction, deadline, self._completions)
         self._open_requests += 1
-        self._open_request_bytes += pending.size_bytes
-        pending.add_done_callback(functools.partial(self._finish, number, pending.size_bytes))
+        size_bytes = pending.size_bytes
+        self._open_request_bytes += size_bytes
+        pending.add_done_callback(lambda written: self._finish(number, size_bytes, written))
         self._server.leader.write(pending)
 
-    async def _ask_leader(self, number: int, request: ReadIndexRequest | LeadershipRequest) -> None:
-        """Respond to a request that is no write."""
-        leader = self._server.leader
-        if isinstance(request, ReadIndexRequest):
-            response: PeerResponse = ReadIndexResponse(number, await leader.read_index())
-        else:
-            response = LeadershipResponse(number, is_leader=bool(await leader.holds_term(request.term)))
+    def _respond(self, response: PeerResponse) -> None:
+        """Send a response from `PeerServer.ask_leader`."""
         self._open_requests -= 1
         self._send(response)
         self._pause_or_resume_reading()
@@ -228,7 +211,7 @@ class PeerServerConnection(asyncio.Protocol):
 
     def _send(self, response: PeerResponse) -> None:
         if self._outbox.add(response, response_bound_bytes(response)):
-            asyncio.get_running_loop().call_soon(self._flush)
+            self._loop.call_soon(self._flush)
 
     def _flush(self) -> None:
         while self._outbox and not (self._write_paused or self._ended or self._transport.is_closing()):
@@ -261,7 +244,7 @@ class PeerServerConnection(asyncio.Protocol):
         if not self._is_authenticated:
             self.abort()
         elif self._outbox.add(GoAway()):
-            asyncio.get_running_loop().call_soon(self._flush)
+            self._loop.call_soon(self._flush)
 
     def abort(self) -> None:
         """Close the connection at once."""

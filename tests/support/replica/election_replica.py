@@ -64,9 +64,14 @@ DEADLINE_SECONDS = 5.0
 
 
 class OldConfig(ElectionConfig):
-    """Configuration of a replica of an earlier release, which knows neither read leases nor hints."""
+    """Configuration of a replica of an earlier release, which knows neither read leases nor hints.
 
-    read_lease_ms = None
+    For such a replica, the long lease of each claim stands for its read lease. It writes claims without a read lease.
+    """
+
+    @property
+    def read_lease_ms(self) -> int:
+        return self.lease_ms
 
 
 class SimulatedReplica:
@@ -271,7 +276,7 @@ class SimulatedReplica:
                 self._cluster.given_up.add((term, batch))
                 del self._open_batches[term, batch]
         if self._is_old and isinstance(record, Claim):
-            record = replace(record, read_lease_ms=None)
+            record = replace(record, read_lease_ms=record.lease_ms)
         self.step(RecordApplied(offset, record))
 
     def _apply(self, offset: Offset, record: ControlRecord) -> None:
@@ -359,7 +364,10 @@ class SimulatedReplica:
                 self._done(ClaimFailed(ClaimFailure.FENCED))
                 return
             self.step(ClaimSent(producer))
-            batch = records_of_claim(self.election.build_claim(producer), open_producer_ids=open_producer_ids)
+            claim = self.election.build_claim(producer)
+            if self._is_old:
+                claim = replace(claim, read_lease_ms=None)
+            batch = records_of_claim(claim, open_producer_ids=open_producer_ids)
             self._send(producer, batch, lambda outcome: finish(producer, outcome))
 
         def finish(producer: ProducerIdentity, outcome: Offset | ClaimFailure) -> None:

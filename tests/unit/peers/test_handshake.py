@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
+from sharedlogkv_replica.peers.frames import FrameSplitter
 from sharedlogkv_replica.peers.handshake import (
     NONCE_BYTES,
     Challenge,
@@ -16,7 +17,7 @@ from sharedlogkv_replica.peers.handshake import (
     ServerHandshake,
     refusal_frame,
 )
-from sharedlogkv_replica.peers.messages import PROTOCOL_VERSION, FrameSplitter, encode_frame
+from sharedlogkv_replica.peers.messages import PROTOCOL_VERSION, encode_frame
 from tests.support.replica.peers import LOG, SECRET, identity
 
 NONCE_1, NONCE_2, NONCE_3 = (bytes([n]) * NONCE_BYTES for n in (1, 2, 3))

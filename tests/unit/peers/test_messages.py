@@ -68,13 +68,12 @@ from sharedlogkv_replica.errors import (
     StoreFull,
     TransactionTooLarge,
 )
+from sharedlogkv_replica.peers.frames import FrameSplitter, Outbox
 from sharedlogkv_replica.peers.messages import (
     FRAME_TARGET_BYTES,
     RESPONSES_LIMIT_BYTES,
-    FrameSplitter,
     GoAway,
     LeadershipRequest,
-    Outbox,
     ReadIndexRequest,
     ReadIndexResponse,
     ReportRequest,
@@ -83,10 +82,8 @@ from sharedlogkv_replica.peers.messages import (
     decode_responses,
     encode_frame,
     frame_limit_bytes,
-    response_bound_bytes,
-    response_of,
-    result_of,
 )
+from sharedlogkv_replica.peers.responses import response_bound_bytes, response_of, result_of
 from sharedlogkv_replica.replication.pending_write import transaction_bound_bytes
 from tests.support.replica.transactions import condition_failed, delete, if_absent, if_version, put, repeated, written
 

@@ -13,11 +13,11 @@ from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.core.writes.transactions import RequestId
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, PeerFault, PeerRefused
+from sharedlogkv_replica.peers.frames import FrameSplitter
 from sharedlogkv_replica.peers.handshake import PeerIdentity, ServerHandshake
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
     RESPONSES_LIMIT_BYTES,
-    FrameSplitter,
     GoAway,
     ReadIndexResponse,
     decode_requests,

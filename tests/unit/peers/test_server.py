@@ -10,13 +10,13 @@ import pytest
 from sharedlogkv_replica.core.records import Offset, Position, Revision
 from sharedlogkv_replica.core.writes.transactions import TransactionResult
 from sharedlogkv_replica.errors import PeerFault
+from sharedlogkv_replica.peers.frames import FrameSplitter
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, ClientHandshake, Hello, PeerIdentity
 from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import (
     FRAME_TARGET_BYTES,
     PROTOCOL_VERSION,
     ErrorResponse,
-    FrameSplitter,
     GoAway,
     PeerRequest,
     PeerResponse,

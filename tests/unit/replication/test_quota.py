@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.writes.transactions import GrantLease, KeepLeaseAl
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from sharedlogkv_replica.log.throttle import MAX_PAUSE_SECONDS
-from sharedlogkv_replica.peers.messages import response_of, result_of
+from sharedlogkv_replica.peers.responses import response_of, result_of
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.write_queue import QUOTA_WARNING_SECONDS, QueueLimits
 from tests.support.log.memory import MemoryBroker

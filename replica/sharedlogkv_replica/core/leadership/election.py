@@ -475,9 +475,10 @@ class Election:
         standbys = (standby for standby in self._history.standbys if standby != self._config.name)
         self._lease = None
         self._state = _State.RESIGNING
-        self._resignation = events.SendResignation(lease.term, lease.claim, successor or next(standbys, ""))
+        resignation = events.SendResignation(lease.term, lease.claim, successor or next(standbys, ""))
+        self._resignation = resignation
         yield events.StepDown(lease.term, reason)
-        yield self._resignation
+        yield resignation
 
     def _end_resignation(self, now: float) -> None:
         if self._state is _State.RESIGNING:

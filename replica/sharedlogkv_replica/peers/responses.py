@@ -1,0 +1,78 @@
+"""Converts between the result of a write and the response that carries it to the peer."""
+
+from typing import Final
+
+from sharedlogkv_replica.core.writes.branch_rules import steps_bound_bytes
+from sharedlogkv_replica.core.writes.transactions import BranchResult, LeaseState, TransactionResult, WriteResult
+from sharedlogkv_replica.errors import (
+    FutureRevision,
+    InvalidTransaction,
+    KeyNotFound,
+    LeaseNotFound,
+    LogRefused,
+    LogUnavailable,
+    NoLeader,
+    OutcomeUnknown,
+    RecordTooLarge,
+    ReplicaError,
+    RevisionCompacted,
+    StoreFull,
+    TransactionTooLarge,
+)
+from sharedlogkv_replica.peers.messages import MESSAGE_OVERHEAD_BYTES, ErrorResponse, PeerResponse, WriteResponse
+
+_ITEM_BYTES: Final = 96  # upper bound of the encoded size of an item, without its key and value
+_TEXT_LIMIT: Final = 1_000  # characters; longer error texts are cut
+
+_ERRORS: Final[dict[str, type[ReplicaError]]] = {
+    "no-leader": NoLeader,
+    "log-unavailable": LogUnavailable,
+    "log-refused": LogRefused,
+    "record-too-large": RecordTooLarge,
+    "invalid-transaction": InvalidTransaction,
+    "transaction-too-large": TransactionTooLarge,
+    "lease-not-found": LeaseNotFound,
+    "key-not-found": KeyNotFound,
+    "future-revision": FutureRevision,
+    "revision-compacted": RevisionCompacted,
+    "store-full": StoreFull,
+    "outcome-unknown": OutcomeUnknown,
+}
+_KINDS: Final = {error: kind for kind, error in _ERRORS.items()}
+
+
+def response_bound_bytes(response: PeerResponse) -> int:
+    """Return an upper bound of the encoded size of `response`."""
+    if isinstance(response, ErrorResponse):
+        return MESSAGE_OVERHEAD_BYTES + 4 * len(response.text)  # UTF-8 has at most four bytes a character
+    size_bytes = MESSAGE_OVERHEAD_BYTES
+    if isinstance(response, WriteResponse) and isinstance(response.result, TransactionResult):
+        for result in response.result.results:
+            size_bytes += MESSAGE_OVERHEAD_BYTES
+            if isinstance(result, list):
+                size_bytes += sum(_ITEM_BYTES + len(key) + len(value) for key, _, value in result)
+            elif isinstance(result, LeaseState):
+                size_bytes += sum(_ITEM_BYTES + len(key) for key in result.keys)
+        if isinstance(response.result, BranchResult):
+            size_bytes += steps_bound_bytes(response.result.steps)
+    return size_bytes
+
+
+def response_of(number: int, result: WriteResult | BaseException) -> PeerResponse:
+    """Return the response that carries `result`. An error without an entry in `_ERRORS` becomes an unknown outcome."""
+    if not isinstance(result, BaseException):
+        return WriteResponse(number, result)
+    kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
+    return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
+
+
+def result_of(response: PeerResponse) -> WriteResult | ReplicaError:
+    """Return the result that `response` carries.
+
+    If the response has the wrong type, the outcome of the write is unknown.
+    """
+    if isinstance(response, WriteResponse):
+        return response.result
+    if isinstance(response, ErrorResponse):
+        return _ERRORS.get(response.kind, OutcomeUnknown)(response.text)
+    return OutcomeUnknown("the leader's response was to another request")
