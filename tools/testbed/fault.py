@@ -46,6 +46,10 @@ def _broker(arguments: list[str]) -> str:
     return layout.broker_name(_number(arguments))
 
 
+def _host(arguments: list[str]) -> str:
+    return layout.host_name(_number(arguments))
+
+
 def _known(hosts: Hosts, name: str) -> str:
     if name not in hosts.state.hosts:
         raise TestbedError(f"there is no host {name}; there are {', '.join(hosts.state.hosts)}")
@@ -127,6 +131,7 @@ FAULTS: dict[str, Fault] = {
     "broker-resume": Fault("N", "SIGCONT a broker", _signal(_broker, _CONT)),
     "broker-partition": Fault("N", "no packet to or from a broker", lambda hosts, a: _partition(hosts, _broker(a))),
     "node-partition": Fault("N", "no packet to or from a node", lambda hosts, a: _partition(hosts, _node(a))),
+    "host-partition": Fault("N", "no packet to or from a host", lambda hosts, a: _partition(hosts, _host(a))),
     "node-pause": Fault("N", "freeze a node: kubelet, containerd and every pod", _freeze(frozen=True)),
     "node-resume": Fault("N", "thaw a node", _freeze(frozen=False)),
     "node-kill": Fault("N", "pull the plug of a node", lambda hosts, a: hosts.stop_host(_known(hosts, _node(a)))),

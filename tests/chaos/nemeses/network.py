@@ -22,6 +22,18 @@ async def cut_leader_from_brokers(scene: Scene) -> None:
     await _isolate_leader(scene, victim, [(_BOTH_DIRECTIONS, victim.host, broker) for broker in scene.broker_hosts])
 
 
+async def cut_off_leader(scene: Scene) -> None:
+    """Drop all packets to and from the leader, as if its node were lost."""
+    victim, seen = await scene.victim(), len(scene.watch.seen)
+    scene.note(f"cut off {victim.name}")
+    await _isolate_leader(scene, victim, [("host-partition", victim.host.removeprefix("host"))])
+    writes = [
+        each.at for each in scene.watch.seen[seen:] if isinstance(each.record, BatchHeader) and each.record.records
+    ]
+    pause_seconds = max((after - before for before, after in pairwise(writes)), default=0) / 1e9
+    scene.note(f"  the log got no write for {pause_seconds:.1f} s")
+
+
 async def drop_requests_to_brokers(scene: Scene) -> None:
     """Drop the packets from the leader to the brokers. Packets from the brokers arrive."""
     victim = await scene.victim()
@@ -36,7 +48,7 @@ async def drop_answers_of_brokers(scene: Scene) -> None:
     await _isolate_leader(scene, victim, [(_FIRST_TO_SECOND, broker, victim.host) for broker in scene.broker_hosts])
 
 
-async def _isolate_leader(scene: Scene, victim: Replica, faults: Sequence[tuple[str, str, str]]) -> None:
+async def _isolate_leader(scene: Scene, victim: Replica, faults: Sequence[tuple[str, ...]]) -> None:
     """Isolate the leader until another replica leads.
 
     Then the old leader's packets pass again, and its last batches reach the log.

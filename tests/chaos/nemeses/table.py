@@ -50,6 +50,7 @@ _TABLE: Final = (
     Nemesis("cut-leader-from-brokers", network.cut_leader_from_brokers),
     Nemesis("drop-requests-to-brokers", network.drop_requests_to_brokers, in_short_run=False),
     Nemesis("drop-answers-of-brokers", network.drop_answers_of_brokers),
+    Nemesis("cut-off-leader", network.cut_off_leader, LEADER, in_short_run=False),
     Nemesis("cut-leader-from-peers", network.cut_leader_from_peers, LEADER, in_short_run=False),
     Nemesis("drop-requests-to-leader", network.drop_requests_to_leader, LEADER, in_short_run=False),
     Nemesis("drop-answers-of-leader", network.drop_answers_of_leader, LEADER),
