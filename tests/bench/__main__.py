@@ -23,6 +23,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from tests.bench import (
+    broker_loss,
     chart,
     consistent_reads,
     control_plane,
@@ -75,6 +76,7 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "overload": overload.measure,
     "visibility": visibility.measure,
     "footprint": footprint.measure,
+    "broker-loss": broker_loss.measure,  # after the others, because it leaves brokers that are not warm
     "image": image.measure,
 }
 RESULTS = Path("build/bench.jsonl")
@@ -154,8 +156,8 @@ def _chart(options: argparse.Namespace) -> int:
 
 
 def _list_default_measurements() -> list[str]:
-    """Return all measurements. Outside a testbed, leave out those that need its API server and its certificates."""
-    return [name for name in MEASUREMENTS if "TESTBED" in os.environ or not name.startswith("kubernetes")]
+    """Return all measurements. Outside a testbed, leave out those that need its API server or its faults."""
+    return [name for name in MEASUREMENTS if "TESTBED" in os.environ or not name.startswith(("kubernetes", "broker"))]
 
 
 def describe_machine(python: Path) -> str:

@@ -109,7 +109,7 @@ def _observe(side: Group | EtcdCluster, servers: Sequence[Replica | Etcd], chang
         until = time.time()
         observation = observer.finish()
     if isinstance(side, Group):
-        require_unharmed(observation, [(replica.name, _keys(replica, prefix)) for replica in survivors])
+        require_unharmed(observation, [(replica.name, read_keys(replica, prefix)) for replica in survivors])
     if change.bring_back:
         change.bring_back(leader)
         leader.await_ready()
@@ -120,7 +120,7 @@ def _observe(side: Group | EtcdCluster, servers: Sequence[Replica | Etcd], chang
     )
 
 
-def _keys(replica: Replica, prefix: str) -> set[str]:
+def read_keys(replica: Replica, prefix: str) -> set[str]:
     """Return a replica's keys with a prefix, after it has applied all acknowledged writes."""
     with ReplicaClient("127.0.0.1", replica.port) as client:
         client.get(prefix.encode(), consistency="linearizable")
