@@ -1,22 +1,25 @@
-"""The loss of the partition's broker: the pause of writes, and how much of it comes after Kafka's own recovery.
+"""The loss of the partition's broker: the pause of writes, beside that of a plain Kafka producer.
 
-Kafka has recovered when a surviving broker names another leader of the partition. The benchmark ends with an error if a
-replica lacks an acknowledged write, or if a read was refused.
+The producer shows Kafka's own time. It writes to another topic on the same broker, and retries after a few
+milliseconds. The benchmark ends with an error if a replica lacks an acknowledged write, or if a read was refused.
 """
 
 import os
 import statistics
+import threading
 import time
 from collections.abc import Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Final
 
-from confluent_kafka.admin import AdminClient
+from confluent_kafka import KafkaError, Message, Producer
 
 from tests.bench.failover import CONNECTIONS, SIZE, read_keys, require_unharmed
 from tests.bench.figures import Figure, Target
 from tests.bench.group import Group
 from tests.bench.load import Observer
+from tests.bench.silence import longest_silence
 from tests.bench.site import Site
 from tests.support.log.kafka import KafkaCluster
 from tests.support.waiting import wait_until
@@ -25,29 +28,39 @@ from tools.commands import run
 TIMES: Final = 5
 TARGET: Final = Target("value", "at most", 0.1)
 _BEFORE_SECONDS: Final = 1.5
-_AFTER_SECONDS: Final = 4.0
+_AFTER_SECONDS: Final = 3.0
 _RECOVERY_SECONDS: Final = 60.0
+_EAGER_PRODUCER: Final = {
+    "acks": "all",
+    "linger.ms": 0,
+    "retry.backoff.ms": 10,
+    "retry.backoff.max.ms": 10,
+    "topic.metadata.refresh.interval.ms": 20,
+    "metadata.max.age.ms": 60_000,
+    "log_level": 0,
+}
 
 
 @dataclass(frozen=True, slots=True)
 class Loss:
-    """One loss: the pause of writes, and the time from Kafka's recovery to the next acknowledged write."""
+    """The pauses of writes after one loss: of the store's clients, and of the plain producer."""
 
-    pause_seconds: float
-    added_seconds: float
+    our_seconds: float
+    kafka_seconds: float
 
 
 def measure(site: Site) -> Iterator[Figure]:
     """Yield the figures of killed brokers. This needs a testbed."""
     topic = site.create_topic(copies=SIZE)
-    cluster = KafkaCluster(site.bootstrap_servers)
     with Group(site, topic, name="broker-loss", size=SIZE) as group:
         group.await_ready()
         site.say(f"{TIMES} times: the partition's broker is killed")
-        losses = [_observe(group, cluster, topic, prefix=f"broker-loss-{number}-") for number in range(TIMES)]
+        losses = [_observe(site, group, topic, prefix=f"broker-loss-{number}-") for number in range(TIMES)]
+    pauses = [loss.our_seconds for loss in losses]
+    added = [loss.our_seconds - loss.kafka_seconds for loss in losses]
     for name, title, seconds, target in (
-        ("broker-loss", "no write acknowledged", [loss.pause_seconds for loss in losses], None),
-        ("broker-loss-added", "from Kafka's new leader to a write", [loss.added_seconds for loss in losses], TARGET),
+        ("broker-loss", "no write acknowledged", pauses, None),
+        ("broker-loss-added", "longer than a plain producer", added, TARGET),
     ):
         yield Figure(
             name=name,
@@ -60,42 +73,65 @@ def measure(site: Site) -> Iterator[Figure]:
         )
 
 
-def _observe(group: Group, cluster: KafkaCluster, topic: str, *, prefix: str) -> Loss:
+def _observe(site: Site, group: Group, topic: str, *, prefix: str) -> Loss:
     group.await_leader()
+    cluster = KafkaCluster(site.bootstrap_servers)
     broker = cluster.leader(topic)
-    survivors = _connect_to_others(cluster.bootstrap_servers, broker)
-
-    def has_recovered() -> bool:
-        leaders = (
-            each.list_topics(topic, timeout=_RECOVERY_SECONDS).topics[topic].partitions[0].leader for each in survivors
-        )
-        return any(leader not in (broker, -1) for leader in leaders)
-
-    with Observer([replica.url for replica in group.replicas], connections=CONNECTIONS, prefix=prefix) as observer:
+    with (
+        _producing(site, broker) as produced_at,
+        Observer([replica.url for replica in group.replicas], connections=CONNECTIONS, prefix=prefix) as observer,
+    ):
         time.sleep(_BEFORE_SECONDS)
         killed_at = time.time()
         _fault("broker-kill", broker)
         wait_until(
-            has_recovered, what="another leader of the partition", timeout_seconds=_RECOVERY_SECONDS, every_seconds=0.01
+            lambda: cluster.leader(topic) not in (broker, -1),
+            what="another leader of the partition",
+            timeout_seconds=_RECOVERY_SECONDS,
         )
-        recovered_at = time.time()
         time.sleep(_AFTER_SECONDS)
         until = time.time()
         observation = observer.finish()
     require_unharmed(observation, [(replica.name, read_keys(replica, prefix)) for replica in group.replicas])
     _fault("broker-start", broker)
-    wait_until(
-        lambda: cluster.in_sync(topic) == SIZE, what="all copies to be in sync", timeout_seconds=_RECOVERY_SECONDS
+    wait_until(lambda: cluster.in_sync(topic) == SIZE, what="all copies in sync", timeout_seconds=_RECOVERY_SECONDS)
+    return Loss(
+        observation.write_silence(since=killed_at, until=until),
+        longest_silence(produced_at, since=killed_at, until=until),
     )
-    resumed_at = min((at for at in observation.acknowledged.values() if at > recovered_at), default=until)
-    return Loss(observation.write_silence(since=killed_at, until=until), resumed_at - recovered_at)
 
 
-def _connect_to_others(bootstrap_servers: str, broker: int) -> list[AdminClient]:
-    """Return a client for each broker except `broker`."""
-    brokers = AdminClient({"bootstrap.servers": bootstrap_servers, "log_level": 0}).list_topics(timeout=10).brokers
-    addresses = [f"{each.host}:{each.port}" for each in brokers.values() if each.id != broker]
-    return [AdminClient({"bootstrap.servers": address, "log_level": 0}) for address in addresses]
+@contextmanager
+def _producing(site: Site, broker: int) -> Iterator[list[float]]:
+    """Write every 10 ms to a new partition that `broker` leads. Yield a growing list of the acknowledgements' times."""
+    topic = site.create_topic(copies=SIZE, partitions=SIZE)  # each broker leads one partition
+    producer = Producer({"bootstrap.servers": site.bootstrap_servers, **_EAGER_PRODUCER})
+    times: list[float] = []
+    is_over = threading.Event()
+
+    def find_partitions() -> list[int]:
+        partitions = producer.list_topics(topic, timeout=_RECOVERY_SECONDS).topics[topic].partitions
+        return [number for number, partition in partitions.items() if partition.leader == broker]
+
+    def note(error: KafkaError | None, _: Message) -> None:
+        if error is None:
+            times.append(time.time())
+
+    def write(partition: int) -> None:
+        while not is_over.wait(0.01):
+            if len(producer) == 0:
+                producer.produce(topic, value=b"", key=b"key", partition=partition, on_delivery=note)
+            producer.poll(0.01)
+
+    partitions = wait_until(find_partitions, what=f"a partition on broker {broker}", timeout_seconds=_RECOVERY_SECONDS)
+    thread = threading.Thread(target=write, args=partitions[:1])
+    thread.start()
+    try:
+        wait_until(lambda: times, what="the first write of the plain producer", timeout_seconds=_RECOVERY_SECONDS)
+        yield times
+    finally:
+        is_over.set()
+        thread.join()
 
 
 def _fault(name: str, broker: int) -> None:
