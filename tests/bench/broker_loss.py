@@ -1,4 +1,4 @@
-"""The loss of the partition's broker: the pause of writes, beside that of a plain Kafka producer.
+"""The loss of the partition's broker: the pause of writes, for a store and for a plain Kafka producer.
 
 The producer shows Kafka's own time. It writes to another topic on the same broker, and retries after a few
 milliseconds. The benchmark ends with an error if a replica lacks an acknowledged write, or if a read was refused.
