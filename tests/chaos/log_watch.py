@@ -119,7 +119,7 @@ class LogWatch:
                 "auto.offset.reset": "earliest",
                 "fetch.queue.backoff.ms": 5,
                 # The last records before a long outage may be old enough for compaction as soon as the outage ends.
-                # So continue at once. With the client's defaults, this takes up to ten seconds.
+                # So reconnect at once. By default, the client waits up to ten seconds.
                 "reconnect.backoff.max.ms": 100,
                 "retry.backoff.max.ms": 100,
                 "fetch.error.backoff.ms": 50,
