@@ -239,6 +239,10 @@ class Config:
     access_file: Path | None = _setting(
         "", _file, "JSON file of users, rules and limits; without it, everyone may read and write"
     )
+    console: bool = _setting("true", parse_boolean, "whether the data port serves the console at /ui/: true or false")
+    await_restore: bool = _setting(
+        "false", parse_boolean, "whether a new store refuses its clients until a backup is restored: true or false"
+    )
     default_consistency: ConsistencyLevel = _setting("eventual", _level, "consistency level of a read that sets none")
     default_max_lag_seconds: float = _setting(
         "1", _number(parse_seconds, minimum=0, maximum=3600), "greatest lag that a bounded read accepts if it sets none"
