@@ -93,6 +93,8 @@ COMPILED = (
     "http_api/fast_get",
     "http_api/items",
     "http_api/preconditions",
+    "http_api/read_pipeline",
+    "http_api/reads",
     "http_api/routes",
     "http_api/state_headers",
     "http_api/transactions",

@@ -137,7 +137,7 @@ class App:
         self._memory_keeper = MemoryKeeper(meter, self.replica.store, self.replica.history, self.replica.window)
         self.replica.watches.follow_budget(budget)
         self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
-        data = DataHandler(service, counters=counters)
+        data = DataHandler(service, counters=counters, has_console=config.console)
         data_limits = Limits(connections=config.max_connections)
         self.data = HttpServer(ServerState(data, data_limits, clock, counters, transfers=Transfers(budget)))
         self.etcd = None if config.etcd_port is None else self._build_etcd_port(config, service)

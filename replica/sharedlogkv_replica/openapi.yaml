@@ -507,6 +507,156 @@ paths:
         "503": {$ref: "#/components/responses/WriteUnavailable"}
         "504": {$ref: "#/components/responses/OutcomeUnknown"}
 
+  /v1/keys:
+    get:
+      operationId: getKeys
+      tags: [listing]
+      summary: Browse, count and search keys, without their values.
+      description: |
+        One page in the byte order of the keys. Each page shows the present state, so the pages are no snapshot. A page
+        may end early, and that of a search may be empty. Keys that the caller may not read are neither shown nor counted.
+      parameters: &keys-parameters
+        - $ref: "#/components/parameters/prefix"
+        - $ref: "#/components/parameters/delimiter"
+        - $ref: "#/components/parameters/contains"
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: One page.
+          headers: *page-headers
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/TreePage"}
+        "400": {$ref: "#/components/responses/BadListing"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "410": {$ref: "#/components/responses/Gone"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "503": {$ref: "#/components/responses/ReadUnavailable"}
+        "504": {$ref: "#/components/responses/ReadTimeout"}
+    head:
+      operationId: headKeys
+      tags: [listing]
+      summary: The header of this answer.
+      parameters: *keys-parameters
+      responses:
+        "200":
+          description: The answer, without content.
+          headers: *page-headers
+        "400": {$ref: "#/components/responses/HeadProblem"}
+        "401": {$ref: "#/components/responses/HeadProblem"}
+        "403": {$ref: "#/components/responses/HeadProblem"}
+        "408": {$ref: "#/components/responses/HeadProblem"}
+        "410": {$ref: "#/components/responses/HeadProblem"}
+        "413": {$ref: "#/components/responses/HeadProblem"}
+        "414": {$ref: "#/components/responses/HeadProblem"}
+        "429": {$ref: "#/components/responses/HeadProblem"}
+        "431": {$ref: "#/components/responses/HeadProblem"}
+        "500": {$ref: "#/components/responses/HeadProblem"}
+        "503": {$ref: "#/components/responses/HeadProblem"}
+        "504": {$ref: "#/components/responses/HeadProblem"}
+
+  /v1/whoami:
+    get:
+      operationId: getWhoami
+      tags: [description]
+      summary: The caller, its rights, and the store's write mode.
+      description: |
+        It needs `read` or `monitor` on any prefix. A replica that is not ready answers too.
+      responses:
+        "200":
+          description: The document.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Whoami"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "503": {$ref: "#/components/responses/Overloaded"}
+    head:
+      operationId: headWhoami
+      tags: [description]
+      summary: The header of this answer.
+      responses:
+        "200":
+          description: The answer, without content.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+        "400": {$ref: "#/components/responses/HeadProblem"}
+        "401": {$ref: "#/components/responses/HeadProblem"}
+        "403": {$ref: "#/components/responses/HeadProblem"}
+        "408": {$ref: "#/components/responses/HeadProblem"}
+        "413": {$ref: "#/components/responses/HeadProblem"}
+        "414": {$ref: "#/components/responses/HeadProblem"}
+        "429": {$ref: "#/components/responses/HeadProblem"}
+        "431": {$ref: "#/components/responses/HeadProblem"}
+        "500": {$ref: "#/components/responses/HeadProblem"}
+        "503": {$ref: "#/components/responses/HeadProblem"}
+
+  /v1/status:
+    get:
+      operationId: getStatus
+      tags: [description]
+      summary: The status of the replica that answers.
+      description: |
+        The same document as `/status` of the admin port. It needs `monitor` on the empty prefix. A replica that is not
+        ready answers too.
+      responses:
+        "200":
+          description: The document.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Status"}
+        "400": {$ref: "#/components/responses/BadRequest"}
+        "401": {$ref: "#/components/responses/Unauthenticated"}
+        "403": {$ref: "#/components/responses/Forbidden"}
+        "408": {$ref: "#/components/responses/RequestTimeout"}
+        "413": {$ref: "#/components/responses/TooLarge"}
+        "414": {$ref: "#/components/responses/UriTooLong"}
+        "429": {$ref: "#/components/responses/TooManyRequests"}
+        "431": {$ref: "#/components/responses/HeadersTooLarge"}
+        "500": {$ref: "#/components/responses/InternalError"}
+        "503": {$ref: "#/components/responses/Overloaded"}
+    head:
+      operationId: headStatus
+      tags: [description]
+      summary: The header of this answer.
+      responses:
+        "200":
+          description: The answer, without content.
+          headers:
+            Date: {$ref: "#/components/headers/Date"}
+        "400": {$ref: "#/components/responses/HeadProblem"}
+        "401": {$ref: "#/components/responses/HeadProblem"}
+        "403": {$ref: "#/components/responses/HeadProblem"}
+        "408": {$ref: "#/components/responses/HeadProblem"}
+        "413": {$ref: "#/components/responses/HeadProblem"}
+        "414": {$ref: "#/components/responses/HeadProblem"}
+        "429": {$ref: "#/components/responses/HeadProblem"}
+        "431": {$ref: "#/components/responses/HeadProblem"}
+        "500": {$ref: "#/components/responses/HeadProblem"}
+        "503": {$ref: "#/components/responses/HeadProblem"}
+
   /v1/openapi.yaml:
     get:
       operationId: getOpenapi
@@ -653,6 +803,20 @@ components:
       description: Only keys that begin with these bytes.
       schema:
         type: string
+    delimiter:
+      name: delimiter
+      in: query
+      description: Keys with these bytes after `prefix` are grouped into one item. It can't be combined with `contains`.
+      schema:
+        type: string
+        minLength: 1
+    contains:
+      name: contains
+      in: query
+      description: Only keys that contain these bytes. ASCII letters match in either case.
+      schema:
+        type: string
+        minLength: 1
     start:
       name: start
       in: query
@@ -868,6 +1032,74 @@ components:
         - oneOf:
             - required: [value]
             - required: [valueBase64]
+    TreePage:
+      type: object
+      required: [revision, count, items]
+      additionalProperties: false
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        count:
+          description: The number of readable keys that begin with `prefix`, whatever `contains` and `cursor` are.
+          type: integer
+          minimum: 0
+        items:
+          type: array
+          maxItems: 1000
+          items:
+            oneOf:
+              - description: A key, with the size of its value.
+                type: object
+                required: [version, sizeBytes]
+                additionalProperties: false
+                properties:
+                  key: {type: string}
+                  keyBase64: {$ref: "#/components/schemas/Base64"}
+                  version: {$ref: "#/components/schemas/Revision"}
+                  sizeBytes: {type: integer, minimum: 0}
+                  lease: {$ref: "#/components/schemas/LeaseId"}
+              - description: A prefix that ends with the delimiter, and the number of its readable keys.
+                type: object
+                required: [count]
+                additionalProperties: false
+                properties:
+                  prefix: {type: string}
+                  prefixBase64: {$ref: "#/components/schemas/Base64"}
+                  count: {type: integer, minimum: 1}
+        cursor:
+          description: Given if there may be more.
+          type: string
+          pattern: "^[A-Za-z0-9._-]+$"
+    Whoami:
+      type: object
+      required: [user, read, write, monitor, writeMode]
+      additionalProperties: false
+      properties:
+        user:
+          description: The user's name; empty in an open store.
+          type: string
+        read: {$ref: "#/components/schemas/KeyRanges"}
+        write: {$ref: "#/components/schemas/KeyRanges"}
+        monitor:
+          description: Whether the caller may read `/v1/status`.
+          type: boolean
+        writeMode:
+          type: string
+          enum: [Leader, Leaderless, ReadOnly]
+    KeyRanges:
+      description: Ascending ranges from `start` (inclusive) to `end` (exclusive). Without an end, there is no upper bound.
+      type: array
+      items:
+        type: object
+        additionalProperties: false
+        properties:
+          start: {type: string}
+          startBase64: {$ref: "#/components/schemas/Base64"}
+          end: {type: string}
+          endBase64: {$ref: "#/components/schemas/Base64"}
+    Status:
+      description: The state of one replica. Later releases may add members.
+      type: object
+      required: [name, version, writeMode, ready, reason, message, log, leader, load, store]
     Revision:
       type: integer
       minimum: 0
@@ -1153,7 +1385,7 @@ components:
             type: string
       content: *problem
     Forbidden:
-      description: "`forbidden`: no rule allows this request, or its `Origin` is not listed."
+      description: "`forbidden`: no rule allows this request, or its `Origin` is not accepted."
       content: *problem
     TooManyRequests:
       description: "`too-many-requests`: the caller exceeds its limit of requests or connections. Nothing was written."

@@ -20,12 +20,12 @@ from sharedlogkv_replica.http_server.urls import parse_query
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.permissions import Permission, Scope
+from sharedlogkv_replica.service.status import MONITOR
 
 _TEXT: Final = b"Content-Type: text/plain; charset=utf-8\r\nCache-Control: no-store\r\n"
 _JSON: Final = b"Content-Type: application/json\r\nCache-Control: no-store\r\n"
 _METRICS: Final = b"Content-Type: text/plain; version=0.0.4; charset=utf-8\r\nCache-Control: no-store\r\n"
 
-_MONITOR: Final = Permission(Action.MONITOR, Scope.ALL_KEYS)
 _ADMIN: Final = Permission(Action.ADMIN, Scope.ALL_KEYS)
 
 
@@ -49,8 +49,8 @@ class AdminHandler:
         endpoints = [
             _build_page("/livez", PUBLIC, self._livez),
             _build_page("/readyz", PUBLIC, self._readyz),
-            _build_page("/metrics", _MONITOR, lambda: Response(200, _METRICS, metrics())),
-            _build_page("/status", _MONITOR, lambda: Response(200, _JSON, orjson.dumps(replica.status()))),
+            _build_page("/metrics", MONITOR, lambda: Response(200, _METRICS, metrics())),
+            _build_page("/status", MONITOR, lambda: Response(200, _JSON, orjson.dumps(replica.status()))),
             _build_command("/leader/transfer", _ADMIN, self._transfer, parameter="to"),
             _build_command("/take-over", _ADMIN, self._take_over, parameter="store"),
         ]

@@ -13,7 +13,7 @@ JSON_TYPE: Final = b"Content-Type: application/json\r\n"
 def describe_key(key: bytes) -> JsonObject:
     """Return the object with the member `key`."""
     document: JsonObject = {}
-    _add_bytes(document, "key", key)
+    add_bytes(document, "key", key)
     return document
 
 
@@ -24,14 +24,14 @@ def describe_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
 
 def add_value(document: JsonObject, rev: bytes, value: bytes) -> JsonObject:
     """Add `value`, `version`, and `lease` if there is one, to `document`, and return it."""
-    _add_bytes(document, "value", value)
+    add_bytes(document, "value", value)
     document["version"] = revision_of(rev)
     if lease_id := lease_of(rev):
         document["lease"] = lease_id
     return document
 
 
-def _add_bytes(document: JsonObject, name: str, raw: bytes) -> None:
+def add_bytes(document: JsonObject, name: str, raw: bytes) -> None:
     """Add UTF-8 as text under `name`, and other bytes in base64 under `<name>Base64`."""
     try:
         document[name] = raw.decode("utf-8")

@@ -1,5 +1,6 @@
 """Cross-origin requests of browsers (the Fetch Standard, "CORS protocol")."""
 
+import re
 from typing import Final
 
 from sharedlogkv_replica.core.access.access_policy import AccessPolicy
@@ -7,6 +8,13 @@ from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from sharedlogkv_replica.http_server.messages import Request, Response
 
 FIELDS: Final = frozenset({b"origin", b"access-control-request-method"})
+SITE_FIELD: Final = b"sec-fetch-site"
+"""The further field that a port with pages of its own must read (W3C, "Fetch Metadata Request Headers")."""
+
+_NOT_REBINDABLE: Final = re.compile(
+    rb"https://.+ | http://(?: localhost | [0-9]+(?:\.[0-9]+){3} | \[[0-9a-f:]+\] ) (?: :[0-9]+ )?", re.VERBOSE
+)
+"""Origins that DNS rebinding cannot point at this port: the browser checks a certificate, or asks no name server."""
 
 _RESPONSE_HEADERS: Final = (
     b"Access-Control-Allow-Origin: %b\r\n"
@@ -23,18 +31,45 @@ _PREFLIGHT_HEADERS: Final = (
 )
 
 
-def check_origin(policy: AccessPolicy, request: Request) -> None:
-    """Refuse the request of a page whose origin is not listed.
+def check_origin(policy: AccessPolicy, request: Request, *, has_pages: bool = False) -> None:
+    """Refuse the request of a page whose origin is not listed. With `has_pages`, the port's own origin is accepted too.
 
     It is not enough to leave out the CORS headers. A browser may send a POST without a preflight. It automatically adds
     a stored password or client certificate.
+
+    By DNS rebinding, any site can make this port a part of its own origin. Such a page has no credentials, so only an
+    open store must refuse it. Its reads can't be refused, because a browser sends them without `Origin`.
 
     Raises:
         AccessDenied: the origin is not listed.
     """
     origin = request.headers.get(b"origin")
-    if origin is not None and origin not in policy.cors_origins:
+    if origin is None or origin in policy.cors_origins:
+        return
+    if not (has_pages and _is_same_origin(origin, request)):
         raise AccessDenied(DenialReason.ORIGIN, "the origin of this page is not in the store's corsOrigins")
+    if (
+        policy.anonymous is not None
+        and request.method not in (b"GET", b"HEAD")
+        and not _NOT_REBINDABLE.fullmatch(origin)
+    ):
+        detail = (
+            "an open store accepts no writes from a page at http:// with a host name; "
+            "use https://, localhost or an IP address, or add the origin to the store's corsOrigins"
+        )
+        raise AccessDenied(DenialReason.ORIGIN, detail)
+
+
+def _is_same_origin(origin: bytes, request: Request) -> bool:
+    """Return whether the page has the origin to which the browser has sent the request.
+
+    `Sec-Fetch-Site` is right even behind a proxy that changes `Host`. Browsers send it only to HTTPS and to loopback.
+    """
+    scheme, _, authority = origin.partition(b"://")
+    if scheme not in (b"http", b"https") or not authority:
+        return False
+    site = request.headers.get(SITE_FIELD)
+    return authority == request.host if site is None else site == b"same-origin"
 
 
 def response_headers(policy: AccessPolicy, request: Request) -> bytes:

@@ -2,7 +2,7 @@
 
 A client gets the first of these errors. None of them depends on the content of the store.
 
-    1. 403: the origin of the page is not listed.
+    1. 403: the origin of the page is neither listed nor the port's own.
     2. 401: the credentials are not valid.
     3. 429: the caller exceeds a limit.
     4. 400, 404, 405, 414: path, method or key are not valid.
@@ -54,9 +54,13 @@ class Endpoint:
 
 @final
 class Router:
-    """Passes each request that `guard` and the caller's rules allow to one of `endpoints`."""
+    """Passes each request that `guard` and the caller's rules allow to one of `endpoints`.
 
-    def __init__(self, guard: Guard, endpoints: Sequence[Endpoint]) -> None:
+    With `has_pages`, the port serves web pages, and accepts their requests (`cors.check_origin`).
+    """
+
+    def __init__(self, guard: Guard, endpoints: Sequence[Endpoint], *, has_pages: bool = False) -> None:
+        self._has_pages = has_pages
         self.endpoints = endpoints
         self._guard = guard
         self._key_paths = [each.path.removesuffix(_KEY).encode() for each in endpoints if each.path.endswith(_KEY)]
@@ -87,7 +91,7 @@ class Router:
         guard, key = self._guard, b""
         try:
             if request.headers:
-                cors.check_origin(guard.policy, request)
+                cors.check_origin(guard.policy, request, has_pages=self._has_pages)
             try:
                 endpoint, query, key = self._match(request)
             except RequestRefused:

@@ -1,6 +1,6 @@
 """Reads: decides whether and when the map answers a caller, and returns the data that the caller may read.
 
-    `admit` -> `begin` -> (the wait ends) -> `finish` -> `get`, `list_keys` or `list_leases`
+    `admit` -> `begin` -> (the wait ends) -> `finish` -> `get`, `list_keys`, `list_tree` or `list_leases`
 
 A read that has waited for anything else, such as room in the memory budget, calls `confirm` before it reads.
 """
@@ -21,6 +21,7 @@ from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.key_tree import TreePage, TreeQuery, scan_tree
 from sharedlogkv_replica.service.pages import KeyPage, KeyPageQuery, LeasePage, LeasePageQuery, scan_keys, scan_leases
 from sharedlogkv_replica.service.permissions import WRITER
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
@@ -187,6 +188,10 @@ class Reads:
         revision = self._state.revision if query.revision is None else query.revision
         store = self._replica.past_views.at(revision)
         return query if store is None else scan_keys(store, query, call.require_caller(), revision=revision)
+
+    def list_tree(self, call: Call, query: TreeQuery) -> TreePage | TreeQuery:
+        """Return a page of the present keys without their values. This is long work, like `list_keys`."""
+        return scan_tree(self._store, query, call.require_caller())
 
     def measure_store(self, call: Call) -> tuple[int, int]:
         """Return the size of the store and its limit in bytes. Both are 0 unless the caller may know of all keys."""

@@ -9,6 +9,7 @@ from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.status import Status
 from sharedlogkv_replica.service.watch import WatchService
 from sharedlogkv_replica.service.writes import Writes
 
@@ -23,6 +24,7 @@ class Service:
         state: readiness, revision and write mode.
         reads: reads from the map.
         branch_reads: ranges and read-only transactions of etcd's API.
+        status: the replica's status, for monitors.
         writes: transactions, and requests about one lease.
         watches: watches and long polls.
     """
@@ -33,5 +35,6 @@ class Service:
         self.state = StoreState(replica)
         self.reads = Reads(replica, self.state, guard, self.counters, read_defaults)
         self.branch_reads = BranchReads(replica, self.state, guard, self.reads)
+        self.status = Status(replica, guard)
         self.writes = Writes(replica, self.state, guard, self.counters)
         self.watches = WatchService(replica, guard, self.counters)

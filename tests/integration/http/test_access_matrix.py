@@ -57,6 +57,11 @@ EXPECTED = {
         ("data", "GET HEAD DELETE", "/v1/leases/{id}", WRITERS | {"blog-admin"}, 501),
         ("data", "POST", "/v1/leases/{id}/keepalive", WRITERS | {"blog-admin"}, 501),
         ("data", "GET HEAD", "/v1/openapi.yaml", READERS | {"blog-admin"}, 200),
+        ("data", "GET HEAD", "/v1/keys", READERS | {"blog-admin"}, 200),
+        ("data", "GET HEAD", "/v1/whoami", READERS | {"blog-admin", "monitor"}, 200),
+        ("data", "GET HEAD", "/v1/status", {"monitor", "admin"}, 200),
+        ("data", "GET HEAD", "/ui", EVERYONE, 308),
+        ("data", "GET HEAD", "/ui/{id}", EVERYONE, 200),
         ("admin", "GET HEAD", "/livez", EVERYONE, 200),
         ("admin", "GET HEAD", "/readyz", EVERYONE, 200),
         ("admin", "GET HEAD", "/metrics", {"monitor", "admin"}, 200),
@@ -137,9 +142,10 @@ async def check(service: Service, endpoint: tuple[str, str, str], role: str, kin
     headers = {"authorization": AUTHORIZATIONS[kind](role)} if kind in AUTHORIZATIONS else {}
     client = await service.connect(port=service.admin.port if port == "admin" else None, certificate=certificate)
     query = "?ttl=60" if (method, path) == ("POST", "/v1/leases") else ""
+    target = path.format(key=KEY, id="index.html" if path.startswith("/ui/") else "694d2f0c8a1b3e57") + query
     for _ in range(2):
         body = b"stored-value" if method == "PUT" else None
-        reply = await client.ask(method, path.format(key=KEY, id="694d2f0c8a1b3e57") + query, body=body, **headers)
+        reply = await client.ask(method, target, body=body, **headers)
         assert reply.status == status, (endpoint, role, reply)
         assert ("www-authenticate" in dict(reply.headers)) == (status == 401)
         assert b"stored-value" not in reply.body or role in READERS or kind == "none"
@@ -223,10 +229,11 @@ async def test_each_endpoint_serves_exactly_its_roles(kind: str, tls: bool, tmp_
 @pytest.mark.parametrize("mode", ["authenticated", "open", "no file"])
 async def test_the_mode_decides_what_needs_no_credentials(mode: str, tls: bool, tmp_path: Path) -> None:
     policy = None if mode == "no file" else build_policy(*USERS, open=mode == "open")
-    acts_as = {"authenticated": {STRANGER}, "open": {"all-keys"}, "no file": {"all-keys", "monitor"}}[mode]
+    open_ports = {"authenticated": (), "open": ("data",), "no file": ("data", "admin")}[mode]
     async with serving(policy=policy, tls=TlsPort(tmp_path) if tls else None) as service:
         for endpoint in list_endpoints(service):
             roles, status = EXPECTED[endpoint]
+            acts_as = {"all-keys", "monitor"} if endpoint[0] in open_ports else {STRANGER}
             refusal = 403 if mode == "no file" else 401
             await check(service, endpoint, STRANGER, "none", status if roles & acts_as else refusal)
 

@@ -69,7 +69,8 @@ def test_the_document_is_valid() -> None:
 def test_the_document_has_every_path_of_the_router(service: Service) -> None:
     handler = service.server.state.handler
     assert isinstance(handler, DataHandler)
-    assert set(yaml.safe_load(DOCUMENT)["paths"]) == {endpoint.path for endpoint in handler.router.endpoints}
+    paths = {endpoint.path for endpoint in handler.router.endpoints} - {"/ui", "/ui/{id}"}  # the console is no API
+    assert set(yaml.safe_load(DOCUMENT)["paths"]) == paths
 
 
 def test_the_document_lists_every_problem_and_no_other() -> None:

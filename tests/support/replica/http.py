@@ -280,6 +280,7 @@ async def serving(
     transfer_bytes: int = MAX_TRANSFER_BYTES,
     lease_seconds: float = 60.0,
     has_etcd_port: bool = False,
+    has_console: bool = True,
 ) -> AsyncIterator[Service]:
     """A service on free ports of loopback.
 
@@ -300,6 +301,7 @@ async def serving(
         transfer_bytes: limit of the transfers of the data port.
         lease_seconds: of a leader.
         has_etcd_port: whether to serve etcd's API too.
+        has_console: whether to serve the console.
     """
     broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
     if not ready:
@@ -320,7 +322,7 @@ async def serving(
     clock, counters = CoarseClock(), HttpCounters()
     read_defaults = ReadOptions(read_timeout_seconds, default_level, default_max_lag_ms)
     rules = ReplicaService(replica, guard=open_guard(clock), read_defaults=read_defaults)
-    data = DataHandler(rules, counters=counters)
+    data = DataHandler(rules, counters=counters, has_console=has_console)
     transfers = Transfers(MemoryBudget(max_transfer_bytes=transfer_bytes))
     server = HttpServer(ServerState(handler or data, limits or Limits(), clock, counters, transfers=transfers))
     metrics = b"# TYPE slkv_replica_up gauge\nslkv_replica_up 1.0\n"

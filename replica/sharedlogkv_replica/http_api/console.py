@@ -1,0 +1,69 @@
+"""Serves the files of the console at `/ui/`. They contain no data, so they need no credentials. See docs/console.md."""
+
+import functools
+import hashlib
+import importlib.resources
+from collections.abc import Callable, Mapping
+from pathlib import PurePath
+from typing import Final, NamedTuple
+
+from sharedlogkv_replica.http_server.messages import Answer, Request, Response
+from sharedlogkv_replica.http_server.problems import RequestRefused
+from sharedlogkv_replica.http_server.router import PUBLIC, READ_METHODS, Endpoint
+
+_TYPES: Final = {
+    ".css": b"text/css; charset=utf-8",
+    ".html": b"text/html; charset=utf-8",
+    ".js": b"text/javascript; charset=utf-8",
+    ".svg": b"image/svg+xml",
+    ".txt": b"text/plain; charset=utf-8",
+}
+
+_HEADERS: Final = (
+    b"Cache-Control: no-cache\r\n"
+    b"Content-Security-Policy: default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+    b"connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+    b"require-trusted-types-for 'script'; trusted-types 'none'\r\n"
+    b"Cross-Origin-Opener-Policy: same-origin\r\n"
+    b"Cross-Origin-Resource-Policy: same-origin\r\n"
+    b"Referrer-Policy: same-origin\r\n"
+)
+"""With `trusted-types 'none'`, the browser refuses to parse any string as HTML or as a script."""
+
+
+class _File(NamedTuple):
+    content: bytes
+    content_type: bytes
+    etag: bytes
+
+
+def build_endpoints() -> list[Endpoint]:
+    """Read the files, and return their endpoints. A request only selects one of them, and never names a path."""
+    return [
+        Endpoint(READ_METHODS, "/ui", PUBLIC, lambda *_: _redirect),
+        Endpoint(READ_METHODS, "/ui/{id}", PUBLIC, functools.partial(_route_file, _read_files())),
+    ]
+
+
+def _read_files() -> dict[bytes, _File]:
+    files = {}
+    for entry in importlib.resources.files("sharedlogkv_replica").joinpath("console").iterdir():
+        if content_type := _TYPES.get(PurePath(entry.name).suffix):
+            content = entry.read_bytes()
+            etag = b'"%b"' % hashlib.sha256(content).hexdigest()[:16].encode()
+            files[entry.name.encode()] = _File(content, content_type, etag)
+    return files
+
+
+def _redirect() -> Response:
+    return Response(308, b"Location: ui/\r\n")  # relative, because a proxy may add a prefix to all paths
+
+
+def _route_file(files: Mapping[bytes, _File], request: Request, _query: bytes, name: bytes) -> Callable[[], Answer]:
+    file = files.get(name or b"index.html")
+    if file is None:
+        raise RequestRefused("no-such-path", "the console has no such file; it begins at /ui/")
+    headers = _HEADERS + b"ETag: %b\r\n" % file.etag
+    if file.etag in request.headers.get(b"if-none-match", b""):
+        return lambda: Response(304, headers)
+    return lambda: Response(200, headers + b"Content-Type: %b\r\n" % file.content_type, file.content)
