@@ -112,6 +112,8 @@ class App:
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             max_bytes=config.max_bytes,
             history_bytes=config.history_bytes,
+            idempotency_seconds=config.idempotency_seconds,
+            awaits_restore=config.await_restore,
             queue_limits=QueueLimits(size_bytes=waiting_write_bytes(budget.limit_bytes)),
             memory=meter,
         )

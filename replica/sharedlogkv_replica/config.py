@@ -261,6 +261,11 @@ class Config:
         _history_bytes,
         "size limit of the history for watches and past reads (default: up to a quarter of the memory, and 256 MiB)",
     )
+    idempotency_seconds: float | None = _setting(
+        "",
+        lambda text: _number(parse_seconds, minimum=600)(text) if text else None,
+        "longest time for which an Idempotency-Key is remembered (default: the topic's min.compaction.lag.ms)",
+    )
     value_limit_bytes: int = _setting(
         "1048576",
         _number(parse_size, minimum=1, maximum=64 << 20),

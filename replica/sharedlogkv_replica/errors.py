@@ -4,7 +4,7 @@ There are three families, because the caller must act differently:
     - Mistakes of the user: `ConfigError`, `InvalidToken`, `TokenOfAnotherLog`, `ConsistencyUnavailable`,
       `RecordTooLarge`, `InvalidTransaction`, `TransactionTooLarge`, `LeaseNotFound`, `StoreFull`, `HistoryGone`,
       `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`, `InvalidKey`, `ReadOnlyStore`, `NeedsLeaderMode`,
-      `RequestIdReused`, `StateConflict`.
+      `RequestIdReused`, `StateConflict`, `PastOutOfReach`.
     - Temporary failures: `NotReady`, `LogUnavailable`, `NoLeader`, `Fenced`, `OutcomeUnknown`, `WaitTimeout`,
       `Overloaded`, `PeerRefused`.
     - The followed log was replaced or lost records: `LogReplaced`, `LogTruncated`.
@@ -100,6 +100,10 @@ class RevisionCompacted(StateConflict):
     """A request of etcd's API names a revision before the last `Compact`, or before the replica's history."""
 
 
+class RestoreRefused(StateConflict):
+    """A step of a restore does not fit the store: it has keys, or another restore has begun. Nothing was written."""
+
+
 class HistoryGone(ReplicaError):
     """A watch or a read needs a revision below `oldest_revision`, at which this replica's history begins."""
 
@@ -109,6 +113,14 @@ class HistoryGone(ReplicaError):
             "current state, and continue from its revision"
         )
         self.oldest_revision = oldest_revision
+
+
+class PastOutOfReach(ReplicaError):
+    """The log no longer has the state at a moment or a revision. `oldest_time` is the oldest moment, in RFC 3339."""
+
+    def __init__(self, wanted: str, oldest_time: str) -> None:
+        super().__init__(f"{wanted} is out of reach; the oldest moment that the log has now is {oldest_time}")
+        self.oldest_time = oldest_time
 
 
 class Overloaded(ReplicaError):

@@ -37,6 +37,8 @@ tags:
     description: Streams of changes.
   - name: leases
     description: Keys that expire.
+  - name: backup
+    description: Past states, backups and restores.
   - name: description
     description: The interface itself.
 
@@ -566,6 +568,163 @@ paths:
         "503": {$ref: "#/components/responses/HeadProblem"}
         "504": {$ref: "#/components/responses/HeadProblem"}
 
+  /v1/past:
+    get:
+      operationId: getPast
+      tags: [backup]
+      summary: Stream the changes that lead to the state at a past moment or revision.
+      description: |
+        The replica reads the whole log. The last change of each key is its state, but only if the last line has
+        `revision`. The caller must have `read` on the whole range. Only a read of all keys has leases.
+      parameters:
+        - name: at
+          in: query
+          required: true
+          description: A revision, or a moment with a time zone (RFC 3339).
+          schema: {type: string}
+        - $ref: "#/components/parameters/prefix"
+        - $ref: "#/components/parameters/start"
+        - $ref: "#/components/parameters/end"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: One JSON object on each line.
+          content:
+            application/x-ndjson:
+              schema: {$ref: "#/components/schemas/PastLine"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
+  /v1/backup:
+    get:
+      operationId: getBackupSummary
+      tags: [backup]
+      summary: The revision and the number of keys, with which a backup begins.
+      parameters:
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: The summary.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BackupSummary"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
+  /v1/backup/keys:
+    get:
+      operationId: getBackupKeys
+      tags: [backup]
+      summary: List all keys at one revision, with all that a restore needs.
+      parameters:
+        - $ref: "#/components/parameters/revision"
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: One page.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BackupKeyPage"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
+  /v1/backup/leases:
+    get:
+      operationId: getBackupLeases
+      tags: [backup]
+      summary: List the leases of all users.
+      parameters:
+        - name: cursor
+          in: query
+          description: The `cursor` of the previous page.
+          schema: {$ref: "#/components/schemas/LeaseId"}
+        - $ref: "#/components/parameters/limit"
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: One page.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/BackupLeasePage"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
+  /v1/restores/{id}/begin:
+    parameters:
+      - $ref: "#/components/parameters/restoreId"
+    post:
+      operationId: beginRestore
+      tags: [backup]
+      summary: Close an empty store to its clients, or replace an unfinished restore. Repeat it until `done`.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [backupRevision]
+              properties:
+                backupRevision: {type: integer, minimum: 0, maximum: 4503599627370496}
+      responses:
+        "200": {$ref: "#/components/responses/RestoreStep"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
+  /v1/restores/{id}/load:
+    parameters:
+      - $ref: "#/components/parameters/restoreId"
+    post:
+      operationId: loadRestore
+      tags: [backup]
+      summary: Write up to 1,000 leases and keys of the backup. Send all leases before the first key.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [revision]
+              properties:
+                revision: {description: The `revision` of the last answer to `begin`., type: integer, minimum: 0}
+                leases: {type: array, items: {$ref: "#/components/schemas/BackupLease"}}
+                items: {type: array, items: {$ref: "#/components/schemas/BackupItem"}}
+      responses:
+        "200": {$ref: "#/components/responses/RestoreStep"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
+  /v1/restores/{id}/finish:
+    parameters:
+      - $ref: "#/components/parameters/restoreId"
+    post:
+      operationId: finishRestore
+      tags: [backup]
+      summary: Open the store to its clients, if it has this number of keys.
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [revision, keys]
+              properties:
+                revision: {description: The `revision` of the last answer to `begin`., type: integer, minimum: 0}
+                keys: {type: integer, minimum: 0}
+      responses:
+        "200": {$ref: "#/components/responses/RestoreStep"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
   /v1/whoami:
     get:
       operationId: getWhoami
@@ -880,6 +1039,12 @@ components:
       in: path
       required: true
       schema: {$ref: "#/components/schemas/LeaseId"}
+    restoreId:
+      name: id
+      in: path
+      required: true
+      description: A random id that all steps of one restore share. Each step may be repeated.
+      schema: {type: string, pattern: "^[0-9a-f]{16}$"}
     watchedKey:
       name: key
       in: query
@@ -1032,6 +1197,59 @@ components:
         - oneOf:
             - required: [value]
             - required: [valueBase64]
+    BackupSummary:
+      type: object
+      required: [revision, keys]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        keys: {type: integer, minimum: 0}
+    BackupItem:
+      description: An `Item`. If the key was written more than once, it also has `created` and `writes`.
+      type: object
+      required: [version]
+      additionalProperties: false
+      properties:
+        key: {type: string}
+        keyBase64: {type: string, contentEncoding: base64}
+        value: {type: string}
+        valueBase64: {type: string, contentEncoding: base64}
+        version: {type: integer, minimum: 0}
+        lease: {$ref: "#/components/schemas/LeaseId"}
+        created: {description: The revision that created the key., type: integer, minimum: 1}
+        writes: {description: The number of writes from its creation on., type: integer, minimum: 1}
+    BackupLease:
+      type: object
+      required: [id, ttl, user, endsWhenEmpty]
+      additionalProperties: false
+      properties:
+        id: {$ref: "#/components/schemas/LeaseId"}
+        ttl: {type: integer, minimum: 1}
+        user: {type: string}
+        endsWhenEmpty: {description: Whether the lease ends with its last key., type: boolean}
+    BackupKeyPage:
+      type: object
+      required: [revision, items]
+      properties:
+        revision: {$ref: "#/components/schemas/Revision"}
+        items: {type: array, items: {$ref: "#/components/schemas/BackupItem"}}
+        cursor: {type: string}
+    BackupLeasePage:
+      type: object
+      required: [leases]
+      properties:
+        leases: {type: array, items: {$ref: "#/components/schemas/BackupLease"}}
+        cursor: {$ref: "#/components/schemas/LeaseId"}
+    PastLine:
+      description: The first line has `end`, and the last one `revision` or `error`. The others have changes.
+      type: object
+      additionalProperties: false
+      properties:
+        end: {description: The position in the log at which the read ends., type: integer}
+        position: {description: The position in the log after these changes., type: integer}
+        items: {description: "In log order: a `BackupItem`, or only the key of a deletion.", type: array}
+        leases: {description: "In log order: a `BackupLease`, or only the id of an ended one.", type: array}
+        revision: {$ref: "#/components/schemas/Revision"}
+        error: {$ref: "#/components/schemas/Problem"}
     TreePage:
       type: object
       required: [revision, count, items]
@@ -1328,6 +1546,7 @@ components:
             - https://sharedlog.dev/problems/read-only
             - https://sharedlog.dev/problems/read-timeout
             - https://sharedlog.dev/problems/request-timeout
+            - https://sharedlog.dev/problems/restore-refused
             - https://sharedlog.dev/problems/store-full
             - https://sharedlog.dev/problems/take-over-refused
             - https://sharedlog.dev/problems/token-invalid
@@ -1348,6 +1567,10 @@ components:
         detail:
           description: Description of this occurrence, for people.
           type: string
+        oldestTime:
+          description: Only with `history-gone` from `/v1/past`. The oldest moment that works.
+          type: string
+          format: date-time
         oldestRevision:
           description: Only with `history-gone`. The oldest revision that works at this replica.
           $ref: "#/components/schemas/Revision"
@@ -1427,6 +1650,20 @@ components:
       content: *problem
     LeaseNotFound:
       description: "`lease-not-found`: the lease has ended, never existed, or belongs to another user."
+      headers: *problem-headers
+      content: *problem
+    RestoreStep:
+      description: The step was carried out. If `done` is false, it has more to do, and must be repeated.
+      content:
+        application/json:
+          schema:
+            type: object
+            required: [done, revision]
+            properties:
+              done: {type: boolean}
+              revision: {$ref: "#/components/schemas/Revision"}
+    AnyProblem:
+      description: "A problem as for other reads and writes, or 409 `restore-refused`."
       headers: *problem-headers
       content: *problem
     NotJson:

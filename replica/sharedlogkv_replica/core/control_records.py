@@ -17,6 +17,7 @@ newer one tells how the changes are numbered.
 | `\0S` | `Ownership` | The store in this log belongs to this owner (`core/leadership/ownership.py`). |
 | `\0U` | `UnreachableReport` | A follower can't connect to the leader (`core/leadership/reachability.py`). |
 | `\0Slkv/compact` | `Compaction` | A client of etcd's API has given up the revisions below this one. |
+| `\0Slkv/restore` | `Restore` | How far the restore of a backup has come (`core/writes/restore_planner.py`). |
 
 **Batches.** A batch is one atomic append, so its records follow the batch header without a gap. A batch header without
 records is a heartbeat. Every batch shows that the leader is alive. The header is a record of its own, so user records
@@ -33,6 +34,7 @@ and the request ids in them, stay in the log for at least the topic's `min.compa
 repeated request is not carried out again.
 """
 
+import enum
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final, NewType, TypeAlias
@@ -49,8 +51,9 @@ NUMBERING_KEY: Final = b"\x00N"
 OWNERSHIP_KEY: Final = b"\x00S"
 UNREACHABLE_KEY: Final = b"\x00U"
 COMPACTION_KEY: Final = EXTENSION_PREFIX + b"compact"
+RESTORE_KEY: Final = EXTENSION_PREFIX + b"restore"
 
-LEADER_VERSION: Final = 4
+LEADER_VERSION: Final = 5
 """Version of the rules that a leader follows. A claim without a version has version 1."""
 ZERO_BYTE_KEYS_VERSION: Final = 2
 CHECKPOINTS_VERSION: Final = 2
@@ -58,6 +61,8 @@ ETCD_API_VERSION: Final = 3
 """The first versions that know keys with a leading zero byte, checkpoints of leases, and etcd's operations."""
 RAISE_REVISION_VERSION: Final = 4
 """The first version that knows the operation `RaiseRevision`."""
+RESTORE_VERSION: Final = 5
+"""The first version that knows the operations of a restore."""
 
 Term = NewType("Term", int)
 """Number of a leader's term: the offset of its claim. Terms increase along the log, and no two leaders share one."""
@@ -224,6 +229,35 @@ class Compaction:
     revision: Revision
 
 
+class RestorePhase(enum.Enum):
+    """The phases of a restore, in their order."""
+
+    AWAITED = "awaited"
+    CLEARING = "clearing"
+    LOADING = "loading"
+    FINISHED = "finished"
+
+
+@dataclass(frozen=True, slots=True)
+class Restore:
+    """The state of a restore. Until it is finished, replicas refuse all other requests for data.
+
+    Attributes:
+        phase: how far it has come.
+        run: id of the command that carries it out; empty while it is awaited.
+        backup_revision: revision of the backup; 0 while it is awaited.
+    """
+
+    phase: RestorePhase
+    run: str = ""
+    backup_revision: int = 0
+
+    @property
+    def is_finished(self) -> bool:
+        """True if the store has the whole backup."""
+        return self.phase is RestorePhase.FINISHED
+
+
 ControlRecord: TypeAlias = (
     Claim
     | Resignation
@@ -235,6 +269,7 @@ ControlRecord: TypeAlias = (
     | Ownership
     | UnreachableReport
     | Compaction
+    | Restore
 )
 
 
@@ -304,6 +339,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
             return Entry(UNREACHABLE_KEY, orjson.dumps({"term": term, "replica": replica, "candidate": is_candidate}))
         case Compaction(revision=revision):
             return Entry(COMPACTION_KEY, orjson.dumps({"revision": revision}))
+        case Restore(phase=phase, run=run, backup_revision=backup_revision):
+            return Entry(RESTORE_KEY, orjson.dumps({"phase": phase, "run": run, "backupRevision": backup_revision}))
 
 
 def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | None:
@@ -331,6 +368,8 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
             return UnreachableReport(Term(_integer(fields["term"])), str(fields["replica"]), bool(fields["candidate"]))
         if key == COMPACTION_KEY:
             return Compaction(Revision(_integer(fields["revision"])))
+        if key == RESTORE_KEY:
+            return Restore(RestorePhase(fields["phase"]), str(fields["run"]), _integer(fields["backupRevision"]))
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError
         return None
     return None

@@ -14,7 +14,7 @@ it:
 
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from operator import itemgetter
 from typing import Final, NewType, TypeAlias, final
 
@@ -122,11 +122,13 @@ class Batch:
         position: next offset to read. It is above every offset in `records`, and never decreases from batch to batch.
         timestamp_ms: time at which the log took the last record, in ms since the epoch by the log's clock. 0 if
             unknown.
+        timestamps_ms: the same time for each record. Only `SharedLog.scan` must set it.
     """
 
     records: Sequence[LogRecord]
     position: Position
     timestamp_ms: int
+    timestamps_ms: Sequence[int] = field(default=(), compare=False)
 
     def split(self, position: Position) -> tuple["Batch", "Batch"]:
         """Return the part below `position`, and the rest."""

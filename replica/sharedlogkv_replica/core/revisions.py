@@ -9,8 +9,8 @@ The log says how its changes are numbered, so all replicas agree:
 
 The first leader counts from the offset of its claim, and later leaders continue the count. Each change takes at least
 one offset, so a leader's revision is never above the offset of its record. Therefore revisions also increase when
-offsets number the changes again. Exception: after a copy, a take-over or an import from etcd, revisions may be above
-the offsets. Then the committer refuses writes in the write mode `Leaderless`.
+offsets number the changes again. Exception: after a copy, a take-over, a restore or an import from etcd, revisions may
+be above the offsets. Then the committer refuses writes in the write mode `Leaderless`.
 
 A leader writes the revision into a Kafka header of the record, `slkv-rev`. Key and value stay plain. The header is
 text:
@@ -118,6 +118,13 @@ def build_rev(revision: Revision, previous: bytes | None, *, deletes: bool = Fal
     created, writes = _parse_origin(previous)
     rev = b"%d %b %d" % (revision, created, writes if deletes else writes + 1)
     return b"%b %b" % (rev, lease.encode()) if lease else rev
+
+
+def join_rev(revision: int, created: int, writes: int, lease: LeaseId) -> bytes:
+    """Return the header `slkv-rev` that has these results of `parse_rev` and `lease_of`."""
+    if lease:
+        return b"%d %d %d %b" % (revision, created, writes, lease.encode())
+    return b"%d" % revision if (created, writes) == (revision, 1) else b"%d %d %d" % (revision, created, writes)
 
 
 def is_successor(rev: bytes, previous: bytes | None, *, deletes: bool) -> bool:

@@ -104,6 +104,10 @@ class Gateway:
         self.fields = cors.FIELDS | {_TIMEOUT_FIELD, *_TOKEN_FIELDS, *self._metadata_names}
         self._timed_calls: list[RpcCall] = []
 
+    def find_body_limit_bytes(self, request: Request) -> int:
+        """See `Handler`."""
+        return self.body_limit_bytes
+
     def authorize(self, request: Request) -> None:
         """See `Handler`. Check the credentials before the body is read, with a temporary call that is then dropped.
 

@@ -56,9 +56,8 @@ class AdminHandler:
         ]
         self.router = Router(guard, endpoints)
 
-    @property
-    def body_limit_bytes(self) -> int:
-        """No path takes a body."""
+    def find_body_limit_bytes(self, request: Request) -> int:
+        """See `Handler`. No path takes a body."""
         return 0
 
     def fast_get(self, target: bytes, request: Request) -> bytes | None:

@@ -9,7 +9,18 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.core.access.authorization import Action
-from sharedlogkv_replica.http_api import console, key_tree, leases, preconditions, self_description, transactions, watch
+from sharedlogkv_replica.http_api import (
+    backup,
+    console,
+    key_tree,
+    leases,
+    past,
+    preconditions,
+    restore,
+    self_description,
+    transactions,
+    watch,
+)
 from sharedlogkv_replica.http_api.fast_get import FastGet
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.reads import ReadEndpoints
@@ -21,7 +32,14 @@ from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.http_server.messages import Answer, Request, Response
 from sharedlogkv_replica.http_server.router import READ_METHODS, Endpoint, Router
 from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
-from sharedlogkv_replica.service.permissions import READER, WRITER, Permission, Scope
+from sharedlogkv_replica.service.permissions import (
+    READER,
+    READER_OF_ALL,
+    WRITER,
+    WRITER_OF_ALL,
+    Permission,
+    Scope,
+)
 from sharedlogkv_replica.service.service import Service
 from sharedlogkv_replica.service.status import MONITOR
 
@@ -58,6 +76,7 @@ class DataHandler:
         writes = WriteEndpoints(service)
         transaction = transactions.TransactionEndpoint(writes, service.state)
         lease = leases.LeaseEndpoints(writes, service.state)
+        backups, restores = backup.BackupEndpoints(service, pipeline), restore.RestoreEndpoints(service, writes)
         endpoints = [
             Endpoint(READ_METHODS, "/v1/kv/{key}", Permission(Action.READ, Scope.KEY), reads.route_value),
             Endpoint((b"PUT", b"DELETE"), "/v1/kv/{key}", Permission(Action.WRITE, Scope.KEY), writes.route),
@@ -72,6 +91,14 @@ class DataHandler:
             Endpoint(READ_METHODS, "/v1/leases/{id}", WRITER, lease.route_describe),
             Endpoint((b"DELETE",), "/v1/leases/{id}", WRITER, lease.route_revoke),
             Endpoint((b"POST",), "/v1/leases/{id}/keepalive", WRITER, lease.route_keepalive),
+            Endpoint((b"GET",), "/v1/past", READER, past.PastEndpoint(service, pipeline).route),
+            Endpoint((b"GET",), "/v1/backup", READER_OF_ALL, backups.route_summary),
+            Endpoint((b"GET",), "/v1/backup/keys", READER_OF_ALL, backups.route_keys),
+            Endpoint((b"GET",), "/v1/backup/leases", READER_OF_ALL, backups.route_leases),
+            # For these three, the service also requires an admin unless the store is open.
+            Endpoint((b"POST",), "/v1/restores/{id}/begin", WRITER_OF_ALL, restores.route_begin),
+            Endpoint((b"POST",), "/v1/restores/{id}/load", WRITER_OF_ALL, restores.route_load),
+            Endpoint((b"POST",), "/v1/restores/{id}/finish", WRITER_OF_ALL, restores.route_finish),
             Endpoint(READ_METHODS, "/v1/whoami", _READER_OR_MONITOR, description.route_whoami),
             Endpoint(READ_METHODS, "/v1/status", MONITOR, description.route_status),
             Endpoint(READ_METHODS, "/v1/openapi.yaml", READER, self._route_openapi),
@@ -80,10 +107,10 @@ class DataHandler:
             endpoints += console.build_endpoints()
         self.router = Router(self.guard, endpoints, has_pages=has_console)
 
-    @property
-    def body_limit_bytes(self) -> int:
-        """Current size limit of a value."""
-        return self._state.value_limit_bytes
+    def find_body_limit_bytes(self, request: Request) -> int:
+        """See `Handler`. It is the size limit of a value, except for the steps of a restore."""
+        limit_bytes = self._state.value_limit_bytes
+        return restore.find_body_limit_bytes(limit_bytes) if request.target.startswith(restore.PATH) else limit_bytes
 
     def describe_state(self, request: Request) -> bytes:
         """Return the token and the lag, for a response without data from the map.

@@ -34,8 +34,8 @@ from sharedlogkv_replica.service.watch import Watcher, WatchService
 
 PATH: Final = "/v1/watch"
 
-_NO_BUFFERING: Final = NO_STORE + b"X-Accel-Buffering: no\r\n"  # nginx would hold the lines back
-_JSON_LINES_TYPE: Final = b"Content-Type: application/x-ndjson\r\n"
+NO_BUFFERING: Final = NO_STORE + b"X-Accel-Buffering: no\r\n"  # nginx would hold the lines back
+JSON_LINES_TYPE: Final = b"Content-Type: application/x-ndjson\r\n"
 _EVENT_STREAM_TYPE: Final = b"Content-Type: text/event-stream\r\n"
 
 
@@ -67,9 +67,9 @@ class WatchEndpoint:
             needs_whole_range=options.key is not None,
             admit=functools.partial(self._handler.authorize, request),
         )
-        content_type = _EVENT_STREAM_TYPE if options.is_event_stream else _JSON_LINES_TYPE
+        content_type = _EVENT_STREAM_TYPE if options.is_event_stream else JSON_LINES_TYPE
         headers = state_headers(self._state) + filter_header(request.require_caller(), options.key_range)
-        return Response(200, _NO_BUFFERING + content_type + headers, stream=WatchStream(self, watcher, options))
+        return Response(200, NO_BUFFERING + content_type + headers, stream=WatchStream(self, watcher, options))
 
 
 class WatchStream:

@@ -20,9 +20,8 @@ class Handler(Protocol):
         """Names of the header fields that the handler reads, in lower case, except for those in `Request`."""
         ...
 
-    @property
-    def body_limit_bytes(self) -> int:
-        """Size of the largest body that the handler accepts."""
+    def find_body_limit_bytes(self, request: Request) -> int:
+        """Return the size of the largest body that the handler accepts with the header of `request`."""
         ...
 
     def authorize(self, request: Request) -> None:

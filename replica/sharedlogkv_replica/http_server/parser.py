@@ -193,7 +193,7 @@ class RequestParser:
     def _begin_body(self) -> None:
         """Check the caller, and framing and size of the body. Invite the client to send it if it waits for that."""
         request, fields = self._request, self._fields
-        self._body_limit_bytes = self._server.handler.body_limit_bytes
+        self._body_limit_bytes = self._server.handler.find_body_limit_bytes(request)
         if not self._guard.is_open:
             self._server.handler.authorize(request)
             if request.caller is None:  # requests without credentials must not use up the memory budget

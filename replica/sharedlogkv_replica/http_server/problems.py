@@ -63,6 +63,7 @@ PROBLEMS: Final = {
     "read-only": ProblemKind(403, "This replica does not write"),
     "read-timeout": ProblemKind(504, "The read's deadline came first", retry=True),
     "request-timeout": ProblemKind(408, "The request did not arrive in time"),
+    "restore-refused": ProblemKind(409, "The store does not accept this step of a restore"),
     "store-full": ProblemKind(507, "The store is full"),
     "take-over-refused": ProblemKind(409, "The store can't be taken over"),
     "token-invalid": ProblemKind(400, "The token is malformed"),
@@ -94,6 +95,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.RecordTooLarge: "value-too-large",
     errors.RequestIdReused: "idempotency-key-reused",
     errors.ReservedKey: "key-reserved",
+    errors.RestoreRefused: "restore-refused",
     errors.StoreFull: "store-full",
     errors.TakeOverRefused: "take-over-refused",
     errors.TokenOfAnotherLog: "token-of-another-log",
@@ -112,7 +114,13 @@ class RequestRefused(errors.ReplicaError):
 
 
 def problem(
-    slug: str, detail: str, *, headers: bytes = b"", state: bytes | None = None, close: bool = False, **members: int
+    slug: str,
+    detail: str,
+    *,
+    headers: bytes = b"",
+    state: bytes | None = None,
+    close: bool = False,
+    **members: int | str,
 ) -> Response:
     """Return the response that reports the problem `slug`.
 
@@ -138,6 +146,8 @@ def report_error(error: BaseException) -> Response:
         return _report_denial(error)
     if isinstance(error, errors.HistoryGone):
         return problem("history-gone", str(error), oldestRevision=error.oldest_revision)
+    if isinstance(error, errors.PastOutOfReach):
+        return problem("history-gone", str(error), oldestTime=error.oldest_time)
     slug = _SLUGS.get(type(error))
     if slug is not None:
         return problem(slug, str(error))

@@ -16,7 +16,8 @@ The tests in tests/support/log/contract.py check every rule for every implementa
    writer does notice a shorter log, or lost records, because an acknowledged offset is then not above the previous one
    (log/continuity.py). From then on `identify()` and `end()` raise `LogTruncated`, and `append` writes nothing, until
    `open()` succeeds again.
-6. `close()` ends everything, also a `read` or an `append` in progress.
+6. `scan()` reads the whole log once more, beside `read`, with the time of each record.
+7. `close()` ends everything, also a `read` or an `append` in progress.
 
 If only one replica may write, it appends through a `FencedWriter`. A claim of this writer fences all earlier claims.
 """
@@ -162,6 +163,13 @@ class SharedLog(ABC):
             LogRefused: the topic is gone, or we lack the rights. A reader may not notice a deleted topic; `identify`
                 does.
             LogUnavailable: reading failed for another reason than an outage. Read again.
+        """
+
+    @abstractmethod
+    def scan(self) -> AsyncGenerator[Batch, None]:
+        """Yield the batches of `read(START)` with their `timestamps_ms`, and raise its errors.
+
+        Any number of scans can run beside `read`. They change no counter. The caller must close the iteration.
         """
 
     async def read_remaining(self, start: Position, *, may_skip: Callable[[], bool]) -> AsyncGenerator[Batch, None]:

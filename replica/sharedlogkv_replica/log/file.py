@@ -41,6 +41,7 @@ from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import ConfigError, Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.base import LogDescription, SharedLog, check_batch_size
+from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 
 PRODUCER_ID: Final = 1
@@ -256,8 +257,15 @@ class FileLog(SharedLog):
                 return self._tail.end
             await asyncio.sleep(0)
 
-    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
+    def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
+        return self._read(start, self.counters)
+
+    def scan(self) -> AsyncGenerator[Batch, None]:
+        """See `SharedLog.scan`."""
+        return self._read(START, LogCounters())
+
+    async def _read(self, start: Position, counters: LogCounters) -> AsyncGenerator[Batch, None]:
         cursor, position, pause_seconds = BatchCursor(), start, _FIRST_READ_PAUSE_SECONDS
         while not self._closed:
             batch = self._read_next(cursor, position)
@@ -266,15 +274,15 @@ class FileLog(SharedLog):
                 pause_seconds = min(2 * pause_seconds, _LAST_READ_PAUSE_SECONDS)
                 continue
             position, pause_seconds = batch.position, _FIRST_READ_PAUSE_SECONDS
-            self.counters.read_batches += 1
-            self.counters.read_records += len(batch.records)
+            counters.read_batches += 1
+            counters.read_records += len(batch.records)
             yield batch
             await asyncio.sleep(0)  # lets other tasks run, even if the consumer never awaits
 
     def _read_next(self, cursor: BatchCursor, start: Position) -> Batch:
         """Return the next records from `start` on. Without new ones, the batch is empty and its position is `start`."""
         records: list[LogRecord] = []
-        position, timestamp_ms = start, 0
+        position, timestamps_ms = start, list[int]()
         with open_file(self._path, os.O_RDONLY) as file:
             for stored in cursor.read(file, limit_bytes=STEP_BYTES):
                 if START < position < stored.first:
@@ -282,12 +290,13 @@ class FileLog(SharedLog):
                 if stored.end > position:
                     numbered = enumerate(stored.records, stored.first)
                     records += [(Offset(offset), *record) for offset, record in numbered if offset >= position]
-                    position, timestamp_ms = Position(stored.end), stored.timestamp_ms
+                    timestamps_ms += [stored.timestamp_ms] * (len(records) - len(timestamps_ms))
+                    position = Position(stored.end)
                 if len(records) >= BATCH_RECORDS:
                     break
         if cursor.is_at_end and cursor.end < position:
             raise LogTruncated(f"{self._path} ends at {cursor.end}, and no longer has position {position}")
-        return Batch(records, position, timestamp_ms if records else 0)
+        return Batch(records, position, timestamps_ms[-1] if records else 0, timestamps_ms)
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
         return await self._append_batch(entries, None, deadline)

@@ -16,6 +16,7 @@ from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, records_from
 from sharedlogkv_replica.errors import Fenced
 from sharedlogkv_replica.log.base import LogDescription, SharedLog, check_batch_size
+from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 
 BATCH_RECORDS: Final = 500
@@ -130,8 +131,9 @@ class MemoryPartition:
         first = bisect_left(self._records, int(position), key=itemgetter(0))
         records = self._records[first : first + BATCH_RECORDS]
         last = first + len(records)
-        timestamp_ms = self._timestamps_ms[last - 1] if records else 0
-        return Batch(records, self.end if last == len(self._records) else Position(records[-1][0] + 1), timestamp_ms)
+        timestamps_ms = self._timestamps_ms[first:last]
+        after = self.end if last == len(self._records) else Position(records[-1][0] + 1)
+        return Batch(records, after, timestamps_ms[-1] if records else 0, timestamps_ms)
 
     def wake(self) -> None:
         """Wake all callers of `changed`."""
@@ -172,8 +174,15 @@ class MemoryLog(SharedLog):
     async def _find_id(self) -> str | None:
         return self._partition.log_id
 
-    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
+    def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
+        return self._read(start, self.counters)
+
+    def scan(self) -> AsyncGenerator[Batch, None]:
+        """See `SharedLog.scan`."""
+        return self._read(START, LogCounters())
+
+    async def _read(self, start: Position, counters: LogCounters) -> AsyncGenerator[Batch, None]:
         position = start
         while not self._closed:
             batch = self._partition.fetch(position)
@@ -181,8 +190,8 @@ class MemoryLog(SharedLog):
                 await self._partition.changed()
                 continue
             position = batch.position
-            self.counters.read_batches += 1
-            self.counters.read_records += len(batch.records)
+            counters.read_batches += 1
+            counters.read_records += len(batch.records)
             yield batch
             await asyncio.sleep(0)  # lets other tasks run during a replay, even if the consumer never awaits
 

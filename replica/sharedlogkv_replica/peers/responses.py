@@ -15,6 +15,7 @@ from sharedlogkv_replica.errors import (
     OutcomeUnknown,
     RecordTooLarge,
     ReplicaError,
+    RestoreRefused,
     RevisionCompacted,
     StoreFull,
     TransactionTooLarge,
@@ -35,6 +36,7 @@ _ERRORS: Final[dict[str, type[ReplicaError]]] = {
     "key-not-found": KeyNotFound,
     "future-revision": FutureRevision,
     "revision-compacted": RevisionCompacted,
+    "restore-refused": RestoreRefused,
     "store-full": StoreFull,
     "outcome-unknown": OutcomeUnknown,
 }

@@ -18,6 +18,7 @@ from sharedlogkv_replica.core.control_records import (
     OffsetNumbering,
     Ownership,
     Resignation,
+    Restore,
     Term,
     term_of,
 )
@@ -53,6 +54,8 @@ class AppliedState:
         revisions: revision of the map.
         compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
         previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
+        restore: the newest record about a restore; None if there is none.
+        is_restoring: True while a restore is awaited or runs. Then clients may not use the map, although it is ready.
         term: the newest term, even if its leader is gone; 0 if no replica has ever led.
         leader_version: version in the claim of this term.
         checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
@@ -82,6 +85,8 @@ class AppliedState:
         self.recorder = HistoryRecorder(self.store)
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.restore: Restore | None = None
+        self.is_restoring = self._awaits_restore = False
         self.term = Term(0)
         self.leader_version = LEADER_VERSION
         self.checkpoint_epoch = CheckpointEpoch()
@@ -116,6 +121,18 @@ class AppliedState:
         self._on_applied = on_applied
         self._on_lost = on_lost
 
+    def await_restore(self) -> None:
+        """Refuse clients until a restore has finished, if the log is new: it has neither keys nor a leader's batch."""
+        self._awaits_restore = True
+        self._update_is_restoring()
+
+    def _update_is_restoring(self) -> None:
+        if self.restore is None:
+            self.is_restoring = self._awaits_restore and not self.revisions.has_batch and not len(self.store)
+        else:
+            self.is_restoring = not self.restore.is_finished
+        self.store.leases.is_paused = self.is_restoring
+
     @property
     def position(self) -> Position:
         """Position of the map, which has applied everything below it.
@@ -136,6 +153,8 @@ class AppliedState:
         self.recorder.map_lost()
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.restore = None
+        self._update_is_restoring()
         self.checkpoint_epoch = CheckpointEpoch()
         self.lag = LagMeter()
         self.freshness = Freshness()
@@ -209,6 +228,8 @@ class AppliedState:
             self.checkpoint_epoch.apply(offset, record)
             if not isinstance(record, BatchHeader):
                 self._apply_control_record(offset, record)
+        if self.is_restoring:
+            self._update_is_restoring()
         self.records += len(batch.records)
         self.lag.observe_applied(batch.position, batch.timestamp_ms)
         self.freshness.observe_applied(batch.position)
@@ -230,6 +251,9 @@ class AppliedState:
                 self.term = max(self.term, min(record.term, term_of(offset)))  # a copied log may have lower offsets
             case Compaction():
                 self.previous_compact_revision, self.compact_revision = self.compact_revision, record.revision
+            case Restore():
+                self.restore = record
+                self._update_is_restoring()
             case _:
                 pass
 

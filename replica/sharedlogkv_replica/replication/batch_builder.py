@@ -25,6 +25,8 @@ from sharedlogkv_replica.core.control_records import (
     LeaderNumbering,
     OffsetNumbering,
     Ownership,
+    Restore,
+    RestorePhase,
     Term,
     encode_control_record,
 )
@@ -130,6 +132,7 @@ class BatchBuilder:
             now=self._clock(),
             past_views=state.recorder.past_views,
             compact_revision=state.compact_revision,
+            restore=state.restore,
         )
 
     def _is_rewrite_due(self) -> bool:
@@ -153,6 +156,8 @@ class BatchBuilder:
     def _build_with_header(self, term: Term, planner: BatchPlanner, writes: list[PlannedWrite]) -> SentBatch:
         if not self._state.revisions.has_batch:
             planner.entries.insert(0, encode_control_record(LeaderNumbering()))
+            if self._state.is_restoring and self._state.restore is None:  # from now on, the log says that it waits
+                planner.entries.insert(1, encode_control_record(Restore(RestorePhase.AWAITED)))
         self._batch_number += 1
         header = planner.batch_header(term, batch=self._batch_number, standbys=self.standbys)
         self.standbys = ()

@@ -19,6 +19,7 @@ from sharedlogkv_replica.core.control_records import (
     ControlRecord,
     OffsetNumbering,
     Ownership,
+    Restore,
 )
 from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
@@ -98,10 +99,11 @@ class HistoryRecorder:
     def _check_new_numbering(
         self, control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker, header_revision: Revision
     ) -> None:
-        """Drop the events before a take-over, and before offsets begin to number the changes.
+        """Drop the events before a take-over or the end of a restore, and before offsets begin to number the changes.
 
-        After a take-over, a client may know revisions that this copy of the log lacks. After a change of the numbering,
-        foreign records will never get their events. `header_revision` is the revision before `control`.
+        After a take-over, a client may know revisions that this copy of the log lacks. The events of a restore have the
+        old versions of their keys, in no order. After a change of the numbering, foreign records will never get their
+        events. `header_revision` is the revision before `control`.
         """
         new_oldest_revision = None
         for offset, record in control:
@@ -109,6 +111,9 @@ class HistoryRecorder:
                 header_revision = record.revision
             elif isinstance(record, OffsetNumbering):
                 header_revision = new_oldest_revision = Revision(offset + 1)
+            elif isinstance(record, Restore):
+                new_oldest_revision = header_revision
+                self.watches.map_lost()
             elif isinstance(record, Ownership):
                 had_owner = self._store_id is not None or self._may_lack_records  # compaction may have removed it
                 if had_owner and record.store_id != self._store_id:

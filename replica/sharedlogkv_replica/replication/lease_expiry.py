@@ -34,7 +34,7 @@ async def expire_leases(leases: Leases, committer: Committer, *, clock: Callable
     """End expired leases whenever this replica leads, until cancelled. `clock` is the clock of the committer."""
     completions, next_checkpoints_at = CompletionQueue(), clock()
     while True:
-        timers, now = leases.timers, clock()
+        timers, now = None if leases.is_paused else leases.timers, clock()
         if timers is not None:
             expired = timers.poll_expired(now, limit=EXPIRIES_AT_ONCE)
             expired += itertools.islice(leases.orphans, EXPIRIES_AT_ONCE - len(expired))

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import functools
+import math
 import time
 from collections.abc import Callable
 from dataclasses import replace
@@ -12,7 +13,7 @@ from sharedlogkv import __version__
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
-from sharedlogkv_replica.core.control_records import Ownership
+from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
@@ -79,6 +80,7 @@ class Replica:
 
     Attributes:
         name: name in `/status` and in the logs.
+        log: the log that it follows.
         store: the map. Read it only while `readiness.ready` is true.
         history: the latest changes of the map.
         past_views: the store at past revisions.
@@ -112,6 +114,8 @@ class Replica:
         shed_at_lag_seconds: float = 0.0,
         max_bytes: int = NO_LIMIT,
         history_bytes: int = DEFAULT_LIMIT_BYTES,
+        idempotency_seconds: float | None = None,
+        awaits_restore: bool = False,
         queue_limits: QueueLimits | None = None,
         memory: MemoryMeter | None = None,
         clock: Callable[[], float] = time.monotonic,
@@ -132,18 +136,22 @@ class Replica:
                 0 disables this.
             max_bytes: size limit of the store; see `Store.max_bytes`.
             history_bytes: size limit of the history.
+            idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
+            awaits_restore: see `AppliedState.await_restore`. It needs the write mode `Leader`.
             queue_limits: limits of the writes that wait for a batch, and of those that wait for a leader.
             memory: measures the memory; see `Follower`.
             clock: monotonic clock in seconds; see `Committer`.
         """
         assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
         self.name = name
+        self.log = log
         self.write_mode = write_mode
         self.value_limit_bytes = value_limit_bytes
         self._is_stopping = False
         self._write_timeout_seconds = write_timeout_seconds
         self._completions = CompletionQueue()
         self._configured_value_limit_bytes = value_limit_bytes
+        self._idempotency_seconds = idempotency_seconds or math.inf
         self._take_over_timer: asyncio.TimerHandle | None = None
         self.ownership = OwnershipTracker(owner, is_checked=write_mode is not WriteMode.READ_ONLY)
         self.log_monitor = LogMonitor(log, first_offset=first_offset, on_settings=self._use_log_settings)
@@ -157,6 +165,8 @@ class Replica:
             now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
         )
         self.state = self.follower.state
+        if awaits_restore and write_mode is WriteMode.LEADER:
+            self.state.await_restore()
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
         self.store: Store = self.state.store
         self.store.max_bytes = max_bytes
@@ -201,7 +211,8 @@ class Replica:
         """Use the log's own limits, so that this replica refuses a value that the broker would refuse."""
         room = max(0, description.batch_limit_bytes - _VALUE_OVERHEAD_BYTES)
         self.value_limit_bytes = min(self._configured_value_limit_bytes, room)
-        self.window.window_ms = max(description.compaction_lag_seconds, MIN_WINDOW_SECONDS) * 1000
+        window_seconds = min(description.compaction_lag_seconds, self._idempotency_seconds)
+        self.window.window_ms = max(window_seconds, MIN_WINDOW_SECONDS) * 1000
         if self.committer is not None:
             self.committer.queue.batch_limit_bytes = description.batch_limit_bytes
         keeps_every_change = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
@@ -488,6 +499,7 @@ class Replica:
                 claim_failure=None if driver is None else driver.claim_failure,
             ),
             "ownership": describe_ownership(self.ownership.current) if state.has_map else None,
+            "restore": describe_restore(state.restore, is_restoring=state.is_restoring) if state.has_map else None,
             "foreignRecords": state.foreign_records,
             "warnings": [{"reason": reason, "message": message} for reason, message in warnings.items()],
             "load": state.load.status(applied_records=state.records),
@@ -512,6 +524,13 @@ def describe_ownership(record: Ownership | None) -> dict[str, object]:
         "topicId": None if record is None else record.log_id,
         "storeId": None if record is None else record.store_id,
     }
+
+
+def describe_restore(record: Restore | None, *, is_restoring: bool) -> dict[str, object]:
+    """Return the `restore` object of the `/status` document."""
+    if record is None or record.phase is RestorePhase.AWAITED:
+        return {"state": "Awaited" if is_restoring else "None", "backupRevision": 0}
+    return {"state": "Running" if is_restoring else "Finished", "backupRevision": record.backup_revision}
 
 
 def _failed(error: ReplicaError) -> "asyncio.Future[Any]":

@@ -30,6 +30,7 @@ WRITER: Final = Permission(Action.WRITE, Scope.ANY_KEY)
 READER_OR_WRITER: Final = Permission(Action.READ, Scope.ANY_KEY, Action.WRITE)
 READER_OF_ALL: Final = Permission(Action.READ, Scope.ALL_KEYS)
 WRITER_OF_ALL: Final = Permission(Action.WRITE, Scope.ALL_KEYS)
+ADMIN_OF_ALL: Final = Permission(Action.ADMIN, Scope.ALL_KEYS)
 
 
 def is_admin(caller: Caller) -> bool:

@@ -3,9 +3,11 @@
 from typing import final
 
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.backups import Backups
 from sharedlogkv_replica.service.branch_reads import BranchReads
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.past import PastReads
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
@@ -27,6 +29,8 @@ class Service:
         status: the replica's status, for monitors.
         writes: transactions, and requests about one lease.
         watches: watches and long polls.
+        past: reads of the past from the log.
+        backups: backups and restores.
     """
 
     def __init__(self, replica: Replica, *, guard: Guard, read_defaults: ReadOptions) -> None:
@@ -38,3 +42,5 @@ class Service:
         self.status = Status(replica, guard)
         self.writes = Writes(replica, self.state, guard, self.counters)
         self.watches = WatchService(replica, guard, self.counters)
+        self.past = PastReads(replica, guard)
+        self.backups = Backups(replica, self.state, guard)

@@ -4,8 +4,9 @@ from typing import final
 
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.writes.restore_planner import RESTORING
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.errors import NeedsLeaderMode, ReadOnlyStore
+from sharedlogkv_replica.errors import NeedsLeaderMode, NotReady, ReadOnlyStore
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 
@@ -25,13 +26,13 @@ class StoreState:
 
     @property
     def is_ready(self) -> bool:
-        """True while the map is complete."""
-        return self._applied.readiness.ready
+        """True while the map is complete, and no restore is awaited or runs."""
+        return self._applied.readiness.ready and not self._applied.is_restoring
 
     @property
     def is_serving(self) -> bool:
         """True while the replica is ready, and was not told to stop."""
-        return self._replica.readiness.reason is Reason.SERVING
+        return self._replica.readiness.reason is Reason.SERVING and not self._applied.is_restoring
 
     @property
     def revision(self) -> Revision:
@@ -81,7 +82,7 @@ class StoreState:
     def find_health_problem(self) -> str:
         """Return why clients should use another replica; empty if there is no reason."""
         if not self.is_serving:
-            return self._replica.readiness.reason.value
+            return "Restoring" if self._applied.is_restoring else self._replica.readiness.reason.value
         return "" if self.term and self.has_leader() else "no leader"
 
     def note_told(self, call: Call, revision: Revision) -> None:
@@ -104,6 +105,7 @@ class StoreState:
         """Raise `NotReady` unless this replica answers data requests."""
         if not self.is_ready:
             self._replica.require_ready()
+            raise NotReady(RESTORING)
 
     def require_writable(self) -> None:
         """Refuse a write unless this replica is ready, and writes.

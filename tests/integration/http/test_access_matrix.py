@@ -58,6 +58,13 @@ EXPECTED = {
         ("data", "POST", "/v1/leases/{id}/keepalive", WRITERS | {"blog-admin"}, 501),
         ("data", "GET HEAD", "/v1/openapi.yaml", READERS | {"blog-admin"}, 200),
         ("data", "GET HEAD", "/v1/keys", READERS | {"blog-admin"}, 200),
+        ("data", "GET", "/v1/past", READERS, 200),
+        ("data", "GET", "/v1/backup", {"all-keys", "admin"}, 200),
+        ("data", "GET", "/v1/backup/keys", {"all-keys", "admin"}, 200),
+        ("data", "GET", "/v1/backup/leases", {"all-keys", "admin"}, 200),
+        ("data", "POST", "/v1/restores/{id}/begin", {"admin"}, 501),
+        ("data", "POST", "/v1/restores/{id}/load", {"admin"}, 501),
+        ("data", "POST", "/v1/restores/{id}/finish", {"admin"}, 501),
         ("data", "GET HEAD", "/v1/whoami", READERS | {"blog-admin", "monitor"}, 200),
         ("data", "GET HEAD", "/v1/status", {"monitor", "admin"}, 200),
         ("data", "GET HEAD", "/ui", EVERYONE, 308),
@@ -141,7 +148,7 @@ async def check(service: Service, endpoint: tuple[str, str, str], role: str, kin
     certificate = issue(service.tls.ca, role) if kind == "certificate" and service.tls else None
     headers = {"authorization": AUTHORIZATIONS[kind](role)} if kind in AUTHORIZATIONS else {}
     client = await service.connect(port=service.admin.port if port == "admin" else None, certificate=certificate)
-    query = "?ttl=60" if (method, path) == ("POST", "/v1/leases") else ""
+    query = {("POST", "/v1/leases"): "?ttl=60", ("GET", "/v1/past"): "?prefix=shop/&at=1"}.get((method, path), "")
     target = path.format(key=KEY, id="index.html" if path.startswith("/ui/") else "694d2f0c8a1b3e57") + query
     for _ in range(2):
         body = b"stored-value" if method == "PUT" else None
@@ -149,7 +156,7 @@ async def check(service: Service, endpoint: tuple[str, str, str], role: str, kin
         assert reply.status == status, (endpoint, role, reply)
         assert ("www-authenticate" in dict(reply.headers)) == (status == 401)
         assert b"stored-value" not in reply.body or role in READERS or kind == "none"
-        if reply.header("connection") == "close" or (path, status) == ("/v1/watch", 200):
+        if reply.header("connection") == "close" or reply.header("transfer-encoding"):
             break
     await client.close()
     assert (service.broker.end > end) == (status == 204), (endpoint, role)

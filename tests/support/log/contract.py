@@ -5,6 +5,7 @@ A subclass of `LogContract` that defines the fixture `site` gets all tests.
 
 import asyncio
 import itertools
+import time
 from contextlib import aclosing
 
 import pytest
@@ -64,6 +65,22 @@ class LogContract:
         entries = numbered(500)
         first = await append(log, *entries)
         assert await read_to(log, Position(first + 500)) == as_records(first, entries)
+
+    @pytest.mark.asyncio
+    async def test_a_scan_beside_a_read_has_all_records_with_their_times(self, site: LogSite) -> None:
+        log, times_ms = await opened(site), [time.time_ns() // 1_000_000]
+        for entries in (numbered(3), numbered(2)):
+            await append(log, *entries)
+            times_ms.append(time.time_ns() // 1_000_000)
+        scanned: list[tuple[LogRecord, int]] = []
+        async with aclosing(log.read(START)) as reading, aclosing(log.scan()) as scanning:
+            await anext(reading)
+            while len(scanned) < 5:
+                batch = await asyncio.wait_for(anext(scanning), DEADLINE_SECONDS)
+                scanned += zip(batch.records, batch.timestamps_ms, strict=True)
+        assert [record for record, _ in scanned] == await read_to(log, Position(5))
+        assert all(times_ms[0] <= time_ms <= times_ms[1] for _, time_ms in scanned[:3])
+        assert all(times_ms[1] <= time_ms <= times_ms[2] for _, time_ms in scanned[3:])
 
     @pytest.mark.asyncio
     async def test_batches_are_read_back_in_the_order_of_their_appends(self, site: LogSite) -> None:

@@ -162,7 +162,7 @@ class MemoryBroker(MemoryPartition):
         if batch is None or batch.position <= end:
             return batch
         records = [record for record in batch.records if record[0] < end]
-        return Batch(records, end, batch.timestamp_ms) if records else None
+        return Batch(records, end, batch.timestamp_ms, batch.timestamps_ms[: len(records)]) if records else None
 
 
 class FaultyLog(MemoryLog):

@@ -280,6 +280,7 @@ async def serving(
     transfer_bytes: int = MAX_TRANSFER_BYTES,
     lease_seconds: float = 60.0,
     has_etcd_port: bool = False,
+    awaits_restore: bool = False,
     has_console: bool = True,
 ) -> AsyncIterator[Service]:
     """A service on free ports of loopback.
@@ -301,6 +302,7 @@ async def serving(
         transfer_bytes: limit of the transfers of the data port.
         lease_seconds: of a leader.
         has_etcd_port: whether to serve etcd's API too.
+        awaits_restore: whether the store refuses clients until a restore has finished.
         has_console: whether to serve the console.
     """
     broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
@@ -317,6 +319,7 @@ async def serving(
         write_timeout_seconds=write_timeout_seconds,
         value_limit_bytes=value_limit_bytes,
         history_bytes=history_bytes,
+        awaits_restore=awaits_restore,
         leader=election if write_mode is WriteMode.LEADER else None,
     )
     clock, counters = CoarseClock(), HttpCounters()
@@ -366,17 +369,15 @@ async def _open_etcd_port(
 
 
 @contextlib.contextmanager
-def serving_in_a_thread(
-    *, write_mode: WriteMode = WriteMode.LEADERLESS, read_timeout_seconds: float = 5.0
-) -> Iterator[Service]:
-    """A service for clients that block: it runs on a loop of its own in another thread."""
+def serving_in_a_thread(**settings: Any) -> Iterator[Service]:
+    """A service for clients that block: it runs on a loop of its own in another thread. See `serving`."""
     up = threading.Event()
     services: list[Service] = []
     ends: list[tuple[asyncio.AbstractEventLoop, asyncio.Event]] = []
 
     async def run() -> None:
         end = asyncio.Event()
-        async with serving(write_mode=write_mode, read_timeout_seconds=read_timeout_seconds) as service:
+        async with serving(**settings) as service:
             services.append(service)
             ends.append((asyncio.get_running_loop(), end))
             up.set()

@@ -81,7 +81,9 @@ class ScriptedHandler:
         streams: the streamed bodies, in the order of their requests.
     """
 
-    body_limit_bytes = 1 << 20
+    def find_body_limit_bytes(self, request):
+        return 1 << 20
+
     fields = frozenset[bytes]({b"if-none-match"})
 
     def __init__(self) -> None:

@@ -9,6 +9,7 @@ from sharedlogkv_replica.etcd_api.errors import STATUSES, describe_error
 OF_OTHER_PARTS = {
     *("ConfigError", "PeerRefused", "NoStandby", "TakeOverRefused"),  # settings, peers and the admin port
     *("InvalidToken", "TokenOfAnotherLog", "ConsistencyUnavailable", "RequestIdReused"),  # only in the HTTP API
+    *("PastOutOfReach", "RestoreRefused"),  # the same
     *("ReplicaError", "StateConflict", "AccessDenied"),  # their subclasses and reasons have a status
 }
 

@@ -29,6 +29,7 @@ from sharedlogkv_replica.core.control_records import (
     ProducerIdentity,
     ProducerOpened,
     Resignation,
+    Restore,
     Term,
     UnreachableReport,
     term_of,
@@ -171,7 +172,7 @@ class LeaderHistory:
                 if current_term is None or term > current_term.term:  # compaction has removed the claim
                     self._begin_term(term, claim)
                 return self.resign(term, successor=record.successor)
-            case LeaderNumbering() | OffsetNumbering() | Ownership() | UnreachableReport() | Compaction():
+            case LeaderNumbering() | OffsetNumbering() | Ownership() | UnreachableReport() | Compaction() | Restore():
                 return False
 
     def resign(self, term: Term, *, successor: str) -> bool:

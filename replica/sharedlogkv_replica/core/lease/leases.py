@@ -43,6 +43,7 @@ class Leases:
             the keys that begin with a zero byte.
         checkpoint_count: number of leases with a checkpoint.
         timers: the deadlines; None unless this replica leads.
+        is_paused: True during a restore. No timer starts, so each lease has its whole time to live afterwards.
         garbage: the containers that are no longer used.
     """
 
@@ -53,6 +54,7 @@ class Leases:
         self.orphans: Final[set[LeaseId]] = set()
         self.checkpoint_count = 0
         self.timers: LeaseTimers | None = None
+        self.is_paused = False
         self.garbage: Final = garbage
         self._index = KeyIndex(_RecordKeys(self.granted))
 

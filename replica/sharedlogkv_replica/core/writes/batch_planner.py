@@ -14,6 +14,7 @@ A transaction runs as in etcd:
 3. If a key has changed, the transaction takes the next revision.
 
 `core/writes/branch_planner.py` runs the transactions of etcd's API on the same draft, with the same limits.
+`core/writes/restore_planner.py` runs the steps of a restore. Until it is finished, all other transactions are refused.
 
 An error in any step undoes the whole transaction. The planner knows every result before the batch is appended.
 `replication/write_queue.py` decides when a result may be sent.
@@ -31,7 +32,7 @@ import math
 from typing import Final, assert_never, final
 
 from sharedlogkv_replica.core.changes.past_view import PastViews
-from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Term
+from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Restore, Term
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.reads.ranges import check_revision
@@ -42,6 +43,8 @@ from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.draft import Draft
 from sharedlogkv_replica.core.writes.record_writer import RecordWriter
+from sharedlogkv_replica.core.writes.restore_planner import RESTORING, RestorePlanner
+from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, RestoreStep
 from sharedlogkv_replica.core.writes.transactions import (
     BranchResult,
     CheckpointLease,
@@ -69,6 +72,7 @@ from sharedlogkv_replica.core.writes.transactions import (
 )
 from sharedlogkv_replica.errors import (
     InvalidTransaction,
+    LogUnavailable,
     ReplicaError,
     RevisionCompacted,
     StoreFull,
@@ -116,6 +120,7 @@ class BatchPlanner:
         now: the present time by the monotonic clock, for the deadlines of leases.
         past_views: the past states of the map, for a `Range` with a revision; None if there is no history.
         compact_revision: revision of the last `Compact` in the log; 0 if there is none.
+        restore: the newest record about a restore; None if there is none.
 
     Attributes:
         entries: the records to append.
@@ -131,10 +136,12 @@ class BatchPlanner:
         now: float,
         past_views: PastViews | None = None,
         compact_revision: int = 0,
+        restore: Restore | None = None,
     ) -> None:
         self._draft = Draft(store, Revision(compact_revision))
         self._writer = RecordWriter(self._draft, room_bytes=room_bytes, has_leader=revision is not None)
         self._past_views = past_views
+        self._restore = restore
         self.entries: Final = self._draft.entries
         self.revision = self._map_revision = revision or Revision(0)
         self._has_leader = revision is not None
@@ -165,6 +172,8 @@ class BatchPlanner:
             FutureRevision, RevisionCompacted: it reads or compacts a revision that the store does not have.
             KeyNotFound: it keeps the value or the lease of a key that does not exist.
             LeaseNotFound: it uses a lease that does not exist, or that belongs to another user.
+            LogUnavailable: a restore is not finished.
+            RestoreRefused: it is a step of a restore that does not fit the state of the store.
             RecordTooLarge: one of its records fits no batch.
             StoreFull: the store has no room for it.
             TransactionTooLarge: its records fit no batch, it reads or visits too much, or a lease gets too many keys.
@@ -182,6 +191,10 @@ class BatchPlanner:
         succeeded = self._all_hold(transaction.conditions)
         operations: tuple[Operation, ...] = transaction.then if succeeded else transaction.otherwise
         first = operations[0] if len(operations) == 1 else None
+        if isinstance(first, (BeginRestore, LoadBackup, FinishRestore)):
+            return self._add_restore_step(first)
+        if self._restore is not None and not self._restore.is_finished:
+            raise LogUnavailable(RESTORING)
         results: tuple[OperationResult, ...] = ()
         steps: tuple[StepResult, ...] | None = None
         try:
@@ -218,6 +231,20 @@ class BatchPlanner:
             return TransactionResult(self.revision, succeeded, results, has_records)
         return BranchResult(self.revision, succeeded, (), has_records, False, steps)
 
+    def _add_restore_step(self, step: RestoreStep) -> WriteResult | None:
+        """Plan a step of a restore as `add` does. It is the first transaction of its batch, so it sees only the map."""
+        if not self.is_empty:
+            return None
+        planner = RestorePlanner(self._store, self._draft, self._writer, self._restore)
+        try:
+            is_done = planner.run(step)
+            self._check_limits(self._store.size_bytes)
+        except ReplicaError:
+            self._draft.undo()
+            raise
+        self.revision, self._restore = planner.revision, planner.restore
+        return TransactionResult(self.revision, is_done, (), bool(self.entries))
+
     def add_rewrite(self, key: bytes, value: bytes | None, *, position: Position) -> None:
         """Give a foreign record the next revision. The map is at `position`. Do not mix this with `add`."""
         self.revision = Revision(self.revision + 1)
@@ -251,7 +278,7 @@ class BatchPlanner:
             return self._get(operation)
         elif isinstance(operation, Compact):
             self._compact(operation.revision)
-        elif isinstance(operation, (Branch, RaiseRevision)):
+        elif isinstance(operation, (Branch, RaiseRevision, BeginRestore, LoadBackup, FinishRestore)):
             raise InvalidTransaction(f"a {type(operation).__name__} must be the only operation of its transaction")
         else:
             return self._run_on_lease(operation, transaction)

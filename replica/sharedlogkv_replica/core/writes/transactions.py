@@ -5,7 +5,8 @@ too. `core/writes/batch_planner.py` carries them out.
 
 The classes are msgspec structs, so that a replica sends them to the leader without a conversion (`peers/messages.py`).
 An old leader ignores a new field, and ends the connection at a new tag. So a new meaning needs a new tag, and
-`core/leadership/leader_version.py` must know it. `core/writes/branches.py` has the tags 10 to 13.
+`core/leadership/leader_version.py` must know it. `core/writes/branches.py` has the tags 10 to 13, and
+`core/writes/restores.py` 17 to 19.
 """
 
 from collections.abc import Sequence
@@ -16,6 +17,7 @@ import msgspec
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
 from sharedlogkv_replica.core.writes.branch_rules import MAX_OPERATIONS, check_branch, only_reads
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
+from sharedlogkv_replica.core.writes.restores import RestoreStep
 from sharedlogkv_replica.errors import InvalidTransaction, TransactionTooLarge
 
 REQUEST_ID_LIMIT_BYTES: Final = 128
@@ -134,8 +136,11 @@ LeaseOperation: TypeAlias = (
     GrantLease | KeepLeaseAlive | DescribeLease | ReadLeaseTtl | RevokeLease | ExpireLease | CheckpointLease
 )
 
-Operation: TypeAlias = Put | Delete | Get | Branch | Compact | RaiseRevision | LeaseOperation
-"""A `Branch` or a `RaiseRevision` must be the only operation of its transaction. A `Branch` has a `BranchResult`."""
+Operation: TypeAlias = Put | Delete | Get | Branch | Compact | RaiseRevision | RestoreStep | LeaseOperation
+"""A `Branch`, a `RaiseRevision` or a `RestoreStep` must be the only operation of its transaction.
+
+A `Branch` has a `BranchResult`.
+"""
 
 
 class RequestId(msgspec.Struct, frozen=True, array_like=True, gc=False):

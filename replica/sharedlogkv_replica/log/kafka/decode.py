@@ -1,7 +1,7 @@
 """Decodes a sequence of librdkafka's messages: records, and errors in place of records."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TypeAlias, cast
 
 from confluent_kafka import KafkaError, Message
@@ -55,6 +55,12 @@ def decode(messages: Sequence[Message], position: Position) -> Decoded:
         failure = LogTruncated(f"the log has lost a transaction marker, and has a record at offset {records[0][0]} now")
         return Decoded(Batch([], position, 0), failure=failure)
     return decoded
+
+
+def add_timestamps(decoded: Decoded, messages: Sequence[Message]) -> Decoded:
+    """Return the result of decoding `messages`, with the time of each record."""
+    timestamps_ms = [message.timestamp()[1] for message in messages if message.error() is None]
+    return replace(decoded, batch=replace(decoded.batch, timestamps_ms=timestamps_ms[: len(decoded.batch.records)]))
 
 
 def _decode_records(messages: Sequence[Message]) -> Decoded:

@@ -21,6 +21,7 @@ Source: KIP-98 and KIP-360. Fencing without transactions was measured (docs/adr/
 
 import asyncio
 import re
+import weakref
 from collections.abc import AsyncGenerator, Sequence
 from dataclasses import dataclass
 from typing import Final
@@ -29,9 +30,10 @@ from confluent_kafka import IsolationLevel
 
 from sharedlogkv.inputs.addresses import parse_brokers
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
+from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position
 from sharedlogkv_replica.errors import ConfigError, LogRefused, ReplicaError
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
+from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
@@ -48,6 +50,7 @@ from sharedlogkv_replica.log.kafka.topic_settings import (
     parse_topic_id,
 )
 from sharedlogkv_replica.log.kafka.writer import UnfencedWriter
+from sharedlogkv_replica.log.own_batches import OwnBatches
 
 REQUEST_TIMEOUT_SECONDS: Final = 3.0
 """Time within which a broker must answer the writer. Then the batch is sent again over a new connection."""
@@ -149,6 +152,7 @@ class KafkaLog(SharedLog):
             timeout_seconds=query_timeout_seconds,
         )
         self._reader: KafkaReader | None = None
+        self._readers: weakref.WeakSet[KafkaReader] = weakref.WeakSet()  # with those of scans
         self._deliveries: list[BatchDelivery] = []  # one for each writer
         self._writer = UnfencedWriter(self._new_delivery(), counters=self.counters)
 
@@ -246,21 +250,33 @@ class KafkaLog(SharedLog):
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
-        self._reader = KafkaReader(
+        self._reader = self._create_reader(start, self.counters, self.own_batches, with_timestamps=False)
+        return self._reader.batches()
+
+    def scan(self) -> AsyncGenerator[Batch, None]:
+        """See `SharedLog.scan`."""
+        return self._create_reader(START, LogCounters(), OwnBatches(), with_timestamps=True).batches()
+
+    def _create_reader(
+        self, start: Position, counters: LogCounters, own_batches: OwnBatches, *, with_timestamps: bool
+    ) -> KafkaReader:
+        reader = KafkaReader(
             self._location.bootstrap_servers,
             self._topic,
             start=start,
-            counters=self.counters,
+            counters=counters,
             security=self._security,
             zone=self._zone,
             client_id=self._client_id,
             known_end=lambda: max(self._last_end, self._continuity.acknowledged_end),
             in_sync_servers=lambda: _format_addresses(self._in_sync_brokers),
-            own_batches=self.own_batches,
+            own_batches=own_batches,
+            with_timestamps=with_timestamps,
         )
+        self._readers.add(reader)
         if self._closed:
-            self._reader.stop()
-        return self._reader.batches()
+            reader.stop()
+        return reader
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
         return await self._writer.append(entries, deadline)
@@ -289,8 +305,8 @@ class KafkaLog(SharedLog):
     async def close(self) -> None:
         """See `SharedLog.close`."""
         self._closed = True
-        if self._reader is not None:
-            self._reader.stop()
+        for reader in self._readers:
+            reader.stop()
         for delivery in self._deliveries:
             await delivery.close()
         self._queries.close()

@@ -37,6 +37,7 @@ import math
 import threading
 import time
 from collections.abc import AsyncGenerator, Callable
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, ThrottleEvent, TopicPartition
@@ -45,7 +46,7 @@ from sharedlogkv.inputs.files import UnusableFile
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.decode import Decoded, count_bytes, decode
+from sharedlogkv_replica.log.kafka.decode import Decoded, add_timestamps, count_bytes, decode
 from sharedlogkv_replica.log.kafka.errors import GROUP_ERRORS
 from sharedlogkv_replica.log.kafka.fetch_pacer import PACED_FETCH_BYTES, PACED_PROPERTIES, FetchPacer
 from sharedlogkv_replica.log.kafka.fetch_size import FetchLimits, FetchSizer
@@ -117,6 +118,7 @@ class KafkaReader:
         in_sync_servers: returns the addresses of the partition's in-sync brokers in librdkafka's format; empty if they
             are unknown. The thread calls it after a stall, to avoid the broker that has failed.
         own_batches: the batches that need not be read at once. By default there are none.
+        with_timestamps: whether to set `Batch.timestamps_ms`, which slows down reading.
     """
 
     def __init__(
@@ -132,6 +134,7 @@ class KafkaReader:
         known_end: Callable[[], Position] = lambda: START,
         in_sync_servers: Callable[[], str] = str,
         own_batches: OwnBatches | None = None,
+        with_timestamps: bool = False,
     ) -> None:
         self._bootstrap_servers = bootstrap_servers
         self._topic = topic
@@ -142,6 +145,7 @@ class KafkaReader:
         self._client_id = client_id
         self._known_end = known_end
         self._in_sync_servers = in_sync_servers
+        self._with_timestamps = with_timestamps
         self._loop = asyncio.get_running_loop()
         self._handed_over: collections.deque[Decoded] = collections.deque()
         self._arrived = asyncio.Event()
@@ -299,7 +303,7 @@ class KafkaReader:
                     continue
                 if first.error() is None:
                     self._has_failed = False
-                decoded = decode([first, *consumer.consume(self._count_further_records(first, position), 0)], position)
+                decoded = self._decode_from(first, consumer, position)
                 if isinstance(decoded.failure, LogTruncated) and position == START and not begins_later:
                     # Offset 0 is gone, so seek to the log's beginning. Doing this at once would delay every start by
                     # half a second, for which the client itself waits.
@@ -319,7 +323,7 @@ class KafkaReader:
                     self._hand_over(Decoded(decoded.batch, errors=[*decoded.errors, decoded.undecodable]))
                     self._stopping.wait(DAMAGE_PAUSE_SECONDS)
                     break
-                after = Batch(decoded.batch.records, Position(position + 1), decoded.batch.timestamp_ms)
+                after = replace(decoded.batch, position=Position(position + 1))
                 self._hand_over(Decoded(after, f"{position}: {decoded.undecodable}", decoded.errors))
                 position = after.position
                 self._resume_at = None  # otherwise the next consumer would read the skipped record again
@@ -332,6 +336,12 @@ class KafkaReader:
                     "a Kafka consumer could not be closed", extra={"topic": self._topic, "detail": repr(error)}
                 )
         return position
+
+    def _decode_from(self, first: Message, consumer: Consumer, position: Position) -> Decoded:
+        """Decode `first` and the messages that wait behind it."""
+        messages = [first, *consumer.consume(self._count_further_records(first, position), 0)]
+        decoded = decode(messages, position)
+        return add_timestamps(decoded, messages) if self._with_timestamps else decoded
 
     def _count_further_records(self, first: Message, position: Position) -> int:
         """Return how many records fit into a batch after `first`, if they are as large as it or as the last ones."""

@@ -1,0 +1,134 @@
+"""Plan the steps of a restore. A `Restore` record in the log holds its state, so it survives any failover.
+
+| step | needs | phase afterwards |
+|---|---|---|
+| `BeginRestore` | a store without keys, or an unfinished restore | clearing, until nothing is left; then loading |
+| `LoadBackup` | the phase loading, the same run and revision | loading |
+| `FinishRestore` | the same, and all keys of the backup | finished |
+
+Replicas serve no client in the phases before the last one. So nobody sees a part of a backup, and nobody else writes.
+A new run replaces an unfinished one, whose later steps are refused. A late `BeginRestore` may bring the old run back,
+but with another revision. So it can't finish without the data that it had loaded before.
+
+Keys keep their versions, which are below the store's revision. So the history begins after the restore, and etcd's API
+reports all earlier revisions as compacted.
+"""
+
+import itertools
+from typing import Final, assert_never, final
+
+from sharedlogkv_replica.core.control_records import Restore, RestorePhase, encode_control_record
+from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
+from sharedlogkv_replica.core.records import NO_LEASE, Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, lease_of, record_bound_bytes, revision_of
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.draft import Draft
+from sharedlogkv_replica.core.writes.record_writer import RecordWriter
+from sharedlogkv_replica.core.writes.restores import (
+    MAX_LOAD_PARTS,
+    BeginRestore,
+    FinishRestore,
+    LoadBackup,
+    RestoreStep,
+)
+from sharedlogkv_replica.errors import InvalidTransaction, RestoreRefused
+
+RESTORING: Final = "the store waits for a backup to be restored completely; if `slkv restore` has ended, run it again"
+"""The message for clients."""
+
+_ENDED_LEASE: Final = Lease(MIN_TTL_SECONDS, "", ends_when_empty=True)
+"""Stands for a lease that ended while the backup was taken. Its keys expire soon, as they did in the original."""
+
+_RECORD_BYTES: Final = 512  # upper bound of a `Restore` record, and of the end of a lease
+
+
+@final
+class RestorePlanner:
+    """Plans one step on an empty draft.
+
+    Attributes:
+        restore: the state of the restore after the step.
+        revision: revision of the store after the step.
+    """
+
+    def __init__(self, store: Store, draft: Draft, writer: RecordWriter, restore: Restore | None) -> None:
+        self.restore = restore
+        self.revision = writer.revision
+        self._store = store
+        self._draft = draft
+        self._writer = writer
+
+    def run(self, step: RestoreStep) -> bool:
+        """Plan `step`. Return False if it must be repeated, because it has done only a part of its work.
+
+        Raises:
+            RestoreRefused: the step does not fit the state of the store.
+            InvalidTransaction: a key has a version above the backup's revision.
+        """
+        if isinstance(step, BeginRestore):
+            return self._begin(step)
+        if isinstance(step, LoadBackup):
+            self._load(step)
+        elif isinstance(step, FinishRestore):
+            self._finish(step)
+        else:
+            assert_never(step)
+        return True
+
+    def _begin(self, step: BeginRestore) -> bool:
+        restore = self.restore
+        if restore is not None and restore.run == step.run and restore.phase is not RestorePhase.CLEARING:
+            return True  # a late repetition must not delete the loaded keys
+        if (restore is None or restore.is_finished) and len(self._store):
+            raise RestoreRefused(f"the store is not empty: it has {len(self._store)} keys; restore into a new store")
+        is_empty = self._delete_leftovers()
+        self.revision = Revision(max(self.revision + 1, step.first_revision))
+        phase = RestorePhase.LOADING if is_empty else RestorePhase.CLEARING
+        self._record(Restore(phase, step.run, step.backup_revision))
+        return is_empty
+
+    def _delete_leftovers(self) -> bool:
+        """Delete as many keys, or else leases, as fit a batch. Return True if there was nothing to delete."""
+        for key in itertools.islice(self._store.scan_keys(b"", None), MAX_LOAD_PARTS):
+            if self._writer.free_bytes < record_bound_bytes(key, None) + _RECORD_BYTES:
+                break
+            self._writer.delete(key)
+        if not len(self._store):
+            for lease_id, _ in itertools.islice(self._store.leases.scan(NO_LEASE), MAX_LOAD_PARTS):
+                if self._writer.free_bytes < 2 * _RECORD_BYTES:
+                    break
+                self._draft.write_lease(lease_id, None)
+        return not len(self._store) and not len(self._store.leases.granted)
+
+    def _load(self, step: LoadBackup) -> None:
+        draft, restore = self._draft, self._require_loading(step)
+        for lease in step.leases:
+            draft.write_lease(lease.id, Lease(lease.ttl_seconds, lease.user, lease.ends_when_empty))
+        for key, saved_rev, value in step.items:
+            if revision_of(saved_rev) > restore.backup_revision:
+                raise InvalidTransaction(f"the key {key[:80]!r} has a version above the backup's revision")
+            lease_id = lease_of(saved_rev)
+            if lease_id and draft.get_lease(lease_id) is None:
+                draft.write_lease(lease_id, _ENDED_LEASE)
+            rev = join_rev(self.revision, self.revision, 1, NO_LEASE) if saved_rev == FOREIGN_REV else saved_rev
+            draft.write(key, value, rev, previous=draft.get_visible(key))
+
+    def _finish(self, step: FinishRestore) -> None:
+        if self.restore is not None and self.restore.run == step.run and self.restore.is_finished:
+            return
+        restore = self._require_loading(step)
+        if len(self._store) != step.keys:
+            raise RestoreRefused(f"the store has {len(self._store)} keys instead of {step.keys}; restore it again")
+        self._draft.write_compaction(self.revision)
+        self._record(Restore(RestorePhase.FINISHED, step.run, restore.backup_revision))
+
+    def _require_loading(self, step: LoadBackup | FinishRestore) -> Restore:
+        restore, is_current = self.restore, step.revision == self.revision
+        if restore is None or restore.run != step.run or restore.phase is not RestorePhase.LOADING or not is_current:
+            raise RestoreRefused("this restore has not begun, has finished, or was replaced by another one")
+        return restore
+
+    def _record(self, restore: Restore) -> None:
+        self.restore = restore
+        self._draft.append(encode_control_record(restore))

@@ -1,0 +1,70 @@
+"""The steps of a restore, as operations of transactions. `core/writes/restore_planner.py` carries them out.
+
+Each step may be repeated, so it needs no request id. `run` is a random id of the command that sends the steps. The
+`revision` of the later steps is the store's revision after `BeginRestore`. Each deletion of loaded keys raises it.
+"""
+
+from typing import Final, TypeAlias
+
+import msgspec
+
+from sharedlogkv_replica.core.records import LeaseId
+from sharedlogkv_replica.core.writes.branch_rules import PART_BYTES
+from sharedlogkv_replica.core.writes.branches import Item
+
+MAX_LOAD_PARTS: Final = 1000
+"""Limit of the keys and leases of one `LoadBackup`."""
+
+
+class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=17):
+    """Close an empty store to its clients, or delete a part of an unfinished restore. It succeeds once none is left.
+
+    Attributes:
+        run: id of the command.
+        backup_revision: revision of the backup.
+        first_revision: the store skips to this revision if it is below it.
+    """
+
+    run: str
+    backup_revision: int
+    first_revision: int
+
+
+class SavedLease(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A lease in a backup. `core/lease/lease_records.py` explains the fields."""
+
+    id: LeaseId
+    ttl_seconds: int
+    user: str
+    ends_when_empty: bool
+
+
+class LoadBackup(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=18):
+    """Write leases, and keys with the headers `slkv-rev` that they had in the backup."""
+
+    run: str
+    revision: int
+    leases: tuple[SavedLease, ...]
+    items: tuple[Item, ...]
+
+
+class FinishRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=19):
+    """Open the store to its clients, if it has this number of keys."""
+
+    run: str
+    revision: int
+    keys: int
+
+
+RestoreStep: TypeAlias = BeginRestore | LoadBackup | FinishRestore
+
+
+def count_data_bytes(load: LoadBackup) -> int:
+    """Return the size of the keys, the values and the leases' users."""
+    size_bytes = sum(len(lease.user.encode()) for lease in load.leases)
+    return size_bytes + sum(len(key) + len(value) for key, _, value in load.items)
+
+
+def load_bound_bytes(load: LoadBackup) -> int:
+    """Return an upper bound of the size of `load` in a message to the leader."""
+    return PART_BYTES * (1 + len(load.leases) + len(load.items)) + count_data_bytes(load)

@@ -1,0 +1,76 @@
+"""The reads below `/v1/backup`, of which `slkv backup` makes its file. docs/backup.md explains them."""
+
+import functools
+from collections.abc import Callable, Mapping
+
+import orjson
+
+from sharedlogkv_replica.http_api import leases, listing, read_options
+from sharedlogkv_replica.http_api.backup_items import describe_lease, describe_whole_item
+from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject
+from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
+from sharedlogkv_replica.http_api.state_headers import state_headers
+from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
+from sharedlogkv_replica.http_server.problems import refuse_fields
+from sharedlogkv_replica.http_server.urls import parse_query
+from sharedlogkv_replica.service.pages import KeyPageQuery, LeasePageQuery
+from sharedlogkv_replica.service.service import Service
+
+
+class BackupEndpoints:
+    """Each `route_...` method is an `Endpoint.route`."""
+
+    def __init__(self, service: Service, pipeline: ReadPipeline) -> None:
+        self._service = service
+        self._pipeline = pipeline
+
+    def route_summary(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
+        """Route `GET /v1/backup`."""
+        parameters = _parse_parameters(request, query, frozenset())
+        return self._pipeline.admit(request, parameters, functools.partial(self._render_summary, request))
+
+    def route_keys(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
+        """Route `GET /v1/backup/keys`."""
+        parameters = _parse_parameters(request, query, leases.PAGE_PARAMETERS | {"revision"})
+        page = listing.parse_key_page_query(parameters)
+        return self._pipeline.admit(
+            request, parameters, functools.partial(self._defer_keys, request, page), page.revision
+        )
+
+    def route_leases(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
+        """Route `GET /v1/backup/leases`."""
+        parameters = _parse_parameters(request, query, leases.PAGE_PARAMETERS)
+        render = functools.partial(self._render_leases, request, leases.parse_lease_page_query(parameters))
+        return self._pipeline.admit(request, parameters, functools.partial(self._pipeline.defer, request, render))
+
+    def _render_summary(self, request: Request) -> Response:
+        return self._render(
+            {"revision": self._service.state.revision, "keys": self._service.backups.count_keys(request)}
+        )
+
+    def _defer_keys(self, request: Request, query: KeyPageQuery) -> Answer:
+        return self._pipeline.defer(request, functools.partial(self._render_keys, request, query))
+
+    def _render_keys(self, request: Request, query: KeyPageQuery) -> Answer:
+        page = self._service.reads.list_keys(request, query)
+        if isinstance(page, KeyPageQuery):
+            return self._defer_keys(request, page)
+        document: JsonObject = {"revision": page.revision, "items": [describe_whole_item(*item) for item in page.items]}
+        if page.last is not None:
+            document["cursor"] = listing.encode_cursor(page.revision, page.last)
+        return self._render(document)
+
+    def _render_leases(self, request: Request, query: LeasePageQuery) -> Response:
+        page = self._service.backups.list_leases(request, query)
+        document: JsonObject = {"leases": [describe_lease(*each) for each in page]}
+        if len(page) == query.limit:
+            document["cursor"] = page[-1][0]
+        return self._render(document)
+
+    def _render(self, document: JsonObject) -> Response:
+        return Response(200, NO_STORE + JSON_TYPE + state_headers(self._service.state), orjson.dumps(document))
+
+
+def _parse_parameters(request: Request, query: bytes, names: frozenset[str]) -> Mapping[str, bytes]:
+    refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
+    return parse_query(query, read_options.PARAMETERS | names)

@@ -1,0 +1,73 @@
+"""Keys and leases as JSON, with all that a restore needs. Backups contain these documents, so their form is fixed."""
+
+from typing import Annotated, TypeAlias
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, parse_rev
+from sharedlogkv_replica.core.writes.branches import Item
+from sharedlogkv_replica.core.writes.restores import SavedLease
+from sharedlogkv_replica.http_api.items import JsonObject, describe_item
+from sharedlogkv_replica.http_api.lease_options import parse_lease_id
+from sharedlogkv_replica.http_server.problems import RequestRefused
+
+_Number: TypeAlias = Annotated[int, msgspec.Meta(ge=1, lt=10**18)]
+
+
+def describe_whole_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
+    """Return the item of a list, with `created` and `writes` if the key was written again after its creation."""
+    document = describe_item(key, rev, value)
+    if not rev.isdigit():
+        revision, created, writes = parse_rev(rev)
+        if (created, writes) != (revision, 1):
+            document["created"], document["writes"] = created, writes
+    return document
+
+
+def describe_lease(lease_id: LeaseId, lease: Lease) -> JsonObject:
+    """Return a lease as it was granted."""
+    return {"id": lease_id, "ttl": lease.ttl_seconds, "user": lease.user, "endsWhenEmpty": lease.ends_when_empty}
+
+
+class ItemJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):
+    """A result of `describe_whole_item`."""
+
+    version: Annotated[int, msgspec.Meta(ge=0, lt=10**18)]
+    key: str | UnsetType = UNSET
+    key_base64: bytes | UnsetType = UNSET
+    value: str | UnsetType = UNSET
+    value_base64: bytes | UnsetType = UNSET
+    lease: str | UnsetType = UNSET
+    created: _Number | UnsetType = UNSET
+    writes: _Number = 1
+
+    def parse(self) -> Item:
+        """Return key, header `slkv-rev` and value. Raises `RequestRefused` if the members do not fit together."""
+        lease_id = NO_LEASE if self.lease is UNSET else parse_lease_id(self.lease.encode())
+        created = self.version if self.created is UNSET else self.created
+        rev = join_rev(self.version, created, self.writes, lease_id) if self.version else FOREIGN_REV
+        return _choose(self.key, self.key_base64, "key"), rev, _choose(self.value, self.value_base64, "value")
+
+
+class LeaseJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):
+    """A result of `describe_lease`."""
+
+    id: str
+    ttl: _Number
+    user: str
+    ends_when_empty: bool
+
+    def parse(self) -> SavedLease:
+        """Return the lease. Raises `RequestRefused` if its id is not valid."""
+        return SavedLease(parse_lease_id(self.id.encode()), self.ttl, self.user, self.ends_when_empty)
+
+
+def _choose(text: str | UnsetType, decoded: bytes | UnsetType, name: str) -> bytes:
+    if text is not UNSET and decoded is UNSET:
+        return text.encode()
+    if text is UNSET and decoded is not UNSET:
+        return decoded
+    raise RequestRefused("bad-request", f'an item needs either "{name}" or "{name}Base64"')

@@ -1,0 +1,105 @@
+"""The steps below `/v1/restores/{id}`, which `slkv restore` sends. `core/writes/restore_planner.py` has the rules."""
+
+import functools
+import re
+from collections.abc import Callable
+from typing import Annotated, Final, TypeAlias
+
+import msgspec
+import orjson
+
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
+from sharedlogkv_replica.core.writes.restores import FinishRestore, LoadBackup, RestoreStep
+from sharedlogkv_replica.core.writes.transactions import MAX_RAISED_REVISION
+from sharedlogkv_replica.http_api.backup_items import ItemJson, LeaseJson
+from sharedlogkv_replica.http_api.items import JSON_TYPE
+from sharedlogkv_replica.http_api.writes import WriteEndpoints
+from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, PendingResponse, Request, Response
+from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields
+from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
+from sharedlogkv_replica.service.backups import build_begin_step
+from sharedlogkv_replica.service.service import Service
+
+PATH: Final = b"/v1/restores/"
+
+_RUN: Final = re.compile(rb"[0-9a-f]{16}")
+_Count: TypeAlias = Annotated[int, msgspec.Meta(ge=0, lt=10**18)]
+
+
+def find_body_limit_bytes(value_limit_bytes: int) -> int:
+    """Return the size limit of a step. It fits the JSON of a key with the largest value of etcd's API, in base64."""
+    return 2 * value_limit_bytes + 8 * KEY_LIMIT_BYTES
+
+
+class BeginJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
+    """The body of `begin`."""
+
+    backup_revision: Annotated[int, msgspec.Meta(ge=0, le=MAX_RAISED_REVISION)]
+
+    def parse(self, run: str) -> RestoreStep:
+        """Return the step."""
+        return build_begin_step(run, Revision(self.backup_revision))
+
+
+class LoadJson(msgspec.Struct, forbid_unknown_fields=True):
+    """The body of `load`."""
+
+    revision: _Count
+    leases: tuple[LeaseJson, ...] = ()
+    items: tuple[ItemJson, ...] = ()
+
+    def parse(self, run: str) -> RestoreStep:
+        """Return the step. Raises `RequestRefused` if an item or a lease is not valid."""
+        leases, items = tuple(map(LeaseJson.parse, self.leases)), tuple(map(ItemJson.parse, self.items))
+        return LoadBackup(run, self.revision, leases, items)
+
+
+class FinishJson(msgspec.Struct, forbid_unknown_fields=True):
+    """The body of `finish`."""
+
+    revision: _Count
+    keys: _Count
+
+    def parse(self, run: str) -> RestoreStep:
+        """Return the step."""
+        return FinishRestore(run, self.revision, self.keys)
+
+
+_Body: TypeAlias = type[BeginJson | LoadJson | FinishJson]
+
+
+class RestoreEndpoints:
+    """The routes of the three steps.
+
+    Attributes:
+        route_begin, route_load, route_finish: see `Endpoint.route`.
+    """
+
+    def __init__(self, service: Service, writes: WriteEndpoints) -> None:
+        self._service = service
+        self._writes = writes
+        self.route_begin = functools.partial(self._route, BeginJson)
+        self.route_load = functools.partial(self._route, LoadJson)
+        self.route_finish = functools.partial(self._route, FinishJson)
+
+    def _route(self, body: _Body, request: Request, query: bytes, run: bytes) -> Callable[[], Answer]:
+        parse_query(query, NO_PARAMETERS)
+        refuse_fields(request, (b"if-match", b"if-none-match", b"if-unmodified-since"), "a restore has no version")
+        if not _RUN.fullmatch(run):
+            raise RequestRefused("bad-request", "the id of a restore must be 16 hexadecimal digits in lower case")
+        self._service.backups.require_restorable(request)
+        return functools.partial(self._send, body, request, run.decode())
+
+    def _send(self, body: _Body, request: Request, run: str) -> Answer:
+        try:
+            document: BeginJson | LoadJson | FinishJson = msgspec.json.decode(request.body, type=body)
+        except (msgspec.DecodeError, UnicodeDecodeError) as error:
+            raise RequestRefused("bad-request", f"the body is not a step of a restore: {str(error)[:200]}") from None
+        return PendingResponse(
+            self._service.backups.send(request, document.parse(run)), self._finish, abandonable=False
+        )
+
+    def _finish(self, request: Request, pending: PendingResponse) -> Response:
+        result = self._service.writes.take_result(request, pending.future, began_at=pending.began_at)
+        headers = NO_STORE + JSON_TYPE + self._writes.result_headers(request, result)
+        return Response(200, headers, orjson.dumps({"done": result.succeeded, "revision": result.revision}))

@@ -1,0 +1,89 @@
+"""The parts of a backup that other reads lack, and the steps of a restore."""
+
+import itertools
+import time
+from typing import final
+
+from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.core.keys import check_key
+from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
+from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LeaseId, Revision
+from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
+from sharedlogkv_replica.core.writes.restores import (
+    MAX_LOAD_PARTS,
+    BeginRestore,
+    LoadBackup,
+    RestoreStep,
+    count_data_bytes,
+)
+from sharedlogkv_replica.core.writes.transactions import Transaction
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.errors import NeedsLeaderMode, TransactionTooLarge
+from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.call import Call
+from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.pages import LeasePageQuery
+from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL, READER_OF_ALL
+from sharedlogkv_replica.service.state import StoreState
+
+
+def build_begin_step(run: str, backup_revision: Revision) -> BeginRestore:
+    """Return the first step of a restore.
+
+    The original store went on after the backup, and clients may know its later revisions. So the restored store skips
+    as many revisions as after a take-over.
+    """
+    first_revision = first_revision_after_take_over(backup_revision, now_us=time.time_ns() // 1000)
+    return BeginRestore(run, backup_revision, first_revision)
+
+
+@final
+class Backups:
+    """Backups and restores through one replica."""
+
+    def __init__(self, replica: Replica, state: StoreState, guard: Guard) -> None:
+        self._replica = replica
+        self._state = state
+        self._guard = guard
+
+    def count_keys(self, call: Call) -> int:
+        """Return the number of keys. Raises `AccessDenied` unless the caller may read all of them."""
+        self._guard.require_permission(call, READER_OF_ALL)
+        return len(self._replica.store)
+
+    def list_leases(self, call: Call, query: LeasePageQuery) -> list[tuple[LeaseId, Lease]]:
+        """Return a page of the leases of all users. Raises `AccessDenied` unless the caller may read all keys."""
+        self._guard.require_permission(call, READER_OF_ALL)
+        return list(itertools.islice(self._replica.store.leases.scan(query.after), query.limit))
+
+    def require_restorable(self, call: Call) -> None:
+        """Check that the caller may restore a backup through this replica. It may already refuse other clients.
+
+        Raises:
+            AccessDenied: the caller is not an admin of all keys.
+            NeedsLeaderMode, NotReady: this replica can't carry out a restore.
+        """
+        if not self._guard.is_open:  # an open store has no admin
+            self._guard.require_permission(call, ADMIN_OF_ALL)
+        if self._state.write_mode is not WriteMode.LEADER:
+            raise NeedsLeaderMode(self._state.explain_write_mode("restores"))
+        self._replica.require_ready()
+
+    def send(self, call: Call, step: RestoreStep) -> FutureLike:
+        """Start a step of a restore, and return the future for `Writes.take_result`.
+
+        It raises the errors of `require_restorable`, `InvalidKey` and `TransactionTooLarge`.
+        """
+        self.require_restorable(call)
+        if isinstance(step, LoadBackup):
+            limit_bytes = request_limit_bytes(self._state.value_limit_bytes) + KEY_LIMIT_BYTES
+            if len(step.items) + len(step.leases) > MAX_LOAD_PARTS or count_data_bytes(step) > limit_bytes:
+                raise TransactionTooLarge(
+                    f"one step may load {MAX_LOAD_PARTS} keys and leases, and {limit_bytes} bytes"
+                )
+            for key, _, _ in step.items:
+                check_key(key)
+        else:
+            self._guard.audit.record_command(call, query=b"")
+        return self._replica.write(Transaction((step,)))
