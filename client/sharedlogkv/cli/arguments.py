@@ -4,15 +4,12 @@ import argparse
 import functools
 import os
 from collections.abc import Callable, Mapping, Sequence
-from typing import Any, Final, NoReturn, TypeVar
+from typing import Any, Final, NoReturn
 
 from sharedlogkv import __version__
+from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli import completion, serve
 from sharedlogkv.cli.text import escape_text, unescape_bytes
-from sharedlogkv.inputs.addresses import split_list
-from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_word
-
-_T = TypeVar("_T")
 
 DEFAULT_TIMEOUT_SECONDS: Final = 20.0
 """One attempt gets a third of this. A replica's write timeout is shorter, so the replica's error arrives in time."""
@@ -36,11 +33,20 @@ _CREDENTIAL_FILES: Final = {
     "key-file": ("SLKV_KEY_FILE", "PEM file with the key of the client certificate"),
 }
 _DATA_COMMANDS: Final = (
-    *("get", "put", "del", "ls", "txn", "watch", "history", "lock"),
+    *("get", "put", "del", "ls", "txn", "watch", "history", "lock", "diff", "undo", "backup", "restore", "console"),
     *(f"lease {verb}" for verb in ("grant", "keepalive", "show", "revoke", "ls")),
     *MIGRATION_COMMANDS,
 )
-_KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
+_POINT: Final[Mapping[str, Any]] = {"metavar": "MOMENT|REVISION", "type": types.parse_past_point}
+_POINT_FORMS: Final = "a revision, 14:05, 10m (ago), or 2026-03-01T14:05:00Z"
+_LOCATIONS: Final = "a file, `-` for a pipe, s3://BUCKET/KEY, or a folder that ends with /"
+_LOCATION_OPTIONS: Final = {
+    "--at": "at",
+    "--keep": "keep_count",
+    "--keep-for": "keep_seconds",
+    "--result-file": "result_file",
+    "--verify": "verify",
+}
 _EXIT_STATUSES: Final = (
     "Exit statuses: 0 success, 1 other error, 2 wrong usage, 3 key or lease not found, 4 condition failed, "
     "5 access denied, 6 unavailable, 7 outcome of a write unknown, 8 history gone, 9 lock not acquired in time, "
@@ -69,6 +75,10 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
         parser.error("`serve` takes only --port, --etcd-port and --log; other options are for connecting to a store")
     if arguments.command == "del" and getattr(arguments, "in_parts", False) and not arguments.prefix:
         parser.error("--in-parts needs --prefix")
+    if getattr(arguments, "location", "") is None:
+        for option, name in _LOCATION_OPTIONS.items():
+            if getattr(arguments, name, None) not in (None, False):
+                parser.error(f"{option} needs the location of a backup")
     if getattr(arguments, "program", None) is not None:
         arguments.program = _find_program(parser, words, arguments.program)
     if getattr(arguments, "escaped", False):
@@ -124,7 +134,9 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
         command = group.add_parser(name.rsplit(maxsplit=1)[-1], help=summary, description=summary, parents=[common])
         command.set_defaults(command=name)
         if is_plugin:
-            command.add_argument("store", metavar="STORE", type=_parse_store, help="the resource: NAME or slkv/NAME")
+            command.add_argument(
+                "store", metavar="STORE", type=types.parse_store, help="the resource: NAME or slkv/NAME"
+            )
         for add_argument in add_arguments:
             add_argument(command)
 
@@ -143,12 +155,19 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
     add(leases, "lease show", "print the remaining time and the keys of a lease", _add_lease_id)
     add(leases, "lease revoke", "end a lease, and delete its keys", _add_lease_id)
     add(leases, "lease ls", "list your leases")
+    add(commands, "diff", "show how a prefix differs between two moments or revisions", _add_diff, _add_escaped)
+    add(commands, "undo", "put back the values that a prefix had earlier", _add_undo, _add_escaped)
+    add_backup = functools.partial(_add_backup, is_plugin=is_plugin)
+    add(commands, "backup", "save all keys and leases of one revision", add_backup, _add_backup_results)
+    add(commands, "restore", "load a backup into an empty store", _add_restore, _add_backup_results)
     add_import = functools.partial(_add_migration, etcd_option="--from", store_option=None if is_plugin else "--to")
     add_export = functools.partial(_add_migration, etcd_option="--to", store_option=None if is_plugin else "--from")
     add(commands, "import-etcd", "copy all keys and leases of an etcd into an empty store", add_import)
     add(commands, "export-etcd", "copy all keys and leases of a store into an empty etcd", add_export)
     add(commands, "status", "show the store's state, and what to do" if is_plugin else "show whether each URL serves")
-    if not is_plugin:
+    if is_plugin:
+        add(commands, "console", "serve the store's web console on this machine until Ctrl-C", _add_console)
+    else:
         _add_local_commands(commands)
     return parser
 
@@ -159,9 +178,9 @@ def _add_local_commands(commands: Any) -> None:
     command = commands.add_parser("serve", help=summary, description=summary)
     command.set_defaults(command="serve")
     summary = f"port on {serve.HOST}; 0 picks a free port (default: %(default)s)"
-    command.add_argument("--port", type=_parse_port, default=serve.DEFAULT_PORT, help=summary)
+    command.add_argument("--port", type=types.parse_port, default=serve.DEFAULT_PORT, help=summary)
     summary = f"port for etcd's clients, or `{serve.NO_PORT}` (default: {serve.DEFAULT_ETCD_PORT} if it is free)"
-    command.add_argument("--etcd-port", metavar="PORT", type=_parse_optional_port, help=summary)
+    command.add_argument("--etcd-port", metavar="PORT", type=types.parse_optional_port, help=summary)
     summary = "file with the data, or `memory:` for no file (default: %(default)s)"
     command.add_argument("--log", metavar="FILE", default=serve.DEFAULT_LOG, help=summary)
 
@@ -173,7 +192,7 @@ def _add_local_commands(commands: Any) -> None:
     summary = "print the script for a shell's completion"
     command = commands.add_parser("completion", help=summary, description=f"{summary}: source <(slkv completion bash)")
     command.set_defaults(command="completion")
-    command.add_argument("shell", **_one_of(*completion.SHELLS))
+    command.add_argument("shell", **types.one_of(*completion.SHELLS))
 
 
 class _Parser(argparse.ArgumentParser):
@@ -205,9 +224,9 @@ def _build_common_options(*, is_plugin: bool) -> _Parser:
     """
     parser = _Parser(add_help=False, argument_default=argparse.SUPPRESS)
     add = parser.add_argument_group("options of all commands").add_argument
-    add("-o", "--output", **_one_of("text", "json"), help="format of the output (default: text)")
+    add("-o", "--output", **types.one_of("text", "json"), help="format of the output (default: text)")
     summary = f"time for one request with its retries (default: {DEFAULT_TIMEOUT_SECONDS:g}s)"
-    add("--timeout", dest="timeout_seconds", metavar="DURATION", type=_parse_timeout, help=summary)
+    add("--timeout", dest="timeout_seconds", metavar="DURATION", type=types.parse_timeout, help=summary)
     if is_plugin:
         add("-n", "--namespace", help="the store's namespace")
         for option, summary in KUBECTL_OPTIONS.items():
@@ -221,7 +240,7 @@ def _build_common_options(*, is_plugin: bool) -> _Parser:
 
 
 def _add_key(command: argparse.ArgumentParser) -> None:
-    command.add_argument("key", metavar="KEY", type=_parse_key)
+    command.add_argument("key", metavar="KEY", type=types.parse_key)
     _add_escaped(command)
 
 
@@ -231,50 +250,56 @@ def _add_escaped(command: argparse.ArgumentParser) -> None:
 
 
 def _add_revision(command: argparse.ArgumentParser) -> None:
-    command.add_argument("--revision", type=_parse_number, help="read the state at this past revision")
+    command.add_argument("--revision", type=types.parse_number, help="read the state at this past revision")
 
 
 def _add_consistency(command: argparse.ArgumentParser) -> None:
     summary = "default: linearizable, or the store's default if it is read-only"
-    command.add_argument("--consistency", **_one_of("eventual", "bounded", "linearizable"), help=summary)
+    command.add_argument("--consistency", **types.one_of("eventual", "bounded", "linearizable"), help=summary)
 
 
 def _add_put(command: argparse.ArgumentParser) -> None:
     command.add_argument("value", metavar="VALUE", nargs="?", type=os.fsencode, help="default: standard input")
     add = command.add_mutually_exclusive_group().add_argument
-    add("--if-version", metavar="VERSION", type=_parse_version, help="write only if the key has this version")
+    add("--if-version", metavar="VERSION", type=types.parse_version, help="write only if the key has this version")
     add("--if-absent", dest="if_version", action="store_const", const=0, help="write only if the key does not exist")
     add = command.add_mutually_exclusive_group().add_argument
-    add("--ttl", dest="ttl_seconds", metavar="TTL", type=_parse_ttl, help="delete the key after this time: 90, 1h30m")
+    add(
+        "--ttl",
+        dest="ttl_seconds",
+        metavar="TTL",
+        type=types.parse_ttl,
+        help="delete the key after this time: 90, 1h30m",
+    )
     add("--lease", metavar="ID", help="delete the key when this lease ends")
 
 
 def _add_del(command: argparse.ArgumentParser) -> None:
     add = command.add_mutually_exclusive_group().add_argument
     add("--prefix", action="store_true", help="delete all keys that begin with KEY, at one revision")
-    add("--if-version", metavar="VERSION", type=_parse_version, help="delete only if the key has this version")
+    add("--if-version", metavar="VERSION", type=types.parse_version, help="delete only if the key has this version")
     summary = "with --prefix: delete any number of keys, in many steps and not atomically"
     command.add_argument("--in-parts", action="store_true", help=summary)
 
 
 def _add_lock(command: argparse.ArgumentParser) -> None:
     add = command.add_argument
-    add("key", metavar="NAME", type=_parse_key, help="the lock's keys begin with NAME/lock-")
+    add("key", metavar="NAME", type=types.parse_key, help="the lock's keys begin with NAME/lock-")
     summary = "after `--`: the command and its arguments (default: hold the lock until interrupted)"
     add("program", metavar="COMMAND", nargs="*", default=[], help=summary)
     summary = "give up after this time, with status 9; 0 tries once (default: no limit)"
-    add("--wait", dest="wait_seconds", metavar="DURATION", type=_parse_duration, help=summary)
+    add("--wait", dest="wait_seconds", metavar="DURATION", type=types.parse_duration, help=summary)
     summary = "free the lock this long after a crash (default: %(default)ss)"
-    add("--ttl", dest="ttl_seconds", metavar="TTL", type=_parse_ttl, default=LOCK_TTL_SECONDS, help=summary)
+    add("--ttl", dest="ttl_seconds", metavar="TTL", type=types.parse_ttl, default=LOCK_TTL_SECONDS, help=summary)
     _add_escaped(command)
 
 
 def _add_ls(command: argparse.ArgumentParser) -> None:
     add = command.add_argument
     add("prefix", metavar="PREFIX", nargs="?", default="", type=os.fsencode, help="default: all keys")
-    add("--start", metavar="KEY", type=_parse_key, help="only keys from this key on")
-    add("--end", metavar="KEY", type=_parse_key, help="only keys below this key")
-    add("--limit", metavar="N", type=_parse_positive, help="at most N keys")
+    add("--start", metavar="KEY", type=types.parse_key, help="only keys from this key on")
+    add("--end", metavar="KEY", type=types.parse_key, help="only keys below this key")
+    add("--limit", metavar="N", type=types.parse_positive, help="at most N keys")
     add("--keys-only", action="store_true", help="leave out the values")
     _add_escaped(command)
 
@@ -286,19 +311,19 @@ def _add_txn(command: argparse.ArgumentParser) -> None:
 
 def _add_changes(command: argparse.ArgumentParser) -> None:
     add = command.add_argument
-    add("key", metavar="KEY", nargs="?", type=_parse_key, help="default: all keys")
+    add("key", metavar="KEY", nargs="?", type=types.parse_key, help="default: all keys")
     add("--prefix", action="store_true", help="all keys that begin with KEY")
-    add("--from", dest="after", metavar="REVISION", type=_parse_number, help="begin after this revision")
+    add("--from", dest="after", metavar="REVISION", type=types.parse_number, help="begin after this revision")
     _add_escaped(command)
 
 
 def _add_watch(command: argparse.ArgumentParser) -> None:
     command.add_argument("--previous", action="store_true", help="also print the value before each change")
-    command.add_argument("--count", metavar="N", type=_parse_positive, help="end after N revisions with changes")
+    command.add_argument("--count", metavar="N", type=types.parse_positive, help="end after N revisions with changes")
 
 
 def _add_ttl(command: argparse.ArgumentParser) -> None:
-    command.add_argument("ttl_seconds", metavar="TTL", type=_parse_ttl, help="time to live: 90, 1h30m")
+    command.add_argument("ttl_seconds", metavar="TTL", type=types.parse_ttl, help="time to live: 90, 1h30m")
 
 
 def _add_lease_id(command: argparse.ArgumentParser) -> None:
@@ -309,9 +334,51 @@ def _add_once(command: argparse.ArgumentParser) -> None:
     command.add_argument("--once", action="store_true", help="renew the lease once, and end")
 
 
+def _add_diff(command: argparse.ArgumentParser) -> None:
+    add = command.add_argument
+    add("--prefix", default=b"", type=os.fsencode, help="default: all keys")
+    add("--from", dest="first", **_POINT, required=True, help=f"the earlier state: {_POINT_FORMS}")
+    add("--to", dest="second", **_POINT, help="the later state (default: the present)")
+
+
+def _add_undo(command: argparse.ArgumentParser) -> None:
+    add = command.add_mutually_exclusive_group(required=True).add_argument
+    add("--prefix", type=types.parse_key, default=b"", help="the keys that begin with it")
+    add("--all", action="store_true", help="all keys")
+    add = command.add_argument
+    add("--to", **_POINT, required=True, help=f"the state to return to: {_POINT_FORMS}")
+    add("--until", **_POINT, help="keep the changes after this one (default: the present)")
+    add("--yes", action="store_true", help="carry out the plan without asking")
+
+
+def _add_backup(command: argparse.ArgumentParser, *, is_plugin: bool) -> None:
+    add = command.add_argument
+    summary = _LOCATIONS + (" (default: let the operator take a backup as in spec.backup)" if is_plugin else "")
+    add("location", metavar="TARGET", nargs="?" if is_plugin else None, type=types.parse_location, help=summary)
+    add("--at", **_POINT, help=f"save a past state: {_POINT_FORMS}")
+    add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the N newest in the folder")
+    summary = "keep the backups of this time in the folder; with --keep, those that either option keeps"
+    add("--keep-for", dest="keep_seconds", metavar="DURATION", type=types.parse_duration, help=summary)
+
+
+def _add_restore(command: argparse.ArgumentParser) -> None:
+    add = command.add_mutually_exclusive_group(required=True).add_argument
+    add("location", metavar="SOURCE", nargs="?", type=types.parse_location, help=f"{_LOCATIONS}, for its newest backup")
+    add("--cancel", action="store_true", help="delete an unfinished restore, and let the store serve without keys")
+
+
+def _add_backup_results(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--verify", action="store_true", help="only check an existing backup; needs no store")
+    command.add_argument("--result-file", metavar="FILE", help="also write the result to this file, as JSON")
+
+
+def _add_console(command: argparse.ArgumentParser) -> None:
+    command.add_argument("--port", type=types.parse_port, default=0, help=f"port on {serve.HOST} (default: a free one)")
+
+
 def _add_migration(command: argparse.ArgumentParser, *, etcd_option: str, store_option: str | None) -> None:
     add = command.add_argument
-    urls: dict[str, Any] = {"metavar": "URL", "type": _parse_urls, "required": True}
+    urls: dict[str, Any] = {"metavar": "URL", "type": types.parse_urls, "required": True}
     add(etcd_option, dest="etcd_urls", **urls, help="etcd's client URL, or several with commas")
     if store_option:
         add(store_option, dest="store_urls", **urls, help="the URL of the store's etcd port; it replaces --url")
@@ -320,79 +387,3 @@ def _add_migration(command: argparse.ArgumentParser, *, etcd_option: str, store_
     add("--etcd-key-file", metavar="FILE", help="PEM file with the key of that certificate")
     add("--etcd-user", metavar="NAME", help="a user of etcd, if its authentication is enabled")
     add("--etcd-password-file", metavar="FILE", help="file with the password of that user")
-
-
-def _parse_urls(text: str) -> list[str]:
-    if not split_list(text):
-        raise argparse.ArgumentTypeError("it must not be empty")
-    return split_list(text)
-
-
-def _parse_key(text: str) -> bytes:
-    """Return the bytes of a key. An empty key is refused, because `del --prefix "$UNSET"` would delete all keys."""
-    if not text:
-        raise argparse.ArgumentTypeError("it must not be empty")
-    return os.fsencode(text)
-
-
-def _parse_number(text: str, *, minimum: int = 0) -> int:
-    if not text.isdecimal() or int(text) < minimum:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of at least {minimum}")
-    return int(text)
-
-
-def _parse_positive(text: str) -> int:
-    return _parse_number(text, minimum=1)
-
-
-def _parse_version(text: str) -> int:
-    if text.isdecimal() and not int(text):
-        raise argparse.ArgumentTypeError(
-            "the version 0 never matches: read the key again, or use `put --if-absent` for a key that does not exist"
-        )
-    return _parse_positive(text)
-
-
-def _parse_port(text: str) -> int:
-    if _parse_number(text) > 65535:
-        raise argparse.ArgumentTypeError(f"{text!r} is not a port from 0 to 65535")
-    return int(text)
-
-
-def _parse_optional_port(text: str) -> int | str:
-    return serve.NO_PORT if text.lower() == serve.NO_PORT else _parse_port(text)
-
-
-def _parse_store(text: str) -> str:
-    """Return the name in `NAME`, or in `KIND/NAME` as kubectl prints and accepts it."""
-    kind, _, name = text.rpartition("/")
-    if not name or (kind and kind.lower().partition(".")[0] not in _KIND_NAMES):
-        raise argparse.ArgumentTypeError(f"{text!r} is neither NAME nor slkv/NAME; pass a namespace with -n")
-    return name
-
-
-def _parse_ttl(text: str) -> int:
-    return _convert(text, parse_whole_seconds)
-
-
-def _parse_duration(text: str) -> float:
-    return _convert(text, parse_seconds)
-
-
-def _parse_timeout(text: str) -> float:
-    seconds = _parse_duration(text)
-    if not seconds:
-        raise argparse.ArgumentTypeError(f"{text!r} must be above 0")
-    return seconds
-
-
-def _one_of(*words: str) -> dict[str, Any]:
-    """Return the settings of an argument that is one of `words`, in any letter case."""
-    return {"choices": words, "type": lambda text: _convert(text, lambda text: parse_word(text, words))}
-
-
-def _convert(text: str, parse: Callable[[str], _T]) -> _T:
-    try:
-        return parse(text)
-    except ValueError as error:
-        raise argparse.ArgumentTypeError(f"{text!r} {error}") from error

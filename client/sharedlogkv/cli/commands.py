@@ -6,9 +6,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mappin
 from typing import Final, TypeVar
 
 from sharedlogkv.cli import results, streams
+from sharedlogkv.cli.backup.restore import restore_backup
+from sharedlogkv.cli.backup.save import save_backup
 from sharedlogkv.cli.endpoint_status import UNUSED_PREFIX
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.lock import run_with_lock
+from sharedlogkv.cli.past.differences import show_diff
+from sharedlogkv.cli.past.undo import undo
 from sharedlogkv.cli.progress_bar import show_progress
 from sharedlogkv.cli.text import escape_text, format_table
 from sharedlogkv.client import Consistency, Delete, Refused, ResultsLost, Store, Unavailable, Watch
@@ -237,6 +241,10 @@ COMMANDS: Final[Mapping[str, Callable[[Store, Namespace], Awaitable[None]]]] = {
     "watch": _watch,
     "history": _show_history,
     "lock": run_with_lock,
+    "diff": show_diff,
+    "undo": undo,
+    "backup": save_backup,
+    "restore": restore_backup,
     "lease grant": _grant_lease,
     "lease keepalive": _keep_lease_alive,
     "lease show": _show_lease,

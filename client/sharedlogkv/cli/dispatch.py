@@ -7,10 +7,13 @@ from collections.abc import Mapping
 
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.arguments import MIGRATION_COMMANDS
+from sharedlogkv.cli.backup.restore import verify_backup
 from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.connection import parse_connection, translate_error
 from sharedlogkv.cli.endpoint_status import show_endpoints
 from sharedlogkv.cli.migration.command import migrate
+from sharedlogkv.cli.plugin.backup import request_backup
+from sharedlogkv.cli.plugin.console import serve_console
 from sharedlogkv.cli.plugin.discovery import connect
 from sharedlogkv.cli.plugin.status import show_store
 from sharedlogkv.cli.plugin.store_list import show_stores
@@ -26,6 +29,9 @@ def run_command(arguments: argparse.Namespace, environ: Mapping[str, str], *, is
     """
     if is_plugin and arguments.store is None:
         asyncio.run(show_stores(arguments))
+        return
+    if getattr(arguments, "verify", False):
+        verify_backup(arguments)
         return
     _read_input(arguments)
     try:
@@ -46,6 +52,12 @@ def _read_input(arguments: argparse.Namespace) -> None:
 async def _run(arguments: argparse.Namespace, environ: Mapping[str, str], *, is_plugin: bool) -> None:
     if arguments.command == "status":
         await (show_store(arguments) if is_plugin else show_endpoints(parse_connection(arguments, environ), arguments))
+        return
+    if arguments.command == "console":
+        await serve_console(arguments)
+        return
+    if arguments.command == "backup" and arguments.location is None:
+        await request_backup(arguments)
         return
     connecting = connect(arguments) if is_plugin else contextlib.nullcontext(parse_connection(arguments, environ))
     async with connecting as connection:

@@ -108,6 +108,7 @@ _CLASSES: Final[Mapping[str, type[StoreError]]] = {
     "outcome-unknown": OutcomeUnknown,
     "precondition-failed": ConditionFailed,
     "read-timeout": Unavailable,
+    "restore-refused": ConditionFailed,
     "store-full": Refused,
     "token-of-another-log": LogChanged,
     "unauthenticated": Unauthenticated,

@@ -124,6 +124,11 @@ class Store:
             await self._transport.close()
 
     @property
+    def transport(self) -> Transport:
+        """The connections, for the requests of `slkv` that this class has no method for. Programs do not need it."""
+        return self._transport
+
+    @property
     def token(self) -> str | None:
         """The consistency token of the newest state that this client has written or seen; not a credential.
 

@@ -54,6 +54,14 @@ class Kubectl:
         manifest: Manifest = json.loads(output)
         return manifest
 
+    async def create_job(self, name: str, *, cron_job: str) -> None:
+        """Create a Job from the template of a CronJob."""
+        words = "create", "job", name, f"--from=cronjob/{cron_job}"
+        async with self._start(*words) as process, self._limit_time("create"):
+            _, errors = await process.communicate()
+        if process.returncode:
+            raise _build_failure(errors)
+
     @contextlib.asynccontextmanager
     async def forward(self, pod: str, pod_port: int, *, local_port: int | None = None) -> AsyncIterator[Forward]:
         """Forward a port on `LOOPBACK`, by default a free one, to a port of a pod."""

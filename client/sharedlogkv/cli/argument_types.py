@@ -1,0 +1,110 @@
+"""The types of arguments. Each function converts the text of one, or raises `argparse.ArgumentTypeError`."""
+
+import argparse
+import os
+from collections.abc import Callable
+from datetime import UTC, datetime
+from typing import Any, Final, TypeVar
+
+from sharedlogkv.cli import serve
+from sharedlogkv.cli.points import Point, parse_point
+from sharedlogkv.inputs.addresses import split_list
+from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_word
+
+_T = TypeVar("_T")
+_KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
+
+
+def parse_urls(text: str) -> list[str]:
+    """Return a list of URLs that is not empty."""
+    if not split_list(text):
+        raise argparse.ArgumentTypeError("it must not be empty")
+    return split_list(text)
+
+
+def parse_key(text: str) -> bytes:
+    """Return the bytes of a key. An empty key is refused, because `del --prefix "$UNSET"` would delete all keys."""
+    if not text:
+        raise argparse.ArgumentTypeError("it must not be empty")
+    return os.fsencode(text)
+
+
+def parse_number(text: str, *, minimum: int = 0) -> int:
+    """Return a whole number."""
+    if not text.isdecimal() or int(text) < minimum:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a whole number of at least {minimum}")
+    return int(text)
+
+
+def parse_positive(text: str) -> int:
+    """Return a whole number above 0."""
+    return parse_number(text, minimum=1)
+
+
+def parse_version(text: str) -> int:
+    """Return the version of a key."""
+    if text.isdecimal() and not int(text):
+        raise argparse.ArgumentTypeError(
+            "the version 0 never matches: read the key again, or use `put --if-absent` for a key that does not exist"
+        )
+    return parse_positive(text)
+
+
+def parse_port(text: str) -> int:
+    """Return a port; 0 stands for a free one."""
+    if parse_number(text) > 65535:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a port from 0 to 65535")
+    return int(text)
+
+
+def parse_optional_port(text: str) -> int | str:
+    """Return a port, or `serve.NO_PORT`."""
+    return serve.NO_PORT if text.lower() == serve.NO_PORT else parse_port(text)
+
+
+def parse_store(text: str) -> str:
+    """Return the name in `NAME`, or in `KIND/NAME` as kubectl prints and accepts it."""
+    kind, _, name = text.rpartition("/")
+    if not name or (kind and kind.lower().partition(".")[0] not in _KIND_NAMES):
+        raise argparse.ArgumentTypeError(f"{text!r} is neither NAME nor slkv/NAME; pass a namespace with -n")
+    return name
+
+
+def parse_ttl(text: str) -> int:
+    """Return a time to live in seconds."""
+    return _convert(text, parse_whole_seconds)
+
+
+def parse_duration(text: str) -> float:
+    """Return a duration in seconds."""
+    return _convert(text, parse_seconds)
+
+
+def parse_timeout(text: str) -> float:
+    """Return a duration above 0 in seconds."""
+    seconds = parse_duration(text)
+    if not seconds:
+        raise argparse.ArgumentTypeError(f"{text!r} must be above 0")
+    return seconds
+
+
+def parse_past_point(text: str) -> Point:
+    """Return a revision or a past moment."""
+    return _convert(text, lambda text: parse_point(text, now=datetime.now(UTC)))
+
+
+def parse_location(text: str) -> str:
+    """Return the location of a backup. An empty one is refused, because it would mean the current folder."""
+    return os.fsdecode(parse_key(text))
+
+
+def one_of(*words: str) -> dict[str, Any]:
+    """Return the settings of an argument that is one of `words`, in any letter case."""
+    return {"choices": words, "type": lambda text: _convert(text, lambda text: parse_word(text, words))}
+
+
+def _convert(text: str, parse: Callable[[str], _T]) -> _T:
+    try:
+        return parse(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(f"{text!r} {error}") from error

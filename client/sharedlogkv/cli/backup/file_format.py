@@ -1,0 +1,158 @@
+"""The format of a backup: lines of JSON in one gzip stream. docs/backup.md describes it, and later releases read it.
+
+| line | members |
+|---|---|
+| first | `format`, `version`, `revision`, `time`, `expectedKeys` |
+| then any number | `leases`, a page of `GET /v1/backup/leases` |
+| then any number | `items`, a page of `GET /v1/backup/keys` |
+| last | `totals`, and `sha256` of all earlier lines |
+"""
+
+import gzip
+import hashlib
+import json
+import zlib
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from typing import IO, Any, Final
+
+from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.client.model import Json
+
+FORMAT: Final = "sharedlogkv-backup"
+VERSION: Final = 1
+
+_COMPRESSION_LEVEL: Final = 3
+_GZIP_WINDOW_BITS: Final = 31
+_GZIP_MAGIC: Final = b"\x1f\x8b"
+_HEADER_LIMIT_BYTES: Final = 4096
+_LINE_LIMIT_BYTES: Final = 1 << 30  # more than the JSON of the largest value that a store can be set to accept
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The first line.
+
+    Attributes:
+        revision: the store's revision that the backup has.
+        time: start of the backup, in RFC 3339.
+        expected_keys: the number of keys, for a progress bar. The last line has the exact number.
+    """
+
+    revision: int
+    time: str
+    expected_keys: int
+
+
+class BackupWriter:
+    """Passes the bytes of a backup to `write`. Add all leases before the first item.
+
+    Attributes:
+        totals: the number of `items` and `leases` so far.
+        size_bytes: the compressed size so far.
+    """
+
+    def __init__(self, write: Callable[[bytes], object], header: Header) -> None:
+        self.totals = {"items": 0, "leases": 0}
+        self.size_bytes = 0
+        self._write = write
+        self._compressor = zlib.compressobj(_COMPRESSION_LEVEL, wbits=_GZIP_WINDOW_BITS)
+        self._digest = hashlib.sha256()
+        members = {"revision": header.revision, "time": header.time, "expectedKeys": header.expected_keys}
+        self._add_line({"format": FORMAT, "version": VERSION, **members})
+
+    def add_page(self, kind: str, page: list[Json]) -> None:
+        """Add `items` or `leases`."""
+        if page:
+            self.totals[kind] += len(page)
+            self._add_line({kind: page})
+
+    def finish(self) -> None:
+        """Write the last line. Without it, readers refuse the backup."""
+        self._add_line({"totals": self.totals, "sha256": self._digest.hexdigest()})
+        self._pass_on(self._compressor.flush())
+
+    def _add_line(self, document: Json) -> None:
+        line = encode_json(document) + b"\n"
+        self._digest.update(line)
+        self._pass_on(self._compressor.compress(line))
+
+    def _pass_on(self, data: bytes) -> None:
+        self.size_bytes += len(data)
+        self._write(data)
+
+
+def encode_json(document: object) -> bytes:
+    """Return compact JSON in UTF-8."""
+    return json.dumps(document, ensure_ascii=False, separators=(",", ":")).encode()
+
+
+class BackupReader:
+    """Reads a backup from the beginning of `file`. All methods raise `CommandFailed` if it is not a whole backup.
+
+    Attributes:
+        header: the first line.
+        totals: the number of `items` and `leases` so far.
+    """
+
+    def __init__(self, file: IO[bytes], name: str) -> None:
+        self.totals = {"items": 0, "leases": 0}
+        self._name = name
+        self._digest = hashlib.sha256()
+        file.seek(0)
+        magic = file.read(len(_GZIP_MAGIC))
+        if magic != _GZIP_MAGIC:
+            raise self._build_error("is not a backup of SharedLogKV" if len(magic) > 1 else "is empty or cut")
+        file.seek(0)
+        self._lines = gzip.GzipFile(fileobj=file, mode="rb")
+        self.header = self._read_header()
+
+    def read_pages(self) -> Iterator[tuple[str, list[Json]]]:
+        """Yield `leases` or `items` with each page. The pages are valid only if the iteration ends without an error."""
+        while True:
+            checksum = self._digest.hexdigest()
+            document = self._parse(self._read_line(_LINE_LIMIT_BYTES))
+            if "sha256" in document:
+                break
+            kind = next((kind for kind in self.totals if isinstance(document.get(kind), list)), None)
+            if kind is None:
+                raise self._build_error("is damaged: a line has an unknown form")
+            self.totals[kind] += len(document[kind])
+            yield kind, document[kind]
+        if self._read_line(1) or (document["sha256"], document.get("totals")) != (checksum, self.totals):
+            raise self._build_error("is damaged: its checksum is wrong")
+
+    def _read_header(self) -> Header:
+        line = self._read_line(_HEADER_LIMIT_BYTES)
+        if FORMAT.encode() not in line:
+            raise self._build_error("is not a backup of SharedLogKV")
+        document = self._parse(line)
+        if document.get("version") != VERSION:
+            found = f"has the format version {document.get('version')}, and this release reads {VERSION}"
+            raise CommandFailed(f"{self._name} {found}; use a later release")
+        try:
+            return Header(int(document["revision"]), str(document["time"]), int(document["expectedKeys"]))
+        except (KeyError, TypeError, ValueError):
+            raise self._build_error("is damaged in its first line") from None
+
+    def _read_line(self, limit_bytes: int) -> bytes:
+        try:
+            line = self._lines.readline(limit_bytes)
+        except EOFError:
+            raise self._build_error("is cut") from None
+        except (gzip.BadGzipFile, zlib.error) as error:
+            raise self._build_error(f"is damaged: {error}") from None
+        self._digest.update(line)
+        return line
+
+    def _parse(self, line: bytes) -> dict[str, Any]:
+        try:
+            document = json.loads(line)
+        except ValueError:
+            document = None
+        if not isinstance(document, dict):
+            raise self._build_error("is damaged: a line is not JSON" if line.endswith(b"\n") else "is cut")
+        return document
+
+    def _build_error(self, problem: str) -> CommandFailed:
+        return CommandFailed(f"{self._name} {problem}; use another backup")

@@ -1,0 +1,120 @@
+"""Rebuilds a past state from the changes that `GET /v1/past` sends. A temporary file keeps the memory constant."""
+
+import asyncio
+import contextlib
+import json
+import sqlite3
+from collections.abc import AsyncIterator, Iterator
+from datetime import datetime
+from typing import Final
+
+import aiohttp
+
+from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.points import Point, format_moment
+from sharedlogkv.cli.progress_bar import show_phase
+from sharedlogkv.client import Unavailable
+from sharedlogkv.client.errors import build_error
+from sharedlogkv.client.messages import OpenBody, Request
+from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member
+from sharedlogkv.client.transport import Transport
+
+PAGE_BYTES: Final = 1 << 20
+
+_SCHEMA: Final = """
+    PRAGMA journal_mode = OFF;
+    PRAGMA cache_size = -32768;
+    CREATE TABLE items (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
+    CREATE TABLE leases (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
+"""
+
+
+class LogState:
+    """The keys of a prefix at one revision. Items and leases have the form of `GET /v1/backup/...`."""
+
+    def __init__(self, database: sqlite3.Connection, revision: int) -> None:
+        self.revision = revision
+        self._database = database
+
+    def count_keys(self) -> int:
+        """Return the number of keys."""
+        return int(self._database.execute("SELECT count(document) FROM items").fetchone()[0])
+
+    async def read_items(self, *, after: bytes = b"") -> AsyncIterator[list[Json]]:
+        """Yield pages of the items above the key `after`, in the order of the keys."""
+        for page in self._read_pages("items", after):
+            yield page
+
+    async def read_leases(self) -> AsyncIterator[list[Json]]:
+        """Yield pages of the leases. There are none unless the prefix is empty."""
+        for page in self._read_pages("leases", b""):
+            yield page
+
+    def _read_pages(self, table: str, after: bytes) -> Iterator[list[Json]]:
+        query = f"SELECT document FROM {table} WHERE name > ? AND document IS NOT NULL ORDER BY name"
+        page, size_bytes = list[str](), 0
+        for (document,) in self._database.execute(query, (after,)):
+            page.append(document)
+            size_bytes += len(document)
+            if len(page) == PAGE_ITEMS or size_bytes >= PAGE_BYTES:
+                yield json.loads(f"[{','.join(page)}]")
+                page, size_bytes = [], 0
+        if page:
+            yield json.loads(f"[{','.join(page)}]")
+
+
+@contextlib.asynccontextmanager
+async def open_log_state(
+    transport: Transport, prefix: bytes, point: Point, *, consistency: str | None
+) -> AsyncIterator[LogState]:
+    """Yield the state of a prefix at `point`. Raises `HistoryGone` if it is out of reach."""
+    at = format_moment(point, timespec="milliseconds") if isinstance(point, datetime) else point
+    request = Request("GET", "/v1/past", {"prefix": prefix or None, "at": at, "consistency": consistency})
+    try:
+        with contextlib.closing(sqlite3.connect("")) as database:  # SQLite deletes this file by itself
+            database.executescript(_SCHEMA)
+            yield LogState(database, await _apply_changes(database, transport, request))
+    except sqlite3.OperationalError as error:
+        raise CommandFailed(f"can't use a temporary file: {error}; set TMPDIR to a folder with room") from error
+
+
+async def _apply_changes(database: sqlite3.Connection, transport: Transport, request: Request) -> int:
+    """Keep the last change of each key and lease in `database`. Return the revision of the result."""
+    answer = await transport.open_stream(request)
+    assert answer.rest is not None
+    with contextlib.closing(answer), show_phase("reading the log", answer.json()["end"], "offset") as advance:
+        position = 0
+        async for line in _read_lines(answer.rest, transport.timeout_seconds):
+            if "error" in line:
+                raise build_error(line["error"]["status"], line["error"])
+            if "revision" in line:
+                return int(line["revision"])
+            items = [(parse_member(each, "key"), _encode(each, "version")) for each in line["items"]]
+            leases = [(each["id"].encode(), _encode(each, "ttl")) for each in line["leases"]]
+            database.executemany("INSERT OR REPLACE INTO items VALUES (?, ?)", items)
+            database.executemany("INSERT OR REPLACE INTO leases VALUES (?, ?)", leases)
+            advance(line["position"] - position)
+            position = line["position"]
+    raise Unavailable("the replica stopped while it read the log; repeat the command")
+
+
+def _encode(change: Json, member: str) -> str | None:
+    """Return the JSON of a change; None for a deletion, which lacks `member`."""
+    return json.dumps(change) if member in change else None
+
+
+async def _read_lines(body: OpenBody, timeout_seconds: float) -> AsyncIterator[Json]:
+    parts: list[bytes] = []  # of an incomplete line
+    while True:
+        try:
+            async with asyncio.timeout(timeout_seconds):
+                chunk = await body.content.readany()
+        except (aiohttp.ClientError, OSError) as error:
+            raise Unavailable(f"reading the log failed: {str(error) or 'the replica is silent'}") from error
+        if not chunk:
+            return
+        *ends, rest = chunk.split(b"\n")
+        for end in ends:
+            yield json.loads(b"".join([*parts, end]))
+            parts = []
+        parts.append(rest)

@@ -1,0 +1,121 @@
+"""Reads the keys of a prefix as they were at one revision, page by page, while the store goes on changing.
+
+A replica's history in memory is the quick source. The log has what the history lacks, and alone knows moments.
+"""
+
+import contextlib
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from typing import Final, Protocol, Self
+
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.past.log_state import open_log_state
+from sharedlogkv.cli.points import Point
+from sharedlogkv.client import Forbidden, HistoryGone, Refused
+from sharedlogkv.client.messages import Answer, Query, Request
+from sharedlogkv.client.model import Json, parse_member
+from sharedlogkv.client.transport import Transport
+
+LIST_PATH: Final = "/v1/kv"
+PAGE_ITEMS: Final = 250
+"""A replica answers nobody while it renders a page. With this size, it pauses for less than a write takes."""
+
+
+class State(Protocol):
+    """The keys of a prefix at one revision."""
+
+    @property
+    def revision(self) -> int:
+        """The revision."""
+
+    def read_items(self) -> AsyncIterator[list[Json]]:
+        """Yield pages of items, in the order of the keys."""
+
+
+@dataclass(frozen=True, slots=True)
+class Present:
+    """The newest revision of a store.
+
+    Attributes:
+        document: the answer that has named it.
+        consistency: the strongest level that the store offers; None for its default.
+    """
+
+    document: Json
+    consistency: str | None
+
+    @classmethod
+    async def ask(cls, transport: Transport, path: str, query: Query) -> Self:
+        """Send a linearizable read, or a plain one if the store is read-only."""
+        try:
+            answer = await _get(transport, path, {**query, "consistency": "linearizable"})
+            return cls(answer.json(), "linearizable")
+        except Refused as error:
+            if error.code != "consistency-unavailable":
+                raise
+        return cls((await _get(transport, path, query)).json(), None)
+
+    @property
+    def revision(self) -> int:
+        """The revision."""
+        return int(self.document["revision"])
+
+    def require_reached(self, point: Point | None) -> None:
+        """Raise `CommandFailed` if `point` is a later revision."""
+        if isinstance(point, int) and point > self.revision:
+            message = f"the store has not reached revision {point}; it is at revision {self.revision}"
+            raise CommandFailed(message, ExitStatus.UNAVAILABLE)
+
+
+@dataclass(frozen=True, slots=True)
+class ListedState:
+    """A state that the pages of `path` show. If the history loses the revision, the log supplies the rest."""
+
+    transport: Transport
+    path: str
+    prefix: bytes
+    revision: int
+
+    async def read_items(self) -> AsyncIterator[list[Json]]:
+        """See `State`."""
+        last_key = b""
+        query = {"prefix": self.prefix or None, "revision": self.revision, "consistency": "eventual"}
+        try:
+            async for page in read_pages(self.transport, self.path, query):
+                if items := page["items"]:
+                    last_key = parse_member(items[-1], "key")
+                    yield items
+        except HistoryGone:
+            async with open_log_state(self.transport, self.prefix, self.revision, consistency="eventual") as state:
+                async for items in state.read_items(after=last_key):
+                    yield items
+
+
+@contextlib.asynccontextmanager
+async def open_state(
+    transport: Transport, prefix: bytes, point: Point | None, present: Present
+) -> AsyncIterator[State]:
+    """Yield the state of a prefix at `point`, or at `present` for None."""
+    present.require_reached(point)
+    if point is None or isinstance(point, int):
+        yield ListedState(transport, LIST_PATH, prefix, present.revision if point is None else point)
+    else:
+        async with open_log_state(transport, prefix, point, consistency=present.consistency) as state:
+            yield state
+
+
+async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Json]:
+    """Yield all pages of a list."""
+    cursor = None
+    while True:
+        page = (await _get(transport, path, {**query, "limit": PAGE_ITEMS, "cursor": cursor})).json()
+        yield page
+        if (cursor := page.get("cursor")) is None:
+            return
+
+
+async def _get(transport: Transport, path: str, query: Query) -> Answer:
+    answer = await transport.call(Request("GET", path, query))
+    if "SLKV-Filter" in answer.headers:
+        raise Forbidden("the user may read only a part of the prefix; choose a prefix that it may read as a whole")
+    return answer

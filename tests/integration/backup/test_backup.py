@@ -1,0 +1,210 @@
+"""`slkv backup` and `slkv restore` with files and pipes."""
+
+import errno
+import gzip
+import itertools
+import re
+import stat
+import subprocess
+import urllib.error
+from datetime import UTC, datetime
+from pathlib import Path
+
+import pytest
+
+from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter
+from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.client import HistoryGone
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.support.replica.access import build_policy, build_user, token_of
+from tests.support.replica.cli import build_environ
+from tests.support.replica.contents import fill, read_contents, with_store
+
+NO_STORE = "http://127.0.0.1:1"
+SAMPLE = Path(__file__).with_name("version-1.slkv.gz")
+
+
+async def write_all_kinds(store):
+    await store.put("twice", "first")
+    await store.put("twice", "zweite Größe")
+    await store.put(b"\x00\xff", bytes(range(256)))
+    await store.put("empty", "")
+    await store.put("deleted", "value")
+    await store.delete("deleted")
+    await store.put("ttl", "value", ttl_seconds=3600)
+    await store.put("leased", "value", lease=(await store.leases.grant(600)).id)
+    await store.leases.grant(60)
+
+
+def read_file(path):
+    with path.open("rb") as file:
+        pages = list(BackupReader(file, "the backup").read_pages())
+    return tuple([each for kind, page in pages if kind == wanted for each in page] for wanted in ("items", "leases"))
+
+
+def test_a_restored_store_equals_the_original_and_continues_above_all_its_revisions(start_store, slkv, tmp_path):
+    source, target, path = start_store(), start_store(), tmp_path / "backup"
+    with_store(source.url, write_all_kinds)
+    with_store(source.url, lambda store: store.put("longest JSON", bytes(1 << 20)))
+    revision, expected = fill(source.url, 600), read_contents(source.url)
+
+    saved = slkv(source.url, "backup", path, "-o", "json").json()
+    later = fill(source.url, 1, prefix="later/")
+
+    assert (saved["revision"], saved["keys"], saved["leases"]) == (revision, 606, 3)
+    assert (saved["sizeBytes"], stat.S_IMODE(path.stat().st_mode)) == (path.stat().st_size, 0o600)
+    assert slkv(NO_STORE, "backup", "--verify", path, "-o", "json").json() == saved
+    assert slkv(target.url, "restore", path, "-o", "json").json() == saved
+    assert read_contents(target.url) == expected
+    assert {"key": "twice", "value": "zweite Größe", "version": 3, "created": 2, "writes": 2} in expected[0]
+    written = with_store(target.url, lambda store: store.put("twice", "third", if_version=3))
+    assert written.revision > later + 10**8
+    with pytest.raises(HistoryGone):
+        with_store(target.url, lambda store: store.get("twice", revision=3))
+    assert with_store(target.url, lambda store: store.get("twice", revision=written.revision - 1)).version == 3
+
+
+def test_a_backup_in_the_first_format_is_restored(start_store, slkv):
+    target = start_store()
+    assert slkv(target.url, "restore", SAMPLE).status == 0
+    items, leases = read_contents(target.url)
+    assert [item.get("key") for item in items] == [None, "empty", "leased", "ttl", "twice"]
+    assert items[-1] == {"key": "twice", "value": "zweite Größe", "version": 3, "created": 2, "writes": 2}
+    assert {lease["id"]: lease["ttl"] for lease in leases}[items[2]["lease"]] == 600
+
+
+@pytest.mark.parametrize("history_bytes", [1 << 20, 4096], ids=["from the history", "from the log"])
+def test_a_backup_has_one_revision_although_the_store_changes(start_store, slkv, tmp_path, monkeypatch, history_bytes):
+    source, add_page, rounds = start_store(history_bytes=history_bytes), BackupWriter.add_page, itertools.count()
+    fill(source.url, 600)
+    expected = read_contents(source.url)
+
+    def add_page_and_write(writer, kind, page):
+        add_page(writer, kind, page)
+        if kind == "items":
+            words = ["slkv", "txn", f"--url={source.url}"]
+            change = f'{{"then":[{{"delete":"key/00005","prefix":true}},{{"put":"new","value":"{"x" * 5000}"}}]}}'
+            if not next(rounds):
+                subprocess.run(words, input=change.encode(), env=build_environ(), check=True)
+
+    monkeypatch.setattr(BackupWriter, "add_page", add_page_and_write)
+    result = slkv(source.url, "backup", tmp_path / "backup")
+    assert read_file(tmp_path / "backup") == expected != read_contents(source.url)
+    assert ("reading the log" in result.notes) == (history_bytes == 4096)
+
+
+def test_a_backup_at_a_revision_or_a_moment_has_the_keys_and_leases_of_that_time(start_store, slkv, tmp_path):
+    source, path = start_store(), tmp_path / "backup"
+    with_store(source.url, write_all_kinds)
+    revision, expected = fill(source.url, 3), read_contents(source.url)
+    moment = datetime.now(UTC).isoformat()
+    assert slkv(source.url, "status").status == 0  # more than a millisecond passes
+    with_store(source.url, lambda store: store.leases.revoke(expected[0][-3]["lease"]))
+    fill(source.url, 5, value="later")
+    for point in (revision, moment):
+        assert slkv(source.url, "backup", path, "--at", point, "-o", "json").json()["revision"] == revision
+        assert read_file(path) == expected
+
+
+@pytest.mark.parametrize("write_mode", [WriteMode.LEADERLESS, WriteMode.READ_ONLY])
+def test_a_store_without_a_leader_is_saved_but_not_restored(start_store, slkv, tmp_path, write_mode):
+    source, path = start_store(write_mode=write_mode), tmp_path / "backup"
+    assert slkv(source.url, "backup", path, "-o", "json").json()["keys"] == 0
+    assert "only a store with writeMode Leader" in slkv(source.url, "restore", path).notes
+
+
+def test_a_backup_passes_through_a_pipe(start_store):
+    source, target = start_store(), start_store()
+    with_store(source.url, write_all_kinds)
+    command = f"slkv backup - --url {source.url} | slkv restore - --url {target.url}"
+    done = subprocess.run(
+        ["bash", "-o", "pipefail", "-c", command], env=build_environ(), capture_output=True, check=True
+    )
+    assert done.stdout.startswith(b"restored 5 keys and 3 leases of revision")
+    assert b"saving: 5 keys" in done.stderr
+    assert read_contents(target.url) == read_contents(source.url)
+
+
+@pytest.mark.parametrize(
+    ("change", "message"),
+    [
+        (lambda data: data[:-5], "is cut"),
+        (lambda data: data[:200] + bytes([data[200] ^ 1]) + data[201:], "is (damaged|cut)"),
+        (lambda data: gzip.compress(gzip.decompress(data).replace(b"zweite", b"dritte")), "checksum is wrong"),
+        (lambda data: gzip.compress(gzip.decompress(data).rsplit(b"\n", 2)[0] + b"\n"), "is cut"),
+        (lambda data: gzip.compress(gzip.decompress(data).replace(b'"version":1,', b'"version":2,')), "later release"),
+        (lambda _: b"key,value\n", "is not a backup"),
+        (lambda _: b"", "is empty"),
+    ],
+)
+def test_a_bad_file_is_refused_before_the_store_changes(start_store, slkv, tmp_path, change, message):
+    target, path = start_store(), tmp_path / "backup"
+    path.write_bytes(change(SAMPLE.read_bytes()))
+    for words in (("restore", path), ("backup", "--verify", path)):
+        result = slkv(target.url, *words)
+        assert result.status == ExitStatus.FAILED
+        assert re.search(message, result.notes), result.notes
+    assert read_contents(target.url) == ([], [])
+
+
+def test_a_store_with_keys_is_refused(start_store, slkv):
+    target = start_store()
+    fill(target.url, 2)
+    before = read_contents(target.url)
+    for words in ((SAMPLE,), ("--cancel",)):
+        result = slkv(target.url, "restore", *words)
+        assert (result.status, read_contents(target.url)) == (ExitStatus.CONDITION_FAILED, before)
+        assert "not empty" in result.notes
+
+
+def test_a_restore_that_fails_leaves_the_store_closed_until_it_is_cancelled(start_store, slkv):
+    target = start_store()
+    target.service.replica.store.max_bytes = 2000  # room for the leases only
+    result = slkv(target.url, "restore", SAMPLE)
+    assert "store-full" in result.notes
+    assert "serves nobody" in result.notes
+    with pytest.raises(urllib.error.HTTPError, match="503") as refusal:
+        read_contents(target.url)
+    refusal.value.close()
+    assert slkv(target.url, "restore", "--cancel").status == 0
+    assert read_contents(target.url) == ([], [])
+
+
+def test_a_store_with_small_limits_gets_the_backup_in_smaller_parts(start_store, slkv, tmp_path):
+    source, target = start_store(), start_store(value_limit_bytes=1000)
+    fill(source.url, 100, value="x" * 1000)
+    slkv(source.url, "backup", tmp_path)
+    assert slkv(target.url, "restore", tmp_path).status == 0
+    assert read_contents(target.url) == read_contents(source.url)
+
+
+def test_a_failed_backup_leaves_the_earlier_file_and_no_other(start_store, slkv, tmp_path, monkeypatch):
+    source, path = start_store(), tmp_path / "backup"
+    path.write_bytes(b"earlier")
+
+    def fail(_writer):
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    monkeypatch.setattr(BackupWriter, "finish", fail)
+    assert "No space left" in slkv(source.url, "backup", path).notes
+    assert [(each, each.read_bytes()) for each in tmp_path.iterdir()] == [(path, b"earlier")]
+
+
+def test_a_backup_needs_read_on_all_keys_and_a_restore_needs_admin(start_store, slkv, tmp_path):
+    users = (
+        build_user("part", "admin", prefix="shop/"),
+        build_user("all", "read", "write"),
+        build_user("admin", "admin"),
+    )
+    store, path = start_store(policy=build_policy(*users)), tmp_path / "backup"
+    statuses = [
+        slkv(store.url, *words, SLKV_TOKEN=token_of(user)).status
+        for words, user in (
+            (("backup", path), "part"),
+            (("backup", path, "--at=1"), "part"),
+            (("backup", path), "all"),
+            (("restore", path), "all"),
+            (("restore", path), "admin"),
+        )
+    ]
+    assert statuses == [5, 5, 0, 5, 0]
