@@ -57,6 +57,11 @@ metrics:
     enabled: false
     runbookUrl: docs/operations.md
     labels: {}
+  grafanaDashboard:
+    enabled: false
+    namespace: ""
+    labels: {}
+    annotations: {}
 
 resources:
   requests:

@@ -73,6 +73,8 @@ def test_every_value_is_in_the_schema_with_a_description() -> None:
         {"tolerations": [{"effect": "NoSchedul"}]},
         {"securityContext": {"readOnlyRootFileSystem": True}},
         {"metrics": {"podMonitor": {"interval": "often"}}},
+        {"metrics": {"grafanaDashboard": {"namespace": "Monitoring"}}},
+        {"metrics": {"grafanaDashboard": {"labels": {"grafana_dashboard": 1}}}},
     ],
     ids=json.dumps,
 )
