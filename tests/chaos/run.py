@@ -14,6 +14,7 @@ from typing import Final
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.answers import check_answers
+from tests.chaos.backups import judge_backups, take_backups
 from tests.chaos.etcd_traffic.driver import etcd_traffic
 from tests.chaos.etcd_traffic.judge import judge_etcd_traffic
 from tests.chaos.final_state import Map, check_maps, check_nothing_lost
@@ -150,6 +151,8 @@ async def run(options: Options) -> Report:
         )
         await asyncio.to_thread(_check_log, scene, history, report)
         await asyncio.to_thread(_check_robustness, scene, seen, report, has_etcd_port=setting.has_etcd_port)
+        if not options.earlier_program:
+            await asyncio.to_thread(_check_backups, scene, report)
         if options.compaction:
             await asyncio.to_thread(_check_compaction, scene, report)
         if options.recreation and options.write_mode is not WriteMode.READ_ONLY:
@@ -174,6 +177,8 @@ async def _run_load(
     until = None if options.seconds is None else time.monotonic() + options.seconds
     samples = Samples()
     collectors = [partial(samples.collect, replica, scene.clients) for replica in [*scene.replicas, scene.spare]]
+    if not options.earlier_program:  # earlier releases serve no backups
+        collectors.append(partial(take_backups, scene))
     endpoints = [f"{replica.address}:{ETCD_PORT}" for replica in scene.replicas]
     async with robustness_traffic(scene, seed=options.seed) as seen, workload, in_background(*collectors):
         # Before a store's first write, each claim raises its revision. etcd's model has no such step.
@@ -232,6 +237,14 @@ def _check_robustness(scene: Scene, seen: Observations, report: Report, *, has_e
         over_grpc = judge_etcd_traffic(report.folder, scene.watch.history)
         judgement = Judgement(judgement.breaches + over_grpc.breaches, judgement.counts | over_grpc.counts)
     report.judged = judgement.counts
+    report.facts.append("judged: " + ", ".join(f"{count} {kind}" for kind, count in judgement.counts.items()))
+    report.breaches += judgement.breaches
+    if not report.breaches:  # a failed nemesis may end the run at once
+        report.breaches += judgement.omissions
+
+
+def _check_backups(scene: Scene, report: Report) -> None:
+    judgement = judge_backups(scene.folder, scene.watch.history)
     report.facts.append("judged: " + ", ".join(f"{count} {kind}" for kind, count in judgement.counts.items()))
     report.breaches += judgement.breaches
     if not report.breaches:  # a failed nemesis may end the run at once

@@ -102,6 +102,16 @@ class TopicHistory:
         return self.commits[-1].revision if self.commits else 0
 
     @property
+    def has_leader(self) -> bool:
+        """True if a leader has written a batch."""
+        return self._batch_revision is not None
+
+    @property
+    def groups(self) -> list[str]:
+        """The groups of all keys that were ever written."""
+        return list(self._changes)
+
+    @property
     def short_leases(self) -> set[str]:
         """The granted leases that must end during a run."""
         return set(self.granted_at) - self.long_leases

@@ -1,0 +1,26 @@
+"""The checker of the chaos run finds a backup that differs from the topic."""
+
+import pytest
+
+from sharedlogkv.cli.backup.file_format import BackupWriter, Header
+from tests.chaos.backups import check_backup
+from tests.chaos.robustness.topic import TopicHistory
+
+A = {"key": "g.a", "value": "second", "version": 3, "created": 2, "writes": 2}
+B = {"key": "g.b", "value": "later", "version": 4}
+
+
+@pytest.mark.parametrize(
+    ("items", "is_right"),
+    [([A], True), ([], False), ([A, B], False), ([A | {"value": "first"}], False), ([A | {"writes": 1}], False)],
+)
+def test_only_the_state_at_its_revision_passes(tmp_path, items, is_right):
+    topic, path = TopicHistory(), tmp_path / "backup"
+    for key, value, rev in (("g.a", "first", b"2"), ("g.a", "second", b"3 2 2"), ("g.b", "later", b"4")):
+        topic.add_batch_header(int(rev.split()[0]))
+        topic.add_record(0, key, value, rev, read_at=0)
+    with path.open("wb") as file:
+        writer = BackupWriter(file.write, Header(3, "", 1))
+        writer.add_page("items", items)
+        writer.finish()
+    assert (check_backup(path, topic) == []) == is_right
