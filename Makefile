@@ -52,6 +52,10 @@ demo: ## Show the store on this machine, then the operator on a cluster, which k
 demo-kubernetes: ## Show a hosted Kubernetes control plane whose only state is one Kafka topic
 	@$(PYTHON) -m demo kubernetes
 
+.PHONY: demo-undo
+demo-undo: ## Delete a prefix under load, and bring it back with one command (no cluster, no root)
+	@$(PYTHON) -m demo undo
+
 .PHONY: demo-down
 demo-down: ## Remove the demos' clusters (on your own cluster: their stores)
 	$(PYTHON) -m demo remove

@@ -4,6 +4,7 @@
     python3 -m demo cluster         show the second part, on the cluster that the environment names
     python3 -m demo kubernetes      show a hosted control plane (`make demo-kubernetes`)
     python3 -m demo control-plane   the same, on the cluster that the environment names
+    python3 -m demo undo            show how a deleted prefix comes back (`make demo-undo`)
     python3 -m demo remove          remove what the demos left
 
 The cluster of part two is built during part one. This program uses only the standard library, because it starts before
@@ -33,11 +34,13 @@ from demo.cluster_story import CURL, OPERATOR_NAMESPACE, STORE, ClusterStory
 from demo.replica_story import NAMES, ReplicaStory
 from demo.replicas import replicas_in_temporary_folder
 from demo.terminal import DemoFailed, Terminal, require_programs
+from demo.undo_story import UndoStory
 from tools.diagnosis import sections
 from tools.environment import Environment, EnvironmentIncomplete, has_own_cluster, parse_environment
 from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 
 LOGS = Path("build/demo")
+_INSTALL = ("make", ".venv/.programs")
 OWN_NAMESPACE = "sharedlogkv-demo"
 """On a user's cluster, where the namespace `default` may hold anything."""
 
@@ -58,8 +61,7 @@ def show() -> None:
             stack.enter_context(reserve_testbeds([TESTBED_NAME]))
             build = stack.enter_context(ClusterBuild(LOGS / "cluster.log"))
             print(f"The cluster of part two is being built in the background (log: {LOGS}/cluster.log).")
-        install = ("make", ".venv/.programs")
-        terminal.run_step("Install the programs", install, log=LOGS / "replica.log", usual_seconds=30)
+        terminal.run_step("Install the programs", _INSTALL, log=LOGS / "replica.log", usual_seconds=30)
         with replicas_in_temporary_folder(*NAMES) as replicas:
             ReplicaStory(terminal, replicas).tell()
         if obstacle:
@@ -84,6 +86,17 @@ def show_cluster() -> None:
     namespace = "default" if environment.testbed else OWN_NAMESPACE
     with _open_terminal(environment, namespace) as terminal:
         ClusterStory(terminal, environment, namespace=namespace).tell()
+
+
+def show_undo() -> None:
+    """Show an undo on three replicas of this machine."""
+    require_programs("bash", "make")
+    LOGS.mkdir(parents=True, exist_ok=True)
+    with replicas_in_temporary_folder(*NAMES) as replicas:
+        urls = ",".join(map(replicas.data_address, NAMES))
+        with Terminal({"SLKV_URL": urls, "PATH": f"{Path('.venv/bin').absolute()}:{os.environ['PATH']}"}) as terminal:
+            terminal.run_step("Install the programs", _INSTALL, log=LOGS / "replica.log", usual_seconds=30)
+            UndoStory(terminal, replicas).tell(NAMES)
 
 
 def show_kubernetes() -> None:
@@ -174,7 +187,7 @@ def main() -> int:
     signal.signal(signal.SIGTERM, _interrupt)
     argument = sys.argv[1] if len(sys.argv) > 1 else ""
     inner_actions = {"cluster": show_cluster, "control-plane": show_control_plane}
-    action = {**inner_actions, "kubernetes": show_kubernetes, "remove": remove}.get(argument, show)
+    action = {**inner_actions, "kubernetes": show_kubernetes, "undo": show_undo, "remove": remove}.get(argument, show)
     try:
         action()
     except (DemoFailed, EnvironmentIncomplete, TestbedInUse) as error:
