@@ -23,6 +23,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from tests.bench import (
+    backup,
     broker_loss,
     chart,
     consistent_reads,
@@ -39,6 +40,7 @@ from tests.bench import (
     puts,
     reads,
     replay,
+    retention,
     secure_reads,
     stalls,
     start,
@@ -76,12 +78,15 @@ MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "overload": overload.measure,
     "visibility": visibility.measure,
     "footprint": footprint.measure,
+    "backup": backup.measure,
+    "backup-large": backup.measure_large,
+    "retention": retention.measure,
     "broker-loss": broker_loss.measure,  # after the others, because it leaves brokers that are not warm
     "image": image.measure,
 }
 RESULTS = Path("build/bench.jsonl")
 CHART = Path("docs/against-etcd.svg")
-_PACKAGES = {"nginx": "nginx-light", "wrk": "wrk"}  # a program, and the Debian package that brings it
+_PACKAGES = {"nginx": "nginx-light", "time": "time", "wrk": "wrk"}  # a program, and the Debian package that brings it
 _INSTALLER = Path(__file__).parents[2] / "tools/install-debian-packages"
 
 

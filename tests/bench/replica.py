@@ -51,7 +51,7 @@ class Replica(Program):
         """A client of the admin port."""
         return ReplicaClient("127.0.0.1", self._admin_port, ADMIN)
 
-    def await_ready(self) -> float:
+    def await_ready(self, *, timeout_seconds: float = _READY_SECONDS) -> float:
         """Wait until the replica is Ready, and return the seconds waited, to within 10 ms.
 
         Raises:
@@ -64,7 +64,7 @@ class Replica(Program):
             with self.admin() as client:
                 return client.request("GET", "/readyz").status == 200
 
-        wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=_READY_SECONDS, every_seconds=0.01)
+        wait_until(ready, what=f"{self.name} to be Ready", timeout_seconds=timeout_seconds, every_seconds=0.01)
         return time.monotonic() - begin
 
     def status(self) -> dict[str, Any]:
