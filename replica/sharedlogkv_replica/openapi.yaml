@@ -905,7 +905,7 @@ components:
       description: |
         The bound of `consistency=bounded`, in milliseconds; refused with any other level. The default is the store's.
       schema:
-        type: integer
+        type: number
         minimum: 0
         maximum: 3600000
     timeout:
@@ -913,7 +913,7 @@ components:
       in: query
       description: The longest wait of this read in milliseconds. Can only shorten the replica's own limit.
       schema:
-        type: integer
+        type: number
         minimum: 0
         maximum: 3600000
     token:

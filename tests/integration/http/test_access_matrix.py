@@ -241,6 +241,8 @@ async def test_the_mode_decides_what_needs_no_credentials(mode: str, tls: bool, 
         for endpoint in list_endpoints(service):
             roles, status = EXPECTED[endpoint]
             acts_as = {"all-keys", "monitor"} if endpoint[0] in open_ports else {STRANGER}
+            if endpoint[2].startswith("/v1/restores/") and "data" in open_ports:
+                acts_as = {"admin"}
             refusal = 403 if mode == "no file" else 401
             await check(service, endpoint, STRANGER, "none", status if roles & acts_as else refusal)
 
