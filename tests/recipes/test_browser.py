@@ -11,9 +11,9 @@ from typing import Final
 
 import pytest
 
-from tests.recipes.chromium import Tab, open_tab
 from tests.recipes.secured_store import SecuredStore, url_of
 from tests.recipes.shell import WAIT_SECONDS, Shell, read_commands
+from tests.support.chromium import Tab, open_browser
 from tests.support.https_server import serve_https
 from tests.support.replica.access import token_of
 from tests.support.waiting import wait_until
@@ -79,7 +79,8 @@ def tab(store: SecuredStore, web_server: tuple[str, bytes], tmp_path: Path) -> I
     store.transact(*({"put": key, "value": value} for key, value in FIRST_KEYS.items()))
     page = f"{origin}/follow-prefix.html?prefix=flags/&store={url_of(replica)}"
     trusted = [certificate, store.certificate.pem.encode()]
-    with open_tab(tmp_path / "profile", host=replica.host, trusted=trusted) as tab:
+    with open_browser(tmp_path / "profile", host=replica.host, trusted=trusted) as browser:
+        tab = Tab(browser)
         # A headless browser shows its password dialog as the event `authRequired`.
         tab.call("Fetch.enable", patterns=[{"urlPattern": "*/v1/kv*"}], handleAuthRequests=True)
         tab.call("Page.navigate", url=page)

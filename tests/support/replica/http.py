@@ -367,7 +367,7 @@ async def _open_etcd_port(
 
 @contextlib.contextmanager
 def serving_in_a_thread(
-    *, write_mode: WriteMode = WriteMode.LEADERLESS, read_timeout_seconds: float = 5.0
+    *, write_mode: WriteMode = WriteMode.LEADERLESS, read_timeout_seconds: float = 5.0, ready: bool = True
 ) -> Iterator[Service]:
     """A service for clients that block: it runs on a loop of its own in another thread."""
     up = threading.Event()
@@ -376,7 +376,7 @@ def serving_in_a_thread(
 
     async def run() -> None:
         end = asyncio.Event()
-        async with serving(write_mode=write_mode, read_timeout_seconds=read_timeout_seconds) as service:
+        async with serving(write_mode=write_mode, read_timeout_seconds=read_timeout_seconds, ready=ready) as service:
             services.append(service)
             ends.append((asyncio.get_running_loop(), end))
             up.set()

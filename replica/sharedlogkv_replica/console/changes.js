@@ -1,0 +1,41 @@
+// The changes that have arrived since the page was opened.
+
+import { linkToKey } from "./address.js";
+import { toEscaped } from "./bytes.js";
+import { formatTime } from "./format.js";
+import { useFeed } from "./live.js";
+import { html, useState } from "./view.js";
+
+export function Changes() {
+  const feed = useFeed();
+  const [frozen, setFrozen] = useState(null);
+  const changes = (frozen ?? feed.recent).toReversed();
+  return html`
+    <aside class="changes" aria-labelledby="changes-title">
+      <header>
+        <h2 id="changes-title">Changes</h2>
+        <button class="quiet" onClick=${() => setFrozen(frozen ? null : [...feed.recent])}>
+          ${frozen ? "Resume" : "Pause"}
+        </button>
+      </header>
+      ${changes.length === 0 && html`<p class="hint">Changes appear here as they happen.</p>`}
+      <ol>
+        ${changes.map((change) => html`<${Change} key=${change.id} change=${change} />`)}
+      </ol>
+    </aside>
+  `;
+}
+
+function Change({ change: { isGap, key, revision, isDeletion, time } }) {
+  if (isGap) return html`<li class="gap">Changes may be missing here</li>`;
+  return html`
+    <li>
+      <a href=${linkToKey(key)} title=${toEscaped(key)}>
+        <span class="name">${toEscaped(key)}</span>
+        <span class="badge ${isDeletion ? "removed" : "added"}">${isDeletion ? "delete" : "put"}</span>
+        <span class="muted">rev ${revision}</span>
+        <time class="muted">${formatTime(time)}</time>
+      </a>
+    </li>
+  `;
+}
