@@ -82,6 +82,10 @@ spec:
               message: >-
                 metadata.name must begin with a letter and contain only lower-case letters, digits and '-', because it
                 is also the name of a Service
+            - rule: >-
+                !has(self.spec.bootstrap) || !has(self.spec.bootstrap.store) || !has(self.spec.bootstrap.store.name) ||
+                self.spec.bootstrap.store.name != self.metadata.name
+              message: spec.bootstrap.store.name must name another store
           properties:
             apiVersion:
               type: string
@@ -108,6 +112,16 @@ spec:
                   message: commonNames needs tls.clientCASecretRef, the CA that signs the client certificates
                 - rule: "!has(self.etcd) || !self.etcd.enabled || self.writeMode.lowerAscii() == 'leader'"
                   message: etcd.enabled needs writeMode Leader, because etcd's transactions and leases need a leader
+                - rule: "!has(self.bootstrap) || self.writeMode.lowerAscii() == 'leader'"
+                  message: bootstrap needs writeMode Leader, because only a leader can restore versions and leases
+                - rule: "!has(self.history) || !has(self.history.retentionSeconds) || self.writeMode.lowerAscii() != 'readonly'"
+                  message: >-
+                    history.retentionSeconds has no effect with writeMode ReadOnly, because the operator never changes the
+                    topic; set min.compaction.lag.ms on the topic
+                - rule: >-
+                    !has(self.history) || !has(self.history.retentionSeconds) || !has(self.topic.config) ||
+                    !('min.compaction.lag.ms' in self.topic.config)
+                  message: history.retentionSeconds sets min.compaction.lag.ms; remove this setting from topic.config
               properties:
                 kafka:
                   type: object
@@ -1380,6 +1394,235 @@ spec:
                             type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('10s') &&
                             duration(self.lowerAscii() + '.0s') <= duration('2419200s')
                           message: caOverlapSeconds must be from 10s to 2419200s
+                console:
+                  type: object
+                  description: The web console at /ui/ of the data port.
+                  properties:
+                    enabled:
+                      type: boolean
+                      description: Serve the console. It has only the rights of the user's token. A change replaces the pods.
+                      default: true
+                history:
+                  type: object
+                  description: The past states of the store, for undo, for clones, and for backups of an earlier moment.
+                  properties:
+                    retentionSeconds:
+                      x-kubernetes-int-or-string: true
+                      description: >-
+                        Time for which every moment stays reachable, such as 24h or 7d. It sets min.compaction.lag.ms of the
+                        topic. A longer time needs more storage, and replicas start more slowly. The minimum is 10
+                        minutes. If unset, a new topic gets the minimum, and an existing topic keeps a longer time.
+                      minimum: 600
+                      maximum: 999999999
+                      maxLength: 32
+                      pattern: &durationOrDays "(?i)^([0-9]{1,9}|[1-9][0-9]{0,3}d|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$"
+                      x-kubernetes-validations:
+                        - rule: >-
+                            type(self) == int || self.lowerAscii().endsWith('d') ||
+                            duration(self.lowerAscii() + '.0s') >= duration('600s')
+                          message: history.retentionSeconds must be at least 10m
+                backup:
+                  type: object
+                  description: Scheduled backups to S3 or a compatible object storage. Removing the field deletes no backup.
+                  required: [schedule, destination]
+                  properties:
+                    schedule:
+                      type: string
+                      description: Times of the backups in cron format, such as "0 3 * * *", or a macro such as "@hourly".
+                      maxLength: 256
+                      x-kubernetes-validations:
+                        - rule: >-
+                            self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)| *[-0-9*,/]+ +[-0-9*,/]+( +[-0-9A-Za-z*?,/]+){3} *)$')
+                          message: >-
+                            backup.schedule must have five fields (minute, hour, day, month, weekday), as in "0 3 * * *",
+                            or be a macro such as @hourly or @daily
+                    timeZone:
+                      type: string
+                      description: Time zone of the schedule, such as Europe/Berlin.
+                      default: Etc/UTC
+                      maxLength: 64
+                      pattern: ^[A-Za-z][-+_A-Za-z0-9/]*$
+                    timeoutSeconds:
+                      x-kubernetes-int-or-string: true
+                      description: >-
+                        Time for one backup with its retries. A backup is overdue this long after its scheduled time.
+                      default: 3600
+                      minimum: 10
+                      maximum: 86400
+                      maxLength: 32
+                      pattern: *duration
+                      x-kubernetes-validations:
+                        - rule: >-
+                            type(self) == int || duration(self.lowerAscii() + '.0s') >= duration('10s') &&
+                            duration(self.lowerAscii() + '.0s') <= duration('86400s')
+                          message: backup.timeoutSeconds must be from 10s to 24h
+                    destination:
+                      type: object
+                      description: The folder that receives the backups. Give each store a folder of its own.
+                      required: [url]
+                      x-kubernetes-validations: &oneStorageLogin
+                        - rule: has(self.secretRef) != has(self.serviceAccountName)
+                          message: set either secretRef, for an access key, or serviceAccountName, for workload identity
+                      properties:
+                        url:
+                          type: string
+                          description: URL of the folder, as s3://bucket/folder/.
+                          maxLength: 900
+                          x-kubernetes-validations:
+                            # Kubernetes would expand $(NAME) in the command.
+                            - rule: self.matches('^s3://[-A-Za-z0-9._]+(/[^$[:cntrl:]]*)?$')
+                              message: url must have the form s3://bucket/folder/, without the character $
+                        endpoint: &storageEndpoint
+                          type: string
+                          description: URL of the object storage. The default scheme is https. Defaults to Amazon S3.
+                          maxLength: 1024
+                          pattern: ^(https?://)?[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~/]*)?$
+                        region: &storageRegion
+                          type: string
+                          description: Region of the bucket.
+                          maxLength: 63
+                          pattern: ^[A-Za-z0-9][-A-Za-z0-9]*$
+                        caSecretRef: &storageCA
+                          type: object
+                          description: Secret with the CA certificates that verify the endpoint. Defaults to the public CAs.
+                          required: [name]
+                          properties:
+                            name: *secretName
+                            key:
+                              type: string
+                              description: Key in the Secret that contains the PEM-encoded CA certificates.
+                              default: ca.crt
+                              maxLength: 253
+                              pattern: *secretEntry
+                        secretRef: &storageSecret
+                          type: object
+                          description: >-
+                            Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, and optionally AWS_SESSION_TOKEN.
+                          required: [name]
+                          properties:
+                            name: *secretName
+                        serviceAccountName: &storageAccount
+                          type: string
+                          description: Service account whose workload identity may use the bucket, instead of secretRef.
+                          maxLength: 253
+                          pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    retention:
+                      type: object
+                      description: >-
+                        Selects the backups that stay after a good backup. A backup stays if either field keeps it. The
+                        newest backup always stays. If unset, no backup is deleted.
+                      properties:
+                        count:
+                          type: integer
+                          format: int32
+                          description: Number of newest backups that stay.
+                          minimum: 1
+                        maxAgeSeconds:
+                          x-kubernetes-int-or-string: true
+                          description: Age up to which backups stay, such as 48h or 30d.
+                          minimum: 60
+                          maximum: 999999999
+                          maxLength: 32
+                          pattern: *durationOrDays
+                          x-kubernetes-validations:
+                            - rule: >-
+                                type(self) == int || self.lowerAscii().endsWith('d') ||
+                                duration(self.lowerAscii() + '.0s') >= duration('60s')
+                              message: backup.retention.maxAgeSeconds must be at least 1m
+                bootstrap:
+                  type: object
+                  description: >-
+                    The first data of a new store. The store refuses clients until it has all of it. The field has no effect
+                    on a topic that a store has already used. Needs writeMode Leader. Adding or removing it replaces the pods.
+                  x-kubernetes-validations:
+                    - rule: has(self.backup) != has(self.store)
+                      message: bootstrap needs either backup or store
+                  properties:
+                    backup:
+                      type: object
+                      description: A backup in object storage.
+                      required: [url]
+                      x-kubernetes-validations: *oneStorageLogin
+                      properties:
+                        url:
+                          type: string
+                          description: URL of a backup, or of a folder for its newest backup. The URL of a folder ends with "/".
+                          maxLength: 1024
+                          x-kubernetes-validations:
+                            - rule: self.matches('^s3://[-A-Za-z0-9._]+/[^$[:cntrl:]]*$')
+                              message: url must have the form s3://bucket/folder/ or s3://bucket/folder/file, without the character $
+                        endpoint: *storageEndpoint
+                        region: *storageRegion
+                        caSecretRef: *storageCA
+                        secretRef: *storageSecret
+                        serviceAccountName: *storageAccount
+                    store:
+                      type: object
+                      description: Another store, at a time, at a revision, or by default at present. It is only read.
+                      x-kubernetes-validations:
+                        - rule: has(self.name) != has(self.secretRef)
+                          message: set either name, for a store of this namespace, or secretRef, for any other store
+                        - rule: "!has(self.time) || !has(self.revision)"
+                          message: set either time or revision, not both
+                      properties:
+                        name:
+                          type: string
+                          description: Name of a SharedLogKV in the namespace of this resource.
+                          maxLength: 52
+                          pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                        secretRef:
+                          type: object
+                          description: >-
+                            Secret with SLKV_URL, SLKV_TOKEN and optionally SLKV_CA, for a user who may read all keys.
+                          required: [name]
+                          properties:
+                            name: *secretName
+                        time:
+                          type: string
+                          format: date-time
+                          description: The moment to copy, such as 2026-03-01T14:05:00Z. It must be within the source's history.
+                        revision:
+                          type: integer
+                          format: int64
+                          description: The revision to copy. It must be within the source's history.
+                          minimum: 1
+                jobTemplate:
+                  type: object
+                  description: >-
+                    Additions to the pods that take and restore backups. They also get the image of the replicas, and from
+                    podTemplate the pull secrets, the service account, the security contexts and the choice of nodes.
+                  properties:
+                    labels:
+                      type: object
+                      description: Additional labels of the pods. The labels that the operator sets are not allowed.
+                      maxProperties: 64
+                      additionalProperties: *labelValue
+                      x-kubernetes-validations:
+                        - rule: *notTheOperatorsLabels
+                          message: >-
+                            jobTemplate.labels may not set app.kubernetes.io/name, instance, component, managed-by or
+                            sharedlog.dev/*, because the operator selects pods by these labels
+                        - *keysAreQualifiedNames
+                    annotations:
+                      type: object
+                      description: Annotations of the pods.
+                      maxProperties: 64
+                      additionalProperties:
+                        type: string
+                        maxLength: 16384
+                      x-kubernetes-validations:
+                        - *keysAreQualifiedNames
+                    env:
+                      type: array
+                      description: Additional environment variables. They replace the operator's variables of the same name.
+                      maxItems: 64
+                      items: *namedItem
+                    resources:
+                      type: object
+                      description: Compute resources of each container. Defaults to requests of 100m CPU and 128Mi of memory.
+                      properties:
+                        requests: *quantities
+                        limits: *quantities
             status:
               type: object
               # kstatus treats an object without a status as ready. With this default, it waits for the operator.
@@ -1458,6 +1701,80 @@ spec:
                   description: >-
                     Approximate lag of the slowest ready replica. A lag below 5 seconds is reported as 0. The value
                     changes only when it is wrong by half. The metric slkv_replica_lag_seconds is exact.
+                backup:
+                  type: object
+                  description: State of the scheduled backups. Unset without spec.backup.
+                  properties:
+                    lastSuccess:
+                      type: object
+                      description: >-
+                        The last good backup. It has only job and completionTime if the Job's pod was deleted before the
+                        operator read it.
+                      required: [job, completionTime]
+                      properties:
+                        job:
+                          type: string
+                          description: Name of the Job, which may be gone.
+                        completionTime:
+                          type: string
+                          format: date-time
+                          description: Time at which the Job ended.
+                        location:
+                          type: string
+                          description: URL of the backup.
+                        time:
+                          type: string
+                          format: date-time
+                          description: The moment whose data the backup has.
+                        revision:
+                          type: integer
+                          format: int64
+                          description: The revision whose data the backup has.
+                        keys:
+                          type: integer
+                          format: int64
+                          description: Number of keys.
+                        sizeBytes:
+                          type: integer
+                          format: int64
+                          description: Size of the compressed backup.
+                    lastFailure:
+                      type: object
+                      description: The last failure. Unset if a good backup has followed it.
+                      required: [job, time, message]
+                      properties:
+                        job:
+                          type: string
+                          description: Name of the Job, which may be gone.
+                        time:
+                          type: string
+                          format: date-time
+                          description: Time at which the Job ended, or was created if it can't start.
+                        message:
+                          type: string
+                          description: The cause.
+                    dueTime:
+                      type: string
+                      format: date-time
+                      description: First scheduled time after the last good backup.
+                restore:
+                  type: object
+                  description: State of the restore. Unset if the store has neither spec.bootstrap nor restored data.
+                  required: [state]
+                  properties:
+                    state:
+                      type: string
+                      enum: [None, Awaited, Running, Finished]
+                      description: >-
+                        With "Awaited" and "Running", the store refuses clients. "None" means that the topic was already in
+                        use, so nothing was restored.
+                    backupRevision:
+                      type: integer
+                      format: int64
+                      description: Revision of the restored backup, or of the copied store.
+                    location:
+                      type: string
+                      description: URL of the backup that spec.bootstrap.backup has restored.
                 plan:
                   type: array
                   description: Pending changes, listed while the annotation sharedlog.dev/plan pauses the store.

@@ -482,6 +482,267 @@ spec:
                 x-kubernetes-validations:
                 - message: autoscaling.minReplicas may not exceed autoscaling.maxReplicas
                   rule: self.minReplicas <= self.maxReplicas
+              backup:
+                description: Scheduled backups to S3 or a compatible object storage.
+                  Removing the field deletes no backup.
+                properties:
+                  destination:
+                    description: The folder that receives the backups. Give each store
+                      a folder of its own.
+                    properties:
+                      caSecretRef:
+                        description: Secret with the CA certificates that verify the
+                          endpoint. Defaults to the public CAs.
+                        properties:
+                          key:
+                            default: ca.crt
+                            description: Key in the Secret that contains the PEM-encoded
+                              CA certificates.
+                            maxLength: 253
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          name:
+                            description: Name of a Secret in the namespace of this
+                              resource.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: URL of the object storage. The default scheme
+                          is https. Defaults to Amazon S3.
+                        maxLength: 1024
+                        pattern: ^(https?://)?[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~/]*)?$
+                        type: string
+                      region:
+                        description: Region of the bucket.
+                        maxLength: 63
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9]*$
+                        type: string
+                      secretRef:
+                        description: Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
+                          and optionally AWS_SESSION_TOKEN.
+                        properties:
+                          name:
+                            description: Name of a Secret in the namespace of this
+                              resource.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      serviceAccountName:
+                        description: Service account whose workload identity may use
+                          the bucket, instead of secretRef.
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      url:
+                        description: URL of the folder, as s3://bucket/folder/.
+                        maxLength: 900
+                        type: string
+                        x-kubernetes-validations:
+                        - message: url must have the form s3://bucket/folder/, without
+                            the character $
+                          rule: self.matches('^s3://[-A-Za-z0-9._]+(/[^$[:cntrl:]]*)?$')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: set either secretRef, for an access key, or serviceAccountName,
+                        for workload identity
+                      rule: has(self.secretRef) != has(self.serviceAccountName)
+                  retention:
+                    description: Selects the backups that stay after a good backup.
+                      A backup stays if either field keeps it. The newest backup always
+                      stays. If unset, no backup is deleted.
+                    properties:
+                      count:
+                        description: Number of newest backups that stay.
+                        format: int32
+                        minimum: 1
+                        type: integer
+                      maxAgeSeconds:
+                        description: Age up to which backups stay, such as 48h or
+                          30d.
+                        maxLength: 32
+                        maximum: 999999999
+                        minimum: 60
+                        pattern: (?i)^([0-9]{1,9}|[1-9][0-9]{0,3}d|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
+                        x-kubernetes-int-or-string: true
+                        x-kubernetes-validations:
+                        - message: backup.retention.maxAgeSeconds must be at least
+                            1m
+                          rule: type(self) == int || self.lowerAscii().endsWith('d')
+                            || duration(self.lowerAscii() + '.0s') >= duration('60s')
+                    type: object
+                  schedule:
+                    description: Times of the backups in cron format, such as "0 3
+                      * * *", or a macro such as "@hourly".
+                    maxLength: 256
+                    type: string
+                    x-kubernetes-validations:
+                    - message: backup.schedule must have five fields (minute, hour,
+                        day, month, weekday), as in "0 3 * * *", or be a macro such
+                        as @hourly or @daily
+                      rule: self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|
+                        *[-0-9*,/]+ +[-0-9*,/]+( +[-0-9A-Za-z*?,/]+){3} *)$')
+                  timeZone:
+                    default: Etc/UTC
+                    description: Time zone of the schedule, such as Europe/Berlin.
+                    maxLength: 64
+                    pattern: ^[A-Za-z][-+_A-Za-z0-9/]*$
+                    type: string
+                  timeoutSeconds:
+                    default: 3600
+                    description: Time for one backup with its retries. A backup is
+                      overdue this long after its scheduled time.
+                    maxLength: 32
+                    maximum: 86400
+                    minimum: 10
+                    pattern: (?i)^([0-9]{1,9}|([0-9]{1,7}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: backup.timeoutSeconds must be from 10s to 24h
+                      rule: type(self) == int || duration(self.lowerAscii() + '.0s')
+                        >= duration('10s') && duration(self.lowerAscii() + '.0s')
+                        <= duration('86400s')
+                required:
+                - schedule
+                - destination
+                type: object
+              bootstrap:
+                description: The first data of a new store. The store refuses clients
+                  until it has all of it. The field has no effect on a topic that
+                  a store has already used. Needs writeMode Leader. Adding or removing
+                  it replaces the pods.
+                properties:
+                  backup:
+                    description: A backup in object storage.
+                    properties:
+                      caSecretRef:
+                        description: Secret with the CA certificates that verify the
+                          endpoint. Defaults to the public CAs.
+                        properties:
+                          key:
+                            default: ca.crt
+                            description: Key in the Secret that contains the PEM-encoded
+                              CA certificates.
+                            maxLength: 253
+                            pattern: ^[-._a-zA-Z0-9]+$
+                            type: string
+                          name:
+                            description: Name of a Secret in the namespace of this
+                              resource.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: URL of the object storage. The default scheme
+                          is https. Defaults to Amazon S3.
+                        maxLength: 1024
+                        pattern: ^(https?://)?[][A-Za-z0-9.:-]+(/[-A-Za-z0-9._~/]*)?$
+                        type: string
+                      region:
+                        description: Region of the bucket.
+                        maxLength: 63
+                        pattern: ^[A-Za-z0-9][-A-Za-z0-9]*$
+                        type: string
+                      secretRef:
+                        description: Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY,
+                          and optionally AWS_SESSION_TOKEN.
+                        properties:
+                          name:
+                            description: Name of a Secret in the namespace of this
+                              resource.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      serviceAccountName:
+                        description: Service account whose workload identity may use
+                          the bucket, instead of secretRef.
+                        maxLength: 253
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      url:
+                        description: URL of a backup, or of a folder for its newest
+                          backup. The URL of a folder ends with "/".
+                        maxLength: 1024
+                        type: string
+                        x-kubernetes-validations:
+                        - message: url must have the form s3://bucket/folder/ or s3://bucket/folder/file,
+                            without the character $
+                          rule: self.matches('^s3://[-A-Za-z0-9._]+/[^$[:cntrl:]]*$')
+                    required:
+                    - url
+                    type: object
+                    x-kubernetes-validations:
+                    - message: set either secretRef, for an access key, or serviceAccountName,
+                        for workload identity
+                      rule: has(self.secretRef) != has(self.serviceAccountName)
+                  store:
+                    description: Another store, at a time, at a revision, or by default
+                      at present. It is only read.
+                    properties:
+                      name:
+                        description: Name of a SharedLogKV in the namespace of this
+                          resource.
+                        maxLength: 52
+                        pattern: ^[a-z]([-a-z0-9]*[a-z0-9])?$
+                        type: string
+                      revision:
+                        description: The revision to copy. It must be within the source's
+                          history.
+                        format: int64
+                        minimum: 1
+                        type: integer
+                      secretRef:
+                        description: Secret with SLKV_URL, SLKV_TOKEN and optionally
+                          SLKV_CA, for a user who may read all keys.
+                        properties:
+                          name:
+                            description: Name of a Secret in the namespace of this
+                              resource.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      time:
+                        description: The moment to copy, such as 2026-03-01T14:05:00Z.
+                          It must be within the source's history.
+                        format: date-time
+                        type: string
+                    type: object
+                    x-kubernetes-validations:
+                    - message: set either name, for a store of this namespace, or
+                        secretRef, for any other store
+                      rule: has(self.name) != has(self.secretRef)
+                    - message: set either time or revision, not both
+                      rule: '!has(self.time) || !has(self.revision)'
+                type: object
+                x-kubernetes-validations:
+                - message: bootstrap needs either backup or store
+                  rule: has(self.backup) != has(self.store)
+              console:
+                description: The web console at /ui/ of the data port.
+                properties:
+                  enabled:
+                    default: true
+                    description: Serve the console. It has only the rights of the
+                      user's token. A change replaces the pods.
+                    type: boolean
+                type: object
               disruptionBudget:
                 description: The PodDisruptionBudget, which limits evictions of replicas,
                   as in the drain of a node.
@@ -511,6 +772,26 @@ spec:
                       on the data port. Needs writeMode Leader. A change replaces
                       the pods.
                     type: boolean
+                type: object
+              history:
+                description: The past states of the store, for undo, for clones, and
+                  for backups of an earlier moment.
+                properties:
+                  retentionSeconds:
+                    description: Time for which every moment stays reachable, such
+                      as 24h or 7d. It sets min.compaction.lag.ms of the topic. A
+                      longer time needs more storage, and replicas start more slowly.
+                      The minimum is 10 minutes. If unset, a new topic gets the minimum,
+                      and an existing topic keeps a longer time.
+                    maxLength: 32
+                    maximum: 999999999
+                    minimum: 600
+                    pattern: (?i)^([0-9]{1,9}|[1-9][0-9]{0,3}d|([0-9]{1,6}([.][0-9]{1,6})?(ms|s|(?-i:m)|h)){1,4})$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: history.retentionSeconds must be at least 10m
+                      rule: type(self) == int || self.lowerAscii().endsWith('d') ||
+                        duration(self.lowerAscii() + '.0s') >= duration('600s')
                 type: object
               image:
                 description: Container image of the replicas. Defaults to the replica
@@ -558,6 +839,88 @@ spec:
                     - message: a key must be a name with an optional DNS subdomain
                         prefix, such as example.com/my-name
                       rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                type: object
+              jobTemplate:
+                description: Additions to the pods that take and restore backups.
+                  They also get the image of the replicas, and from podTemplate the
+                  pull secrets, the service account, the security contexts and the
+                  choice of nodes.
+                properties:
+                  annotations:
+                    additionalProperties:
+                      maxLength: 16384
+                      type: string
+                    description: Annotations of the pods.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: a key must be a name with an optional DNS subdomain
+                        prefix, such as example.com/my-name
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                  env:
+                    description: Additional environment variables. They replace the
+                      operator's variables of the same name.
+                    items:
+                      properties:
+                        name:
+                          description: Name of the item. Its other fields are as in
+                            a pod.
+                          maxLength: 253
+                          type: string
+                      required:
+                      - name
+                      type: object
+                      x-kubernetes-preserve-unknown-fields: true
+                    maxItems: 64
+                    type: array
+                  labels:
+                    additionalProperties:
+                      maxLength: 63
+                      pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
+                      type: string
+                    description: Additional labels of the pods. The labels that the
+                      operator sets are not allowed.
+                    maxProperties: 64
+                    type: object
+                    x-kubernetes-validations:
+                    - message: jobTemplate.labels may not set app.kubernetes.io/name,
+                        instance, component, managed-by or sharedlog.dev/*, because
+                        the operator selects pods by these labels
+                      rule: self.all(key, !(key in ['app.kubernetes.io/name', 'app.kubernetes.io/instance',
+                        'app.kubernetes.io/component', 'app.kubernetes.io/managed-by'])
+                        && !key.startsWith('sharedlog.dev/'))
+                    - message: a key must be a name with an optional DNS subdomain
+                        prefix, such as example.com/my-name
+                      rule: self.all(key, key.matches('^([a-z0-9]([-a-z0-9.]{0,251}[a-z0-9])?/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
+                  resources:
+                    description: Compute resources of each container. Defaults to
+                      requests of 100m CPU and 128Mi of memory.
+                    properties:
+                      limits:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          maxLength: 64
+                          minimum: 0
+                          pattern: ^\+?([0-9]+|[0-9]+\.[0-9]*|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$
+                          x-kubernetes-int-or-string: true
+                        description: Quantities by resource name, such as cpu or memory.
+                        maxProperties: 12
+                        type: object
+                      requests:
+                        additionalProperties:
+                          anyOf:
+                          - type: integer
+                          - type: string
+                          maxLength: 64
+                          minimum: 0
+                          pattern: ^\+?([0-9]+|[0-9]+\.[0-9]*|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][-+]?[0-9]+))?$
+                          x-kubernetes-int-or-string: true
+                        description: Quantities by resource name, such as cpu or memory.
+                        maxProperties: 12
+                        type: object
+                    type: object
                 type: object
               kafka:
                 description: The Kafka cluster that holds the topic.
@@ -2425,12 +2788,86 @@ spec:
                 and leases need a leader
               rule: '!has(self.etcd) || !self.etcd.enabled || self.writeMode.lowerAscii()
                 == ''leader'''
+            - message: bootstrap needs writeMode Leader, because only a leader can
+                restore versions and leases
+              rule: '!has(self.bootstrap) || self.writeMode.lowerAscii() == ''leader'''
+            - message: history.retentionSeconds has no effect with writeMode ReadOnly,
+                because the operator never changes the topic; set min.compaction.lag.ms
+                on the topic
+              rule: '!has(self.history) || !has(self.history.retentionSeconds) ||
+                self.writeMode.lowerAscii() != ''readonly'''
+            - message: history.retentionSeconds sets min.compaction.lag.ms; remove
+                this setting from topic.config
+              rule: '!has(self.history) || !has(self.history.retentionSeconds) ||
+                !has(self.topic.config) || !(''min.compaction.lag.ms'' in self.topic.config)'
           status:
             default:
               observedGeneration: -1
             description: Most recently observed state of the store. Populated by the
               operator. Read-only.
             properties:
+              backup:
+                description: State of the scheduled backups. Unset without spec.backup.
+                properties:
+                  dueTime:
+                    description: First scheduled time after the last good backup.
+                    format: date-time
+                    type: string
+                  lastFailure:
+                    description: The last failure. Unset if a good backup has followed
+                      it.
+                    properties:
+                      job:
+                        description: Name of the Job, which may be gone.
+                        type: string
+                      message:
+                        description: The cause.
+                        type: string
+                      time:
+                        description: Time at which the Job ended, or was created if
+                          it can't start.
+                        format: date-time
+                        type: string
+                    required:
+                    - job
+                    - time
+                    - message
+                    type: object
+                  lastSuccess:
+                    description: The last good backup. It has only job and completionTime
+                      if the Job's pod was deleted before the operator read it.
+                    properties:
+                      completionTime:
+                        description: Time at which the Job ended.
+                        format: date-time
+                        type: string
+                      job:
+                        description: Name of the Job, which may be gone.
+                        type: string
+                      keys:
+                        description: Number of keys.
+                        format: int64
+                        type: integer
+                      location:
+                        description: URL of the backup.
+                        type: string
+                      revision:
+                        description: The revision whose data the backup has.
+                        format: int64
+                        type: integer
+                      sizeBytes:
+                        description: Size of the compressed backup.
+                        format: int64
+                        type: integer
+                      time:
+                        description: The moment whose data the backup has.
+                        format: date-time
+                        type: string
+                    required:
+                    - job
+                    - completionTime
+                    type: object
+                type: object
               conditions:
                 description: Available says whether clients can read and write. Ready
                   says whether the store is as specified. The other conditions have
@@ -2532,6 +2969,32 @@ spec:
                   with an old template.
                 format: int32
                 type: integer
+              restore:
+                description: State of the restore. Unset if the store has neither
+                  spec.bootstrap nor restored data.
+                properties:
+                  backupRevision:
+                    description: Revision of the restored backup, or of the copied
+                      store.
+                    format: int64
+                    type: integer
+                  location:
+                    description: URL of the backup that spec.bootstrap.backup has
+                      restored.
+                    type: string
+                  state:
+                    description: With "Awaited" and "Running", the store refuses clients.
+                      "None" means that the topic was already in use, so nothing was
+                      restored.
+                    enum:
+                    - None
+                    - Awaited
+                    - Running
+                    - Finished
+                    type: string
+                required:
+                - state
+                type: object
               scaling:
                 description: Decisions of the autoscaler, with autoscaling.mode BuiltIn.
                 properties:
@@ -2631,6 +3094,9 @@ spec:
         - message: metadata.name must begin with a letter and contain only lower-case
             letters, digits and '-', because it is also the name of a Service
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
+        - message: spec.bootstrap.store.name must name another store
+          rule: '!has(self.spec.bootstrap) || !has(self.spec.bootstrap.store) || !has(self.spec.bootstrap.store.name)
+            || self.spec.bootstrap.store.name != self.metadata.name'
     served: true
     storage: true
     subresources:
@@ -2731,6 +3197,10 @@ rules:
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [policy]
     resources: [poddisruptionbudgets]
+    verbs: [get, list, watch, create, patch, delete]
+  # For spec.backup and spec.bootstrap.
+  - apiGroups: [batch]
+    resources: [cronjobs, jobs]
     verbs: [get, list, watch, create, patch, delete]
   - apiGroups: [apps]
     resources: [replicasets]

@@ -5,6 +5,7 @@ from collections.abc import Iterable, Mapping
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from sharedlogkv_operator.core.autoscaler.decision import Rule
+from sharedlogkv_operator.core.backup_status import Backup
 from sharedlogkv_operator.core.conditions import Condition
 
 PREFIX = "slkv_operator_"
@@ -25,6 +26,18 @@ class Metrics:
             "condition",
             "status",
             "reason",
+        )
+        self.last_backup_time = self._gauge(
+            "store_last_backup_timestamp_seconds",
+            "End of the last good backup, by namespace and store.",
+            "namespace",
+            "store",
+        )
+        self.last_backup_size = self._gauge(
+            "store_last_backup_size_bytes",
+            "Size of the last good backup, by namespace and store.",
+            "namespace",
+            "store",
         )
 
         self.reconciles = self._counter(
@@ -89,6 +102,16 @@ class Metrics:
             namespace, _, name = key.partition("/")
             for found in conditions:
                 self.store_condition.labels(namespace, name, found.type, found.status.value, found.reason).set(1)
+
+    def set_last_backups(self, backups_by_key: Mapping[str, Backup | None]) -> None:
+        """Replace the last good backups of all stores. A key is `namespace/name`."""
+        self.last_backup_time.clear()
+        self.last_backup_size.clear()
+        for key, backup in backups_by_key.items():
+            if backup is not None:
+                self.last_backup_time.labels(*key.split("/")).set(backup.completion_time.timestamp())
+                if backup.size_bytes is not None:
+                    self.last_backup_size.labels(*key.split("/")).set(backup.size_bytes)
 
     def render(self) -> bytes:
         """Return all metrics in Prometheus's text format."""

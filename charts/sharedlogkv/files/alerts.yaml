@@ -59,6 +59,15 @@ groups:
         annotations:
           summary: Store {{ $labels.namespace }}/{{ $labels.store }} has a problem with its topic.
           runbook_url: docs/operations.md#sharedlogkvtopicproblem
+      - alert: SharedLogKVBackupFailing
+        expr: |
+          max by (namespace, store) (slkv_operator_store_condition{condition="BackedUp", status="False"})
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The backup of store {{ $labels.namespace }}/{{ $labels.store }} has failed or is overdue.
+          runbook_url: docs/operations.md#sharedlogkvbackupfailing
       - alert: SharedLogKVScalingBlocked
         expr: |
           max by (namespace, store) (slkv_operator_store_condition{condition="ScalingLimited", status="True"})

@@ -7,12 +7,15 @@
 
 from collections.abc import Awaitable, Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import JsonObject
+
+LISTED_KINDS: Final = ("Pod", "Job")
+"""A store has several objects of these kinds. They are indexed by the name of their store, so only lists are cached."""
 
 
 class ObjectKey(NamedTuple):
@@ -62,8 +65,8 @@ class Index:
     """The watched objects of one kind, and the state of their watch.
 
     Attributes:
-        entries: the objects by namespace and name, and then by uid. Pods have the name of their store.
-            Secrets have no entries.
+        entries: the objects by namespace and name, and then by uid. `LISTED_KINDS` have the name of their
+            store. Secrets have no entries.
         unindexed_uids: objects of the latest list that are not in the index yet.
         is_watching: True while the API server has accepted the latest watch request.
     """
@@ -126,7 +129,7 @@ class Cache:
     async def get(self, key: ObjectKey, fetch: Fetch, *, fresh: bool = False) -> JsonObject | None:
         """Return a store, a child or a Secret. It is at least as new as all finished reads and writes of it."""
         index = self._find_index(key.kind, key.namespace)
-        if index is None:
+        if index is None or key.kind in LISTED_KINDS:
             return await fetch(key)
         if key.kind == "Secret":
             return await self._get_secret(key, fetch, fresh=fresh or not index.is_synced)
@@ -149,9 +152,9 @@ class Cache:
         keys |= {key for key in self._min_versions if key.kind == constants.KIND and namespace in (None, key.namespace)}
         return [store for key in sorted(keys) if (store := await self.get(key, fetch)) is not None]
 
-    def list_pods(self, namespace: str | None, selector: str) -> Sequence[JsonObject] | None:
-        """Return the pods that match `selector` (`a=b,c=d`). Return None without a synced index."""
-        index = self._find_index("Pod", namespace)
+    def list_labelled(self, kind: str, namespace: str | None, selector: str) -> Sequence[JsonObject] | None:
+        """Return the pods or Jobs that match `selector` (`a=b,c=d`). Return None without a synced index."""
+        index = self._find_index(kind, namespace)
         if index is None or not index.is_synced:
             return None
         labels = dict(term.split("=") for term in selector.split(","))
@@ -159,8 +162,8 @@ class Cache:
             keys = [(namespace, labels[constants.STORE_LABEL])]
         else:
             keys = [key for key in index.entries if namespace in (None, key[0])]
-        pods = (entry.decode() for key in keys for entry in index.find(*key))
-        return [pod for pod in pods if labels.items() <= parse_metadata(pod).labels.items()]
+        objects = (entry.decode() for key in keys for entry in index.find(*key))
+        return [each for each in objects if labels.items() <= parse_metadata(each).labels.items()]
 
     @contextmanager
     def writing(self, key: ObjectKey) -> Iterator[None]:
@@ -173,8 +176,8 @@ class Cache:
     def invalidate(self, key: ObjectKey) -> None:
         """Make the next `get` of the object ask the API server."""
         self._secrets.pop(key, None)
-        # Pods are only listed and Secrets are not indexed, so no `get` would ever remove their mark.
-        if key.kind not in ("Pod", "Secret") and self._find_index(key.kind, key.namespace) is not None:
+        # Pods, Jobs and Secrets are not indexed by their name, so no `get` would ever remove their mark.
+        if key.kind not in (*LISTED_KINDS, "Secret") and self._find_index(key.kind, key.namespace) is not None:
             self._min_versions[key] = _UnknownVersion()
 
     def invalidate_secrets(self) -> None:

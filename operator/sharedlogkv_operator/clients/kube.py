@@ -27,6 +27,8 @@ CHILD_KINDS: Final[Mapping[str, tuple[str, str]]] = {
     "NetworkPolicy": ("networking.k8s.io/v1", "networkpolicies"),
     "Secret": ("v1", "secrets"),
     "PodDisruptionBudget": ("policy/v1", "poddisruptionbudgets"),
+    "CronJob": ("batch/v1", "cronjobs"),
+    "Job": ("batch/v1", "jobs"),
 }
 """API version and plural name of each kind of child, except the optional PodMonitor."""
 
@@ -138,6 +140,10 @@ class KubeClient(Protocol):
 
         None stands for all served namespaces. The call fails if any of them refuses access.
         """
+        ...
+
+    async def list_jobs(self, namespace: str, selector: str) -> Sequence[JsonObject]:
+        """Return the Jobs of stores that match `selector`. The list may lack even this process's recent writes."""
         ...
 
     async def list_replica_sets(self, namespace: str, selector: str) -> Sequence[JsonObject]:
@@ -299,9 +305,14 @@ class ApiServer(KubeClient):
     async def list_pods(self, namespace: str | None, selector: str, *, fresh: bool = False) -> Sequence[JsonObject]:
         pods: list[JsonObject] = []
         for each in self._namespaces if namespace is None else [namespace]:
-            cached = None if fresh else self._cache.list_pods(each, selector)
+            cached = None if fresh else self._cache.list_labelled("Pod", each, selector)
             pods += await self._list("Pod", each, selector) if cached is None else cached
         return pods
+
+    @override
+    async def list_jobs(self, namespace: str, selector: str) -> Sequence[JsonObject]:
+        cached = self._cache.list_labelled("Job", namespace, selector)
+        return await self._list("Job", namespace, selector) if cached is None else cached
 
     @override
     async def list_replica_sets(self, namespace: str, selector: str) -> Sequence[JsonObject]:

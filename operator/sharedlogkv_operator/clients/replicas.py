@@ -15,6 +15,7 @@ import msgspec
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.autoscaler.observation import Sample
+from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.leader import LeaderReport
 from sharedlogkv_operator.core.reasons import Reason
@@ -50,6 +51,7 @@ class ReplicaStatus:
         warnings: problems that need a person, as messages by reason.
         log_unavailable_seconds: time since Kafka stopped answering the replica; 0 while it answers.
         has_etcd_api: True if the replica's version can serve etcd's API.
+        restore: the progress of a restore; None if the replica's version has no restores.
     """
 
     is_ready: bool
@@ -64,6 +66,7 @@ class ReplicaStatus:
     warnings: Mapping[Reason, str] = field(default_factory=dict)
     log_unavailable_seconds: float = 0.0
     has_etcd_api: bool = False
+    restore: RestoreStatus | None = None
 
 
 class ReplicaClient(Protocol):
@@ -146,6 +149,17 @@ class _Ownership(msgspec.Struct, rename="camel"):
     store_id: str | None
 
 
+class _Restore(msgspec.Struct, rename="camel"):
+    state: str
+    backup_revision: int | None = None
+
+    def to_status(self) -> RestoreStatus:
+        # An unknown state of a newer replica must not count as complete.
+        state = next((state for state in RestoreState if state.value == self.state), RestoreState.RUNNING)
+        has_begun = state in (RestoreState.RUNNING, RestoreState.FINISHED)
+        return RestoreStatus(state, self.backup_revision if has_begun else None)
+
+
 class _Warning(msgspec.Struct):
     reason: str
     message: str
@@ -165,6 +179,7 @@ class _Document(msgspec.Struct, rename="camel"):
     ownership: _Ownership | None = None
     warnings: tuple[_Warning, ...] = ()
     apis: tuple[str, ...] = ()
+    restore: _Restore | None = None
 
 
 def parse_replica_status(document: object) -> ReplicaStatus:
@@ -192,6 +207,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         warnings={reason: messages[reason.value] for reason in WARNING_REASONS if reason.value in messages},
         log_unavailable_seconds=parsed.log.unavailable_seconds,
         has_etcd_api="etcd" in parsed.apis,
+        restore=parsed.restore.to_status() if parsed.restore else None,
     )
 
 

@@ -6,6 +6,7 @@ from datetime import datetime
 from enum import Enum
 from typing import Final
 
+from sharedlogkv_operator.core.backup_status import BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.leader import Leadership
 from sharedlogkv_operator.core.pods import DeploymentView, PodView
@@ -19,6 +20,7 @@ CONDITION_TYPES: Final = (
     "Available",
     "TopicReady",
     "LeaderElected",
+    "BackedUp",
     "Reconciling",
     "Stalled",
     "Paused",
@@ -106,6 +108,8 @@ class Replicas:
         warnings: problems that replicas report, the gravest first.
         unready: the reason and the message of each replica that has said that it is not ready, by pod.
         lacks_etcd_api: True if the pod template has the etcd port, and a ready replica is too old to open it.
+        restore: the progress of a restore; None if no ready replica reports it.
+        lacks_restore_api: True if a ready replica is too old to wait for a restore.
     """
 
     wanted: int
@@ -123,6 +127,8 @@ class Replicas:
     warnings: tuple[ReplicaWarning, ...] = ()
     unready: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     lacks_etcd_api: bool = False
+    restore: RestoreStatus | None = None
+    lacks_restore_api: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +149,9 @@ class Outcome:
         events: events about the actions of the pass.
         finished_annotations: annotations to remove, because their requests have ended.
         requeue_seconds: delay until the next pass, if a step waits for something.
+        backups: the state of the backups; None if it was not observed.
+        restore: the state of a restore; None if it is not known.
+        incomplete: set while the store may lack the data of a restore.
     """
 
     topic: Finding | None
@@ -158,6 +167,9 @@ class Outcome:
     finished_annotations: tuple[str, ...] = ()
     requeue_seconds: float | None = None
     first_offset: int | None = None
+    backups: BackupStatus | None = None
+    restore: RestoreStatus | None = None
+    incomplete: Finding | None = None
 
     @property
     def is_beginning_lost(self) -> bool:

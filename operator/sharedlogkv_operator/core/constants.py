@@ -18,6 +18,9 @@ TOPIC_FINALIZER: Final = f"{GROUP}/topic"
 STORE_LABEL: Final = f"{GROUP}/store"
 """On every child and pod: the name of the resource that it belongs to."""
 
+SOURCE_LABEL: Final = f"{GROUP}/source"
+"""On the restore Job of a clone, and on its pod: the store of the same namespace that it copies."""
+
 DIGEST_LABEL: Final = f"{GROUP}/applied-digest"
 """On children except Secrets; see `core.diff`. An annotation would raise a Deployment's generation."""
 
@@ -44,6 +47,9 @@ SCALE_MANAGER: Final = "sharedlogkv-autoscaler"
 
 PAUSE_SCALING_ANNOTATION: Final = f"{GROUP}/pause-scaling"
 """Set by a user to "true": the autoscaler keeps the replica count."""
+
+MIN_COMPACTION_LAG: Final = "min.compaction.lag.ms"
+"""The topic's setting for the time during which every record stays."""
 
 CONTAINER: Final = "replica"
 HTTP_PORT: Final = 8080
@@ -96,6 +102,8 @@ ENV_KAFKA_OAUTH_SCOPE: Final = "SLKV_REPLICA_KAFKA_OAUTH_SCOPE"
 ENV_KAFKA_OAUTH_CA_FILE: Final = "SLKV_REPLICA_KAFKA_OAUTH_CA_FILE"
 ENV_SHED_AT_LAG_SECONDS: Final = "SLKV_REPLICA_SHED_AT_LAG_SECONDS"
 ENV_MAX_BYTES: Final = "SLKV_REPLICA_MAX_BYTES"
+ENV_AWAIT_RESTORE: Final = "SLKV_REPLICA_AWAIT_RESTORE"
+ENV_CONSOLE: Final = "SLKV_REPLICA_CONSOLE"
 
 
 def name_owner(cluster: str, namespace: str, resource_name: str) -> str:

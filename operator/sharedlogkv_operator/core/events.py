@@ -49,13 +49,15 @@ NORMAL_REASONS: Final = frozenset(
         Reason.WRITE_MODE_CHANGING,
         Reason.CHILD_TERMINATING,
         Reason.DELETING,
+        Reason.RESTORING,
+        Reason.BACKUP_SUCCEEDED,
     )
 )
 """A change to any other reason is a warning."""
 
-CONDITIONS_WITH_EVENTS: Final = ("TopicReady", "LeaderElected", "Ready", "Deprecated", "Oversized")
+CONDITIONS_WITH_EVENTS: Final = ("TopicReady", "LeaderElected", "Ready", "BackedUp", "Deprecated", "Oversized")
 
-SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value})
+SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value, Reason.BACKUP_PENDING.value})
 """A change to these reasons has no event."""
 
 BINDING_ACTIONS: Final = frozenset({EventReason.TOPIC_CREATED.value, EventReason.TOPIC_ADOPTED.value})

@@ -13,6 +13,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv_operator.core.backup_status import parse_backup_status, parse_restore_status
+from sharedlogkv_operator.core.backups import judge_backups
 from sharedlogkv_operator.core.conditions import (
     TOPIC_USABLE,
     Condition,
@@ -109,11 +111,22 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
     return (
         *observed,
         _topic_ready(topic),
+        *_backed_up(resource, outcome, previous),
         _reconciling(outcome, ready),
         _stalled(ready),
         *paused,
         *_notices(resource, outcome.replicas),
     )
+
+
+def _backed_up(resource: PartialResource, outcome: Outcome, previous: _Previous) -> Iterator[Condition]:
+    """Yield the condition of a store with backups. The last known state counts if the pass has observed none."""
+    if not isinstance(resource, Resource):
+        yield from filter(None, [previous.valid("BackedUp")])
+    elif resource.spec.backup is not None:
+        backups = outcome.backups or parse_backup_status(resource.status)
+        restore = outcome.restore or parse_restore_status(resource.status)
+        yield judge_backups(resource.spec, backups, restore, now=previous.now)
 
 
 def _notices(resource: PartialResource, replicas: Replicas | None) -> Iterator[Condition]:
@@ -171,6 +184,8 @@ def _judge_readiness(outcome: Outcome, topic: Finding, previous: _Previous) -> C
         return rollout.to_condition("Ready", FALSE)
     if replicas.wanted and (outage := _find_write_outage("Ready", replicas, previous)) and outage.status is FALSE:
         return outage
+    if outcome.incomplete is not None:
+        return outcome.incomplete.to_condition("Ready", FALSE)
     if replicas.lacks_etcd_api:
         return ETCD_UNSUPPORTED.to_condition("Ready", FALSE)
     # Each new spec must be checked against Kafka once. After that, the replicas show whether the topic works.
@@ -188,6 +203,10 @@ def _available(outcome: Outcome, topic: Finding, previous: _Previous) -> Conditi
         return (no_replica if replicas.wanted else SUSPENDED).to_condition("Available", FALSE)
     if topic.reason is Reason.TOPIC_OWNED_ELSEWHERE:
         return topic.to_condition("Available", FALSE)
+    if replicas.restore is not None and replicas.restore.is_pending:
+        return Condition(
+            "Available", FALSE, Reason.RESTORING.value, "clients are refused until the restore is complete"
+        )
     if _is_read_only_for_mode_change(replicas, previous):
         message = "writes are refused until the replicas have the new write mode; reads continue"
         return Condition("Available", FALSE, Reason.WRITE_MODE_CHANGING.value, message)

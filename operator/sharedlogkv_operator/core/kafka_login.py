@@ -40,6 +40,12 @@ _PARSERS: Final[Mapping[str, Callable[[bytes], str]]] = {
 }
 
 
+class SecretName(ApiStruct, frozen=True):
+    """A Secret in the resource's namespace."""
+
+    name: str
+
+
 class SecretKey(ApiStruct, frozen=True):
     """One entry of a Secret in the resource's namespace."""
 

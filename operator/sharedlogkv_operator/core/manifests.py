@@ -13,7 +13,15 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.kafka_login import build_environment, build_volume
 from sharedlogkv_operator.core.pods import read_template_variables
-from sharedlogkv_operator.core.resource import Identity, Resource, RolloutSpec, SecretRole, TlsMode, WriteMode
+from sharedlogkv_operator.core.resource import (
+    Identity,
+    PodTemplate,
+    Resource,
+    RolloutSpec,
+    SecretRole,
+    TlsMode,
+    WriteMode,
+)
 
 Manifest = dict[str, object]
 
@@ -92,8 +100,13 @@ def build_etcd_endpoint(resource: Resource) -> str | None:
     return f"{build_endpoint(resource)}:{constants.ETCD_PORT}" if resource.spec.etcd.enabled else None
 
 
-def build_network_policy(resource: Resource, *, admin_clients: Sequence[JsonObject] | None) -> Manifest:
-    """Return the policy for connections to the store's pods. With `admin_clients=None`, the admin port is open."""
+def build_network_policy(
+    resource: Resource, *, admin_clients: Sequence[JsonObject] | None, jobs: Sequence[JsonObject] = ()
+) -> Manifest:
+    """Return the policy for connections to the store's pods.
+
+    With `admin_clients=None`, the admin port is open. `jobs` may reach the data port even if the spec limits clients.
+    """
     template = resource.spec.pod_template
     own_pods = {"podSelector": {"matchLabels": build_selector(resource.identity)}}
     sidecar_ports = [
@@ -106,6 +119,7 @@ def build_network_policy(resource: Resource, *, admin_clients: Sequence[JsonObje
     etcd_ports = [{"port": constants.ETCD_PORT}] if resource.spec.etcd.enabled else []
     rules = [
         *_allow(resource.spec.network_policy.clients, {"port": constants.HTTP_PORT}, *etcd_ports, *sidecar_ports),
+        *([] if resource.spec.network_policy.clients is None else _allow(jobs, {"port": constants.HTTP_PORT})),
         # In every write mode, because pods of the previous mode may still run.
         *_allow([own_pods], {"port": constants.PEER_PORT}),
         *_allow(admin_clients, {"port": constants.ADMIN_PORT}),
@@ -125,7 +139,7 @@ def build_secret(identity: Identity, name: str, entries: Mapping[str, bytes]) ->
     """Return a Secret that the store owns."""
     data = {entry: base64.b64encode(value).decode() for entry, value in entries.items()}
     content: Manifest = {"type": "Opaque", "data": data}
-    return _build_object(identity, api_version="v1", kind="Secret", name=name, content=content)
+    return build_object(identity, api_version="v1", kind="Secret", name=name, content=content)
 
 
 def build_pod_monitor(identity: Identity, settings: PodMonitorSettings) -> Manifest:
@@ -236,12 +250,46 @@ def compute_digest(value: object) -> str:
     return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
+def build_pod_settings(template: PodTemplate) -> Manifest:
+    """Return the fields that all pods of a store have in their spec: those of replicas, and those of Jobs."""
+    optional = {
+        "serviceAccountName": template.service_account_name,
+        # The API server fills in this alias. Unless we own it too, it brings back a removed serviceAccountName.
+        "serviceAccount": template.service_account_name,
+        "runtimeClassName": template.runtime_class_name,
+        "priorityClassName": template.priority_class_name,
+        "imagePullSecrets": template.image_pull_secrets,
+        "nodeSelector": template.node_selector,
+        "tolerations": template.tolerations,
+    }
+    return {
+        "enableServiceLinks": False,
+        # No user or group id: the image has its own, and OpenShift refuses ids that it has not assigned.
+        "securityContext": {
+            "runAsNonRoot": True,
+            "seccompProfile": {"type": "RuntimeDefault"},
+            **template.security_context,
+        },
+        **{name: value for name, value in optional.items() if value},
+    }
+
+
+def build_container_security_context(template: PodTemplate) -> Manifest:
+    """Return the security context of the operator's containers. The defaults pass the level `restricted`."""
+    return {
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": True,
+        "capabilities": {"drop": ["ALL"]},
+        **template.container_security_context,
+    }
+
+
 def _build_child(identity: Identity, *, api_version: str, kind: str, spec: Manifest) -> Manifest:
     """Return a child that has the name of the store."""
-    return _build_object(identity, api_version=api_version, kind=kind, name=identity.name, content={"spec": spec})
+    return build_object(identity, api_version=api_version, kind=kind, name=identity.name, content={"spec": spec})
 
 
-def _build_object(identity: Identity, *, api_version: str, kind: str, name: str, content: Manifest) -> Manifest:
+def build_object(identity: Identity, *, api_version: str, kind: str, name: str, content: Manifest) -> Manifest:
     """Return an object that the store owns. `content` holds its top-level fields, such as `spec`."""
     return {
         "apiVersion": api_version,
@@ -269,27 +317,13 @@ def _build_pod_spec(resource: Resource, *, topic_id: str, owner: str, image: str
     optional = {
         "initContainers": list(template.init_containers),
         "volumes": [*_build_volumes(resource), *template.volumes],
-        "serviceAccountName": template.service_account_name,
-        # The API server fills in this alias. Unless we own it too, it brings back a removed serviceAccountName.
-        "serviceAccount": template.service_account_name,
-        "runtimeClassName": template.runtime_class_name,
-        "priorityClassName": template.priority_class_name,
-        "imagePullSecrets": template.image_pull_secrets,
-        "nodeSelector": template.node_selector,
-        "tolerations": template.tolerations,
         "affinity": template.affinity,
         "topologySpreadConstraints": _build_spread_constraints(resource),
     }
     return {
         "automountServiceAccountToken": template.automount_service_account_token,
-        "enableServiceLinks": False,
         "terminationGracePeriodSeconds": TERMINATION_GRACE_SECONDS,
-        # No user or group id: the image has its own, and OpenShift refuses ids that it has not assigned.
-        "securityContext": {
-            "runAsNonRoot": True,
-            "seccompProfile": {"type": "RuntimeDefault"},
-            **template.security_context,
-        },
+        **build_pod_settings(template),
         "containers": [_build_container(resource, topic_id=topic_id, owner=owner, image=image), *template.containers],
         **{name: value for name, value in optional.items() if value},
     }
@@ -319,6 +353,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         environment.append({"name": constants.ENV_FIRST_OFFSET, "value": str(resource.binding.first_offset)})
     if spec.max_bytes is not None:
         environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
+    if not spec.console.enabled:
+        environment.append({"name": constants.ENV_CONSOLE, "value": "false"})
     ports: list[Manifest] = [
         {"name": "http", "containerPort": constants.HTTP_PORT, "protocol": "TCP"},
         {"name": "admin", "containerPort": constants.ADMIN_PORT, "protocol": "TCP"},
@@ -326,6 +362,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
     if spec.write_mode is WriteMode.LEADER:
         environment += _build_leader_environment(spec.leader.lease_seconds)
         ports.append({"name": "peer", "containerPort": constants.PEER_PORT, "protocol": "TCP"})
+        if spec.bootstrap is not None:
+            environment.append({"name": constants.ENV_AWAIT_RESTORE, "value": "true"})
         # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
         if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
             environment.append({"name": constants.ENV_ETCD_PORT, "value": str(constants.ETCD_PORT)})
@@ -342,12 +380,7 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         "startupProbe": _build_probe("/livez", period_seconds=1, timeout_seconds=5, failures=600),
         "livenessProbe": _build_probe("/livez", period_seconds=10, timeout_seconds=5),
         "readinessProbe": _build_probe("/readyz", period_seconds=2, timeout_seconds=2),
-        "securityContext": {
-            "allowPrivilegeEscalation": False,
-            "readOnlyRootFilesystem": True,
-            "capabilities": {"drop": ["ALL"]},
-            **spec.pod_template.container_security_context,
-        },
+        "securityContext": build_container_security_context(spec.pod_template),
     }
     if spec.resources:
         container["resources"] = dict(spec.resources)

@@ -27,6 +27,13 @@ class Reason(Enum):
     DEPRECATED_FIELDS = "DeprecatedFields"
     MAX_BYTES_ABOVE_MEMORY = "MaxBytesAboveMemory"
 
+    # The state of the backups. It does not affect `Ready`.
+    BACKUP_SUCCEEDED = "BackupSucceeded"
+    BACKUP_PENDING = "BackupPending"
+    BACKUP_FAILED = "BackupFailed"
+    BACKUP_OVERDUE = "BackupOverdue"
+    BACKUP_NOT_SCHEDULED = "BackupNotScheduled"
+
     # A replica warns of a problem in the log.
     RECORD_LOST = "RecordLost"
     DELETIONS_MAY_BE_MISSING = "DeletionsMayBeMissing"
@@ -40,6 +47,7 @@ class Reason(Enum):
     ROLLING_OUT = "RollingOut"
     REPLICAS_NOT_READY = "ReplicasNotReady"
     WRITE_MODE_CHANGING = "WriteModeChanging"
+    RESTORING = "Restoring"
     NO_LEADER = "NoLeader"
     LEADER_UNKNOWN = "LeaderUnknown"
     CHILD_TERMINATING = "ChildTerminating"
@@ -74,6 +82,8 @@ class Reason(Enum):
     ROLLOUT_STALLED = "RolloutStalled"
     MEMORY_TOO_LOW = "MemoryTooLow"
     ETCD_UNSUPPORTED = "EtcdUnsupported"
+    RESTORE_FAILED = "RestoreFailed"
+    RESTORE_UNSUPPORTED = "RestoreUnsupported"
     CHILD_CONFLICT = "ChildConflict"
     CHILD_REFUSED = "ChildRefused"
     INTERNAL_ERROR = "InternalError"
@@ -111,6 +121,8 @@ STALLED: Final = frozenset(
         Reason.ROLLOUT_STALLED,
         Reason.MEMORY_TOO_LOW,
         Reason.ETCD_UNSUPPORTED,
+        Reason.RESTORE_FAILED,
+        Reason.RESTORE_UNSUPPORTED,
         Reason.CHILD_CONFLICT,
         Reason.CHILD_REFUSED,
         Reason.INTERNAL_ERROR,

@@ -14,9 +14,11 @@ import msgspec
 from msgspec import structs
 
 from sharedlogkv_operator.core.autoscaler.policy import Policy
+from sharedlogkv_operator.core.backup_spec import BackupSpec, BootstrapSpec, JobTemplate
+from sharedlogkv_operator.core.constants import MIN_COMPACTION_LAG
 from sharedlogkv_operator.core.errors import ResourceGone, SpecInvalid
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object
-from sharedlogkv_operator.core.kafka_login import KafkaSpec, SecretKey
+from sharedlogkv_operator.core.kafka_login import KafkaSpec, SecretKey, SecretName
 from sharedlogkv_operator.core.spec_forms import normalize_spec
 
 T = TypeVar("T")
@@ -101,7 +103,7 @@ class TopicSpec(ApiStruct, frozen=True):
     reclaim_policy: ReclaimPolicy
     allow_data_loss: bool
     name: str = ""  # `parse_resource` fills in "<namespace>.<name>"
-    config: Mapping[str, str] = {}
+    config: Mapping[str, str] = {}  # `parse_resource` adds the setting for `spec.history`
 
     @property
     def is_reclaimed(self) -> bool:
@@ -237,6 +239,18 @@ class EtcdSpec(ApiStruct, frozen=True):
     enabled: bool = False
 
 
+class ConsoleSpec(ApiStruct, frozen=True):
+    """`spec.console`."""
+
+    enabled: bool = True
+
+
+class HistorySpec(ApiStruct, frozen=True):
+    """`spec.history`."""
+
+    retention_seconds: float | None = None
+
+
 class NetworkPolicySpec(ApiStruct, frozen=True):
     """`spec.networkPolicy`."""
 
@@ -276,12 +290,6 @@ class AccessSpec(ApiStruct, frozen=True):
     def has_service_accounts(self) -> bool:
         """True if a user logs in with the token of a service account."""
         return any(user.service_accounts for user in self.users)
-
-
-class SecretName(ApiStruct, frozen=True):
-    """A Secret in the resource's namespace."""
-
-    name: str
 
 
 class TlsSpec(ApiStruct, frozen=True):
@@ -328,6 +336,11 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     network_policy: NetworkPolicySpec
     access: AccessSpec
     tls: TlsSpec
+    console: ConsoleSpec = ConsoleSpec()
+    history: HistorySpec = HistorySpec()
+    backup: BackupSpec | None = None
+    bootstrap: BootstrapSpec | None = None
+    job_template: JobTemplate = JobTemplate()
 
     @property
     def is_autoscaled(self) -> bool:
@@ -474,6 +487,8 @@ def parse_resource(raw: JsonObject) -> Resource:
     partial = parse_partial_resource(raw)
     identity, spec = partial.identity, _convert(normalize_spec(raw.get("spec")), Spec, path="spec")
     topic = structs.replace(spec.topic, name=spec.topic.name or f"{identity.namespace}.{identity.name}")
+    if (seconds := spec.history.retention_seconds) is not None:
+        topic = structs.replace(topic, config={**topic.config, MIN_COMPACTION_LAG: str(round(seconds * 1000))})
     spec = structs.replace(spec, topic=topic, replicas=0 if spec.suspend else spec.replicas)
     return Resource(raw, identity, spec, _parse_binding(partial))
 

@@ -46,6 +46,12 @@ FORMS: Final[Mapping[str, Parse]] = {
     "access.users.rules.actions": _one_of("read", "write", "admin", "monitor"),
     "tls.mode": _one_of("Enabled", "Disabled"),
     "tls.caOverlapSeconds": parse_seconds,
+    "history.retentionSeconds": parse_seconds,
+    "backup.timeoutSeconds": parse_seconds,
+    "backup.retention.maxAgeSeconds": parse_seconds,
+    "backup.destination.url": lambda text: text.removesuffix("/") + "/",
+    "backup.destination.endpoint": lambda text: add_scheme(text, "https"),
+    "bootstrap.backup.endpoint": lambda text: add_scheme(text, "https"),
 }
 """The parser of each field, by its path in the spec. A path through a list applies to each item."""
 

@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
+from sharedlogkv_operator.core.backup_status import RestoreState, parse_restore_status
 from sharedlogkv_operator.core.conditions import (
     CONDITION_TYPES,
     Condition,
@@ -31,7 +32,16 @@ MAX_PLAN_ITEMS: Final = 64
 MIN_LAG_SECONDS: Final = 5
 """A smaller lag is shown as 0."""
 
-KEPT_FIELDS: Final = ("endpoint", "etcdEndpoint", "topic", "replicas", "readyReplicas", "replicaSummary")
+KEPT_FIELDS: Final = (
+    "endpoint",
+    "etcdEndpoint",
+    "topic",
+    "replicas",
+    "readyReplicas",
+    "replicaSummary",
+    "backup",
+    "restore",
+)
 """These fields keep their value if a pass could not observe them."""
 
 
@@ -75,6 +85,7 @@ def build_status(
         status.pop("etcdEndpoint", None)
         if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
             status["etcdEndpoint"] = etcd_endpoint
+        _update_backup_fields(status, resource, outcome)
     if outcome.binding is not None:
         status["topic"] = outcome.binding.to_json()
     if outcome.replicas is not None:
@@ -82,6 +93,19 @@ def build_status(
     if outcome.plan is not None:
         status["plan"] = [shorten(change, MAX_PLAN_ITEM_LENGTH) for change in outcome.plan[:MAX_PLAN_ITEMS]]
     return status
+
+
+def _update_backup_fields(status: dict[str, object], resource: Resource, outcome: Outcome) -> None:
+    """Set `backup` and `restore`. A store that uses neither has none of these fields."""
+    if resource.spec.backup is None:
+        status.pop("backup", None)
+    elif outcome.backups is not None:
+        status["backup"] = outcome.backups.to_json()
+    restore = outcome.restore or parse_restore_status(resource.status)
+    if restore is None or (restore.state is RestoreState.NONE and resource.spec.bootstrap is None):
+        status.pop("restore", None)
+    else:
+        status["restore"] = restore.to_json()
 
 
 def _build_initial_fields(resource: PartialResource) -> dict[str, object]:

@@ -23,6 +23,7 @@ from msgspec import structs
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import is_owned_or_adoptable, names_topic
+from sharedlogkv_operator.core.constants import MIN_COMPACTION_LAG
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.pods import read_first_offset, read_template_variables
 from sharedlogkv_operator.core.reasons import Reason
@@ -40,7 +41,6 @@ from sharedlogkv_operator.core.resource import (
 CLEANUP_POLICY: Final = "cleanup.policy"
 UNCLEAN_ELECTION: Final = "unclean.leader.election.enable"
 MIN_ISR: Final = "min.insync.replicas"
-MIN_COMPACTION_LAG: Final = "min.compaction.lag.ms"
 MAX_COMPACTION_LAG: Final = "max.compaction.lag.ms"
 NO_TOPIC_ID: Final = "A" * 22
 """The id of every topic on a broker without topic ids (KIP-516)."""

@@ -14,7 +14,7 @@ import kopf
 import msgspec
 from kubernetes.aio.client import Configuration
 
-from sharedlogkv_operator.clients.cache import Cache, ObjectKey, ObjectMeta, parse_metadata
+from sharedlogkv_operator.clients.cache import LISTED_KINDS, Cache, ObjectKey, ObjectMeta, parse_metadata
 from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, build_path
 from sharedlogkv_operator.clients.kube_connection import create_watch_session
 from sharedlogkv_operator.core import constants
@@ -149,7 +149,7 @@ class Watcher:
             return
         if event["type"] == "DELETED":
             index.remove(metadata.uid)
-        elif kind == "Pod":
+        elif kind in LISTED_KINDS:
             body["metadata"] = {name: value for name, value in raw_metadata.items() if name != "managedFields"}
             index.put(store_name, body)
         else:
@@ -159,6 +159,8 @@ class Watcher:
             if kind == constants.KIND:
                 self._track_secrets(key, set() if event["type"] == "DELETED" else _find_secrets(body))
             self._enqueue(key)
+        if kind == "Job" and (source := metadata.labels.get(constants.SOURCE_LABEL)):
+            self._enqueue(f"{metadata.namespace}/{source}")  # Its NetworkPolicy must admit the Job.
 
     def _handle_secret(self, secret: ObjectKey) -> None:
         """Forget a changed Secret, and request a pass of each store that uses it."""

@@ -8,6 +8,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv_operator.core.backup_status import Backup
 from sharedlogkv_operator.core.conditions import Condition
 from sharedlogkv_operator.core.errors import OperatorError
 from sharedlogkv_operator.logs import log
@@ -56,6 +57,7 @@ class Controller:
         self._resync_seconds = resync_seconds
         self._chance = chance
         self._conditions: dict[str, tuple[Condition, ...]] = {}
+        self._backups: dict[str, Backup | None] = {}
         self._clock = asyncio.get_running_loop().time
         self._ticked_at = self._clock()
 
@@ -90,6 +92,7 @@ class Controller:
         """Update the gauges."""
         self._metrics.set_queue_gauges(self.queue.depth, self.queue.oldest_wait_seconds, self.queue.longest_run_seconds)
         self._metrics.set_store_conditions(self._conditions)
+        self._metrics.set_last_backups(self._backups)
 
     async def _work(self) -> None:
         while True:
@@ -139,9 +142,11 @@ class Controller:
             self._metrics.reconciles.labels("success").inc()
             self._metrics.topics_kept.inc(result.has_kept_topic)
             self._conditions.pop(key, None)
+            self._backups.pop(key, None)
             self.queue.forget(key)
             return
         self._conditions[key] = result.conditions
+        self._backups[key] = result.last_backup
         if result.backs_off:
             self._metrics.reconciles.labels("requeue").inc()
             self.queue.add_backed_off(key)

@@ -12,6 +12,8 @@ from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import build_adoption_patch, may_adopt
+from sharedlogkv_operator.core.backup_status import parse_restore_status
+from sharedlogkv_operator.core.backups import are_backups_suspended
 from sharedlogkv_operator.core.conditions import Finding, Outcome
 from sharedlogkv_operator.core.diff import (
     AlteredWrites,
@@ -24,6 +26,7 @@ from sharedlogkv_operator.core.diff import (
 )
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.inherited_metadata import inherit
+from sharedlogkv_operator.core.job_manifests import build_clone_selector_text, build_cron_job, list_job_peers
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.kafka_login import parse_applied_kafka_spec
 from sharedlogkv_operator.core.manifests import (
@@ -51,12 +54,13 @@ from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 WAITING_FOR_TURN: Final = Finding(
     Reason.UPGRADE_PENDING, "the replicas serve, and wait for their turn in the operator's upgrade"
 )
-KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget")
+KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget", "CronJob")
 USER_FIELDS: Final = {
     "Deployment": "spec.podTemplate",
     "Service": "spec.service",
     "NetworkPolicy": "spec.networkPolicy",
     "PodDisruptionBudget": "spec.disruptionBudget",
+    "CronJob": "spec.backup, spec.jobTemplate",
 }
 """The part of the spec that is copied into each kind of child, and so may make it invalid."""
 
@@ -146,7 +150,7 @@ class Children:
 
     async def _update_network_policy(self, resource: Resource) -> Finding | None:
         """Apply only an existing NetworkPolicy. A problem with another child must not delay a revocation."""
-        identity, wanted = resource.identity, self._build_network_policy(resource)
+        identity, wanted = resource.identity, await self._build_network_policy(resource)
         if wanted is None or await self._kube.get_child("NetworkPolicy", identity.namespace, identity.name) is None:
             return None
         return await self._apply_alone(resource, wanted)
@@ -236,10 +240,11 @@ class Children:
         owner = await name_owner(self._kube, identity)
         manifest = build_deployment(resource, topic_id=topic_id, owner=owner, default_image=config.replica_image)
         children = [
-            await read("NetworkPolicy", self._build_network_policy(resource)),
+            await read("NetworkPolicy", await self._build_network_policy(resource)),
             Child("Deployment", inherit(manifest, spec.inherited_metadata), deployment),
             await read("Service", build_service(resource, kubernetes_version=await self._kube.get_version())),
             await read("PodDisruptionBudget", build_pod_disruption_budget(resource)),
+            await read("CronJob", self._build_cron_job(resource)),
         ]
         if config.pod_monitor is not None:
             children.append(await read("PodMonitor", build_pod_monitor(identity, config.pod_monitor)))
@@ -247,12 +252,35 @@ class Children:
 
     async def _read_child(self, resource: Resource, kind: str, wanted: Manifest | None, *, fresh: bool) -> Child:
         identity, wanted = resource.identity, wanted and inherit(wanted, resource.spec.inherited_metadata)
-        return Child(kind, wanted, await self._kube.get_child(kind, identity.namespace, identity.name, fresh=fresh))
+        try:
+            live = await self._kube.get_child(kind, identity.namespace, identity.name, fresh=fresh)
+        except KubeRefused:
+            # Hand-written roles for an earlier release have no rights on CronJobs and Jobs.
+            if kind != "CronJob" or wanted is not None:
+                raise
+            live = None
+        return Child(kind, wanted, live)
 
-    def _build_network_policy(self, resource: Resource) -> Manifest | None:
-        if not (self._config.network_policies and resource.spec.network_policy.enabled):
+    async def _build_network_policy(self, resource: Resource) -> Manifest | None:
+        policy = resource.spec.network_policy
+        if not (self._config.network_policies and policy.enabled):
             return None
-        return build_network_policy(resource, admin_clients=self._config.admin_clients)
+        is_cloned = policy.clients is not None and await self._is_cloned(resource.identity)
+        jobs = list_job_peers(resource, is_cloned=is_cloned)
+        return build_network_policy(resource, admin_clients=self._config.admin_clients, jobs=jobs)
+
+    async def _is_cloned(self, identity: Identity) -> bool:
+        """Return True while a Job copies the store. A failed read counts as False, and so delays no revocation."""
+        try:
+            return bool(await self._kube.list_jobs(identity.namespace, build_clone_selector_text(identity)))
+        except (KubeRefused, KubeUnavailable):
+            return False
+
+    def _build_cron_job(self, resource: Resource) -> Manifest | None:
+        if (backup := resource.spec.backup) is None:
+            return None
+        is_suspended = are_backups_suspended(resource.spec, parse_restore_status(resource.status))
+        return build_cron_job(resource, backup, default_image=self._config.replica_image, is_suspended=is_suspended)
 
     async def _plan_changes(
         self, identity: Identity, children: Sequence[Child], needs_write: Callable[[Child], bool]

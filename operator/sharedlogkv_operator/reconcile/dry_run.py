@@ -15,6 +15,7 @@ from sharedlogkv_operator.core.topic_check import TopicCheck, judge_topic
 from sharedlogkv_operator.reconcile.access import AccessStep
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
+from sharedlogkv_operator.reconcile.restore import RestoreStep
 from sharedlogkv_operator.reconcile.topic import TopicStep, format_settings
 
 ON = "true"
@@ -34,12 +35,15 @@ def find_pause(resource: Resource) -> Finding | None:
 class DryRun:
     """Runs the steps without changing anything."""
 
-    def __init__(self, access: AccessStep, topic: TopicStep, children: Children, observer: ReplicaObserver) -> None:
+    def __init__(
+        self, access: AccessStep, topic: TopicStep, children: Children, observer: ReplicaObserver, restore: RestoreStep
+    ) -> None:
         """Use the same steps as a normal pass."""
         self._access = access
         self._topic = topic
         self._children = children
         self._observer = observer
+        self._restore = restore
 
     async def plan(self, resource: Resource, pause: Finding) -> Outcome:
         """Return the current state and the pending changes.
@@ -51,7 +55,7 @@ class DryRun:
         decision, binding, first_offset = await self._topic.plan(resource)
         finding, topic_id, topic_plan = _plan_topic(resource, decision)
         plan += topic_plan
-        replicas, problem, access = None, None, None
+        observed, problem, access = Outcome(finding, resource.binding), None, None
         try:
             secrets_plan, access = await self._access.plan(resource)
             plan += secrets_plan
@@ -61,17 +65,17 @@ class DryRun:
                 else:  # The pass would bind another topic.
                     binding, check = None, TopicCheck.PASSED
                 plan += await self._plan_children(replace(resource, binding=binding), topic_id, check)
-                replicas = await self._observer.observe(resource)
+                observed = replace(observed, replicas=await self._observer.observe(resource))
+                observed, restore_plan = await self._restore.plan(resource, observed)
+                plan += restore_plan
         except (KubeUnavailable, KubeRefused) as error:
             problem = Finding(Reason.KUBE_UNAVAILABLE, str(error))
         if plan and problem is None and finding.reason in TOPIC_USABLE:
             count = "1 change waits" if len(plan) == 1 else f"{len(plan)} changes wait"
             problem = Finding(pause.reason, f"{count} to be carried out: {pause.message}")
-        return Outcome(
-            finding,
-            resource.binding,
+        return replace(
+            observed,
             problem=problem,
-            replicas=replicas,
             wants_leader=resource.spec.write_mode is WriteMode.LEADER,
             access=access,
             pause=pause,

@@ -11,12 +11,14 @@ The order of the steps keeps data safe:
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 from datetime import datetime
 
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess, KafkaClusters
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.config import Config
+from sharedlogkv_operator.core.backup_status import parse_backup_status
 from sharedlogkv_operator.core.conditions import Finding, Outcome, parse_conditions
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
@@ -36,12 +38,14 @@ from sharedlogkv_operator.core.scaling import ScalingRegistry
 from sharedlogkv_operator.core.topic import may_bind
 from sharedlogkv_operator.reconcile import legacy
 from sharedlogkv_operator.reconcile.access import AccessStep
+from sharedlogkv_operator.reconcile.backups import observe_backups
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
 from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
 from sharedlogkv_operator.reconcile.leader_transfer import LeaderTransfer
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.report import Reporter
+from sharedlogkv_operator.reconcile.restore import RestoreStep
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS, Result, schedule
 from sharedlogkv_operator.reconcile.take_over import TakeOver
 from sharedlogkv_operator.reconcile.topic import TopicStep
@@ -86,7 +90,8 @@ class Reconciler:
         self._take_over = TakeOver(self._observer, replica_client, now=now)
         self._deletion = Deletion(kube, access, self._observer, self._reporter, prefixes=self._prefixes, now=now)
         self._migration = legacy.Migration(kube)
-        self._dry_run = DryRun(self._access, self._topic, self._children, self._observer)
+        self._restore = RestoreStep(kube, default_image=config.replica_image, now=now)
+        self._dry_run = DryRun(self._access, self._topic, self._children, self._observer, self._restore)
 
     async def reconcile(self, namespace: str, name: str) -> Result:
         """Run one pass over the resource. It may be cancelled at any await.
@@ -140,7 +145,11 @@ class Reconciler:
             problem = Finding(Reason.CHILD_REFUSED, str(error))
             return await self._report(resource, Outcome(None, resource.binding, problem))
         except KafkaBusy:
-            return Result(tuple(parse_conditions(resource.raw).values()), after_seconds=BUSY_SECONDS, was_tried=False)
+            conditions, last = (
+                tuple(parse_conditions(resource.raw).values()),
+                parse_backup_status(resource.status).last_success,
+            )
+            return Result(conditions, after_seconds=BUSY_SECONDS, was_tried=False, last_backup=last)
 
     async def _converge(self, resource: Resource) -> Result:
         """Bring the Secrets, the topic and the other children in line with the spec."""
@@ -150,6 +159,7 @@ class Reconciler:
         resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
         outcome = await self._children.reconcile(resource, outcome)
         outcome = await self._observer.check(resource, outcome)
+        outcome = await self._restore.reconcile(resource, outcome)
         outcome = await self._migration.stop_old_replicas(resource, outcome)
         outcome = await self._leader_transfer.advance(resource, outcome)
         outcome = await self._take_over.advance(resource, outcome)
@@ -181,7 +191,10 @@ class Reconciler:
         """Write status and events, and schedule the next pass. A finished deletion already has its result."""
         if isinstance(outcome, Result):
             return outcome
+        backups = parse_backup_status(resource.status)
+        if isinstance(resource, Resource):  # The CronJob runs whatever the pass has done, so its results always count.
+            outcome = await observe_backups(self._kube, resource, outcome)
         conditions = await self._reporter.conclude(resource, outcome)
         for annotation in outcome.finished_annotations:
             await self._kube.remove_annotation(resource.identity, annotation, value=resource.annotations[annotation])
-        return schedule(outcome, conditions)
+        return replace(schedule(outcome, conditions), last_backup=(outcome.backups or backups).last_success)

@@ -29,6 +29,7 @@ from sharedlogkv_operator.core.pods import (
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.replica_warnings import select_warnings
 from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole, WriteMode
+from sharedlogkv_operator.core.restore import merge_reports
 from sharedlogkv_operator.core.scaling import count_replicas
 from sharedlogkv_operator.core.store_secrets import ReplicaLogin, parse_replica_login
 from sharedlogkv_operator.core.topic_owner import TopicOwner, find_topic_owner
@@ -108,6 +109,8 @@ class ReplicaObserver:
             warnings=select_warnings(_collect_warnings(resource, pods, statuses), ready_pods=ready),
             unready={name: (status.reason, status.message) for name, status in statuses.items() if not status.is_ready},
             lacks_etcd_api=has_etcd_port and not all(status.has_etcd_api for status in ready.values()),
+            restore=merge_reports(status.restore for status in ready.values()),
+            lacks_restore_api=any(status.restore is None for status in ready.values()),
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:

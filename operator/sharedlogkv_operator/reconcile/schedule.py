@@ -3,6 +3,7 @@
 from dataclasses import dataclass
 from typing import Final
 
+from sharedlogkv_operator.core.backup_status import Backup
 from sharedlogkv_operator.core.conditions import Condition, Outcome
 from sharedlogkv_operator.core.reasons import Reason
 
@@ -44,6 +45,7 @@ class Result:
         after_seconds: otherwise, the delay until the next pass; None for the resync interval.
         was_tried: False if the pass yielded to other passes. It then does not reset the back-off.
         has_kept_topic: True if the resource is gone, and its topic stays despite `reclaimPolicy: Delete`.
+        last_backup: the last good backup, for the metrics.
     """
 
     conditions: tuple[Condition, ...] | None
@@ -51,6 +53,7 @@ class Result:
     after_seconds: float | None = None
     was_tried: bool = True
     has_kept_topic: bool = False
+    last_backup: Backup | None = None
 
 
 def schedule(outcome: Outcome, conditions: tuple[Condition, ...]) -> Result:

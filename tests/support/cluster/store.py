@@ -79,8 +79,9 @@ class Store:
         return wait_until(ready, what=what, timeout_seconds=timeout_seconds, every_seconds=EVERY_SECONDS)
 
     def pods(self) -> list[Pod]:
-        """Return the store's pods sorted by name, including terminating pods."""
-        words = ("get", "pods", "--selector", f"sharedlog.dev/store={self.name}", "--output", "json")
+        """Return the replicas' pods sorted by name, including terminating pods."""
+        selector = f"app.kubernetes.io/component=replica,sharedlog.dev/store={self.name}"
+        words = ("get", "pods", "--selector", selector, "--output", "json")
         found = json.loads(self.cluster.kubectl(*words, namespace=self.namespace))["items"]
         return sorted((parse_pod(pod) for pod in found), key=lambda pod: pod.name)
 

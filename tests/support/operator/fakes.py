@@ -73,6 +73,7 @@ class FakeKube:
         self.issuer = Issuer("https://cluster.example", ({"kty": "RSA", "kid": "1"},))
         self.events: dict[str, Manifest] = {}
         self.refusing_namespaces: set[str] = set()  # served, but its resources may not be listed
+        self.creation_time = "2026-01-01T00:00:00Z"  # of new CronJobs and Jobs
         self.calls: list[str] = []
         self.fresh_reads: list[str] = []
         self._cached = self
@@ -157,6 +158,8 @@ class FakeKube:
             new = copy.deepcopy(manifest)
             kept = old["metadata"] if old else {"uid": f"uid-{next(self._versions)}", "generation": 0}
             new["metadata"] |= {"uid": kept["uid"], "generation": kept["generation"]}
+            if new["kind"] in ("CronJob", "Job"):
+                new["metadata"]["creationTimestamp"] = kept.get("creationTimestamp", self.creation_time)
             if old is not None:
                 new["metadata"]["resourceVersion"] = kept["resourceVersion"]
                 if "status" in old:
@@ -265,6 +268,11 @@ class FakeKube:
         """See `KubeClient`."""
         with self._read("list_pods", fresh=fresh):
             return _select((self if fresh else self._cached).pods, namespace, selector)
+
+    async def list_jobs(self, namespace: str, selector: str) -> Sequence[Manifest]:
+        """See `KubeClient`."""
+        with self._read("list_jobs", fresh=False):
+            return _select([job for key, job in self._cached.children.items() if key[0] == "Job"], namespace, selector)
 
     async def list_replica_sets(self, namespace: str, selector: str) -> Sequence[Manifest]:
         """See `KubeClient`."""

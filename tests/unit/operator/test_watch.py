@@ -107,7 +107,7 @@ class Watched:
         """Wait until the cache has these pods. None stands for a cache that does not answer."""
 
         async def has_pods() -> bool:
-            pods = self.cache.list_pods("demo", SELECTOR)
+            pods = self.cache.list_labelled("Pod", "demo", SELECTOR)
             return names == (None if pods is None else sorted(parse_metadata(pod).name for pod in pods))
 
         await until(has_pods, what=f"the pods {names}", every_seconds=0.01)
@@ -149,7 +149,7 @@ async def test_events_update_the_cache_and_request_a_pass(watched: Watched) -> N
         return watched.keys == ["demo/store"] * 4
 
     await until(has_all_keys, what="one key for each event")
-    assert "managedFields" not in str(watched.cache.list_pods("demo", SELECTOR))
+    assert "managedFields" not in str(watched.cache.list_labelled("Pod", "demo", SELECTOR))
 
 
 @pytest.mark.asyncio
@@ -180,7 +180,7 @@ async def test_the_cache_does_not_answer_while_the_watch_is_down(watched: Watche
         return sum("demo/pods" in request.path for request in watched.server.requests[count:]) >= 2
 
     await until(has_retried, what="a second attempt")
-    assert watched.cache.list_pods("demo", SELECTOR) is None
+    assert watched.cache.list_labelled("Pod", "demo", SELECTOR) is None
     watched.server.status = 200
     await watched.wait_for_pods(["one", "two"])
 

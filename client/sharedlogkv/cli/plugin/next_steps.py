@@ -30,6 +30,7 @@ class Step:
 _LOGS: Final = "{kubectl} logs --selector sharedlog.dev/store={name} --prefix --tail 20"
 _PODS: Final = "{kubectl} get pods --selector sharedlog.dev/store={name} --watch"
 _EDIT: Final = "{kubectl} edit slkv {name}"
+_BACK_UP: Final = "kubectl slkv backup {name} {options}"
 _OPERATOR: Final = "{cluster} get pods --all-namespaces --selector app.kubernetes.io/name=sharedlogkv-operator"
 _TAKE_OVER: Final = "docs/backup.md#take-over-a-topic"
 _SCALING: Final = f"{RUNBOOK}#when-replicas-are-scaled"
@@ -106,6 +107,14 @@ STEPS: Final = {
     "RolloutStalled": Step("Solve the problem in the message. The rollout then continues by itself.", _LOGS),
     "MemoryTooLow": Step("Raise spec.resources.limits.memory to the amount in the message.", _EDIT),
     "EtcdUnsupported": Step("Remove spec.image, or set it to the operator's version.", _EDIT),
+    "Restoring": Step("Wait for the restore. If somebody has interrupted `slkv restore`, run it again.", _PODS),
+    "RestoreFailed": Step(
+        "Solve the problem in the message, or correct spec.bootstrap. The restore is repeated.", _EDIT
+    ),
+    "RestoreUnsupported": Step("Remove spec.bootstrap, or create the store again on a new topic, without spec.image."),
+    "BackupFailed": Step("Solve the problem in the message. Then take a backup.", _BACK_UP),
+    "BackupOverdue": Step("Find out why no Job has started or ended.", "{kubectl} describe cronjob {name}"),
+    "BackupNotScheduled": Step("Solve the problem that Ready names, or correct spec.backup.schedule.", _EDIT),
     "ChildConflict": Step("Delete or rename the object in the message, or give the store another name."),
     "ChildRefused": Step("Solve the problem in the API server's error: a quota, a policy, or a field of the spec."),
     "InternalError": Step("Report this bug with the traceback from the operator's log.", _OPERATOR),
@@ -159,6 +168,7 @@ def choose_next_steps(report: Report, *, options: Sequence[str] = ()) -> list[St
     """
     cluster = shlex.join(["kubectl", *options])
     names = {"cluster": cluster, "kubectl": f"{cluster} -n {report.namespace}", "name": report.name}
+    names["options"] = shlex.join([*options, "-n", report.namespace])  # kubectl takes none before a plugin's name
     return [
         Step(step.text, step.command and step.command.format(**names), step.runbook)
         for step in dict.fromkeys(_find_steps(report))
@@ -209,7 +219,7 @@ def _find_reasons(report: Report) -> Iterator[str]:
     # Without ready replicas, these reasons only follow from the problem that `Ready` names.
     consequences = ("Progressing", "ReplicasNotReady", "LeaderUnknown")
     ready = report.find_condition("Ready")
-    for type_ in ("Ready", "TopicReady", "Paused", "Available"):
+    for type_ in ("Ready", "TopicReady", "Paused", "Available", "BackedUp"):
         condition = report.find_condition(type_)
         if condition is None or condition.reason not in STEPS:
             continue

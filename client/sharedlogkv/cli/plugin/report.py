@@ -68,6 +68,16 @@ class StoreSize:
 
 
 @dataclass(frozen=True, slots=True)
+class Backup:
+    """The last good backup. `time` is the end of its Job. The other fields are None if the result was lost."""
+
+    time: datetime
+    location: str | None
+    revision: int | None
+    size_bytes: int | None
+
+
+@dataclass(frozen=True, slots=True)
 class Replica:
     """A pod of the store. `role` and the fields after it are None if the replica has not answered.
 
@@ -120,6 +130,7 @@ class Report:
     replicas: Sequence[Replica] | None
     events: Sequence[ResourceEvent] | None
     gaps: Sequence[str]
+    last_backup: Backup | None = None
 
     def find_condition(self, type_: str) -> Condition | None:
         """Return the condition of this type, or None."""
@@ -158,6 +169,7 @@ def build_report(
         replicas=None if pods is None else sorted(replicas, key=lambda replica: replica.name),
         events=None if events is None else _parse_last_events(events),
         gaps=gaps,
+        last_backup=_parse_last_backup(status),
     )
 
 
@@ -199,6 +211,14 @@ def _find_data(statuses: Mapping[str, Manifest]) -> StoreSize | None:
     stores = [status["store"] for status in statuses.values() if status["ready"]]
     store = max(stores, key=lambda store: store["revision"], default=None)
     return None if store is None else StoreSize(store["revision"], store["keys"], store["sizeBytes"], store["maxBytes"])
+
+
+def _parse_last_backup(status: Manifest) -> Backup | None:
+    last = status.get("backup", {}).get("lastSuccess")
+    if last is None:
+        return None
+    time = datetime.fromisoformat(last["completionTime"])
+    return Backup(time, last.get("location"), last.get("revision"), last.get("sizeBytes"))
 
 
 def _parse_condition(condition: Manifest) -> Condition:

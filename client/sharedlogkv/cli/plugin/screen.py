@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from sharedlogkv.cli.plugin.next_steps import Step
-from sharedlogkv.cli.plugin.report import Condition, Replica, Report, ResourceEvent
+from sharedlogkv.cli.plugin.report import Backup, Condition, Replica, Report, ResourceEvent
 from sharedlogkv.cli.text import (
     MISSING,
     escape_text,
@@ -75,6 +75,18 @@ def _list_facts(report: Report, now: datetime) -> Iterator[tuple[str, str | None
     if (data := report.data) is not None:
         size = f"{format_size(data.size_bytes)} of {format_size(data.max_bytes)}"
         yield "Data", f"{format_count(data.keys, 'key')}, {size}, revision {data.revision}"
+    if report.find_condition("BackedUp") is not None:
+        yield "Backup", _describe_backup(report.last_backup, now)
+
+
+def _describe_backup(backup: Backup | None, now: datetime) -> str:
+    if backup is None:
+        return "none yet"
+    if backup.size_bytes is None:
+        return f"{_age(backup.time, now)} ago"
+    return (
+        f"{_age(backup.time, now)} ago, {format_size(backup.size_bytes)}, revision {backup.revision}, {backup.location}"
+    )
 
 
 def _describe_leader(report: Report) -> str:

@@ -1,0 +1,81 @@
+"""The parts of the status that describe backups and a restore. They outlive the Jobs from which they come."""
+
+from datetime import datetime
+from enum import Enum
+
+import msgspec
+
+from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object
+
+
+class Backup(ApiStruct, frozen=True):
+    """`status.backup.lastSuccess`. The optional fields are None if the Job's pod was gone before it was read."""
+
+    job: str
+    completion_time: datetime
+    location: str | None = None
+    time: datetime | None = None
+    revision: int | None = None
+    keys: int | None = None
+    size_bytes: int | None = None
+
+
+class BackupFailure(ApiStruct, frozen=True):
+    """`status.backup.lastFailure`."""
+
+    job: str
+    time: datetime
+    message: str
+
+
+class BackupStatus(ApiStruct, frozen=True):
+    """`status.backup`.
+
+    Attributes:
+        last_success: the newest good backup.
+        last_failure: the newest failure; None if a good backup has followed it.
+        due_time: the first scheduled time after the last good backup; None if it is not known.
+    """
+
+    last_success: Backup | None = None
+    last_failure: BackupFailure | None = None
+    due_time: datetime | None = None
+
+
+class RestoreState(Enum):
+    """The progress of a restore, as replicas report it. If they differ, the first of these states counts."""
+
+    RUNNING = "Running"
+    AWAITED = "Awaited"
+    FINISHED = "Finished"
+    NONE = "None"
+
+
+class RestoreStatus(ApiStruct, frozen=True):
+    """`status.restore`.
+
+    Attributes:
+        state: the progress.
+        backup_revision: the revision of the backup; None until a restore has begun.
+        location: the URL of the backup, if the operator has restored it from object storage.
+    """
+
+    state: RestoreState
+    backup_revision: int | None = None
+    location: str | None = None
+
+    @property
+    def is_pending(self) -> bool:
+        """True while the replicas refuse clients."""
+        return self.state in (RestoreState.AWAITED, RestoreState.RUNNING)
+
+
+def parse_backup_status(status: JsonObject) -> BackupStatus:
+    """Return `status.backup`, which is empty before the first backup."""
+    return msgspec.convert(get_object(status, "backup"), BackupStatus)
+
+
+def parse_restore_status(status: JsonObject) -> RestoreStatus | None:
+    """Return `status.restore`, or None if the status lacks it."""
+    restore = get_object(status, "restore")
+    return msgspec.convert(restore, RestoreStatus) if restore else None

@@ -1,0 +1,101 @@
+"""Decides about the Job that fills a new store, and describes a restore that is not finished.
+
+Only the replicas know whether the log needs a restore. The Job exists while they wait for one and the spec has
+`bootstrap`. So the same manifest serves a topic that has data, and restores into a topic that is new.
+
+The kubelet repeats a failed command, with a back-off of up to five minutes. A changed spec replaces the Job at once.
+"""
+
+from collections.abc import Iterable
+from datetime import datetime, timedelta
+from enum import Enum
+from typing import Final
+
+from msgspec import structs
+
+from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.conditions import Finding
+from sharedlogkv_operator.core.jobs import JobView
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.resource import Spec
+
+GRACE: Final = timedelta(seconds=30)
+"""Time for a Job to get its pod, and for all replicas to read the end of a restore."""
+
+UNSUPPORTED: Final = Finding(
+    Reason.RESTORE_UNSUPPORTED,
+    "the replicas' image is too old for spec.bootstrap, so they serve the topic as it is; remove spec.bootstrap, or "
+    "delete the store and its topic and create it without spec.image",
+)
+
+
+class JobAction(Enum):
+    """A change of the restore Job. The values are the verbs for `status.plan`."""
+
+    CREATE = "create"
+    DELETE = "delete"
+    REPLACE = "replace"
+
+
+def merge_reports(reports: Iterable[RestoreStatus | None]) -> RestoreStatus | None:
+    """Return the state of the store from those of its ready replicas; None if no replica reports one."""
+    return min(filter(None, reports), key=lambda report: list(RestoreState).index(report.state), default=None)
+
+
+def update_restore_status(
+    spec: Spec, previous: RestoreStatus | None, reported: RestoreStatus | None, job: JobView | None
+) -> RestoreStatus | None:
+    """Return the state of the restore, with the location of a restored backup; None if it is not known."""
+    status = reported or previous
+    if status is None or status.state is not RestoreState.FINISHED:
+        return status
+    result = job.result if job is not None and spec.bootstrap is not None and spec.bootstrap.backup else None
+    if result is not None and result.revision == status.backup_revision:
+        return structs.replace(status, location=result.location)
+    return previous if previous is not None and structs.replace(previous, location=None) == status else status
+
+
+def choose_job_action(
+    spec: Spec, status: RestoreStatus | None, job: JobView | None, *, is_job_current: bool, now: datetime
+) -> JobAction | None:
+    """Return the change that the Job needs, or None. `is_job_current` is True if it matches the spec."""
+    if spec.bootstrap is None or spec.suspend:
+        return None if job is None else JobAction.DELETE
+    if status is None:
+        return None
+    if not status.is_pending:
+        # A running command is about to write its result. An ended one waits until the Job shows the success.
+        is_ending = job is not None and job.ended is None and (job.is_running or job.result is not None)
+        return None if job is None or is_ending else JobAction.DELETE
+    if job is None:
+        return JobAction.CREATE
+    has_ended_in_vain = job.ended is not None and now >= job.ended + GRACE
+    return JobAction.REPLACE if has_ended_in_vain or not is_job_current else None
+
+
+def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | None, *, now: datetime) -> Finding | None:
+    """Return the reason why the store is not complete, or None if it is."""
+    if spec.suspend or (status is not None and not status.is_pending):
+        return None
+    if status is None:
+        text = "no replica has reported yet whether the topic needs the restore of spec.bootstrap"
+        return None if spec.bootstrap is None else Finding(Reason.RESTORING, text)
+    if spec.bootstrap is None:
+        text = "clients are refused until `slkv restore` has finished; if it was interrupted, run it again"
+        return Finding(Reason.RESTORING, text)
+    if job is None:
+        return Finding(Reason.RESTORING, "clients are refused until the restore of spec.bootstrap has finished")
+    if problem := _find_problem(job, now=now):
+        return Finding(Reason.RESTORE_FAILED, f"Job {job.name} fails, and is tried again: {problem}")
+    earlier = f"; an earlier attempt failed: {job.error}" if job.error else ""
+    return Finding(Reason.RESTORING, f"clients are refused until Job {job.name} has restored the data{earlier}")
+
+
+def _find_problem(job: JobView, *, now: datetime) -> str:
+    if job.obstacle:
+        return f"its pod can't start: {job.obstacle}"
+    if job.failure:
+        return job.error or job.failure
+    if job.ended is None and not job.has_pod and now >= job.created + GRACE:
+        return f"it has no pod; `kubectl describe job {job.name}` shows the cause"
+    return "" if job.is_running or job.ended is not None or job.result is not None else job.error
