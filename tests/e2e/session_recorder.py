@@ -27,7 +27,7 @@ _WATCHED = {
 }
 _PUBLIC_ENTRIES = (
     *(".crt", "SLKV_URL", "SLKV_CA", "SLKV_USER", "access.json", "ca-published-at", "user-secrets"),
-    *("ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_USER"),
+    *("ETCDCTL_ENDPOINTS", "ETCDCTL_CACERT", "ETCDCTL_USER", "AWS_ACCESS_KEY_ID"),
 )
 """Endings of the keys in Secrets that hold no secret. All other entries count as secrets."""
 _POLL_SECONDS = 1.0

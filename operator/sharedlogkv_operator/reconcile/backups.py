@@ -5,7 +5,7 @@ from datetime import datetime
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.adoption import is_owned
-from sharedlogkv_operator.core.backup_status import parse_backup_status
+from sharedlogkv_operator.core.backup_status import BackupStatus, parse_backup_status
 from sharedlogkv_operator.core.backups import update_backup_status
 from sharedlogkv_operator.core.conditions import Outcome
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
@@ -20,7 +20,7 @@ async def observe_backups(kube: KubeClient, resource: Resource, outcome: Outcome
     """Add the state of the backups to the outcome. If it can't be read, the status stays and becomes overdue."""
     identity, backup = resource.identity, resource.spec.backup
     if backup is None:
-        return outcome
+        return replace(outcome, backups=BackupStatus())
     selector = build_job_selector_text(identity, BACKUP)
     try:
         cron_job = await kube.get_child("CronJob", identity.namespace, identity.name)

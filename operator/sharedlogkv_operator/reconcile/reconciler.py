@@ -191,10 +191,10 @@ class Reconciler:
         """Write status and events, and schedule the next pass. A finished deletion already has its result."""
         if isinstance(outcome, Result):
             return outcome
-        backups = parse_backup_status(resource.status)
         if isinstance(resource, Resource):  # The CronJob runs whatever the pass has done, so its results always count.
             outcome = await observe_backups(self._kube, resource, outcome)
+        backups = outcome.backups or parse_backup_status(resource.status)
         conditions = await self._reporter.conclude(resource, outcome)
         for annotation in outcome.finished_annotations:
             await self._kube.remove_annotation(resource.identity, annotation, value=resource.annotations[annotation])
-        return replace(schedule(outcome, conditions), last_backup=(outcome.backups or backups).last_success)
+        return replace(schedule(outcome, conditions), last_backup=backups.last_success)

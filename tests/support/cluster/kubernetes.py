@@ -17,6 +17,7 @@ Manifest = dict[str, Any]
 RESOURCES = "/apis/sharedlog.dev/v1alpha1/namespaces/{namespace}/sharedlogkvs"
 KINDS = {
     "Deployment": "/apis/apps/v1/namespaces/{namespace}/deployments",
+    "CronJob": "/apis/batch/v1/namespaces/{namespace}/cronjobs",
     "Service": "/api/v1/namespaces/{namespace}/services",
     "PodDisruptionBudget": "/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets",
     "NetworkPolicy": "/apis/networking.k8s.io/v1/namespaces/{namespace}/networkpolicies",

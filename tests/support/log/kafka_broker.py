@@ -37,17 +37,18 @@ class SaslListener:
 
 
 @contextmanager
-def broker(sasl: SaslListener | None = None) -> Iterator[str]:
-    """Start a broker, yield its address as `host:port`, and end it.
+def broker(sasl: SaslListener | None = None, *, host: str | None = None) -> Iterator[str]:
+    """Start a broker, yield its address as `host:port`, and end it. The default host is a loopback address.
 
     Raises:
         TestbedError: Java or Kafka cannot be fetched, or the broker does not start.
     """
     fetch_kafka()
+    # Brokers of different kinds may run at the same time.
+    log_file = LOG.with_stem("-".join(filter(None, [LOG.stem, sasl and "sasl", host])))
     # An address that no other program uses: on 127.0.0.1, a free port could be taken before the broker binds it.
-    host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
+    host = host or "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
     port, controller_port = _free_ports(host, 2)
-    log_file = LOG.with_stem("kafka-sasl") if sasl else LOG  # the two kinds of broker may run at the same time
     log_file.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(prefix="sharedlogkv-kafka-") as folder, log_file.open("wb") as log:
         data, settings = Path(folder, "data"), Path(folder, "broker.properties")

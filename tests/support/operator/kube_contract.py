@@ -274,6 +274,7 @@ class KubeContract:
     async def test_pods_are_listed_by_their_labels(self, site: KubeSite) -> None:
         assert list(await site.kube.list_pods(site.namespace, "a=b,c=d")) == []
         assert list(await site.kube.list_pods(None, "a=b,c=d")) == []
+        assert list(await site.kube.list_jobs(site.namespace, "a=b,c=d")) == []
         assert list(await site.kube.list_replica_sets(site.namespace, "a=b,c=d")) == []
 
     @pytest.mark.asyncio

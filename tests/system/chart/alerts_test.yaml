@@ -48,6 +48,27 @@ tests:
     promql_expr_test: &alone
       - {expr: count(ALERTS), eval_time: 1h, exp_samples: [{labels: '{}', value: 1}]}
 
+  - name: SharedLogKVBackupFailing fires in time, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="BackedUp", status="False", reason="BackupOverdue"}
+        values: 1x5 stale
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="BackedUp", status="False", reason="BackupFailed"}
+        values: _x6 1x60
+      - series: slkv_operator_store_condition{namespace="shop", store="new", condition="BackedUp", status="Unknown", reason="BackupPending"}
+        values: 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVBackupFailing, eval_time: 14m, exp_alerts: []}
+      - alertname: SharedLogKVBackupFailing
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, store: prices}
+            exp_annotations:
+              summary: The backup of store shop/prices has failed or is overdue.
+              runbook_url: docs/operations.md#sharedlogkvbackupfailing
+    promql_expr_test: *alone
+
   - name: SharedLogKVStalled fires in time, and alone
     interval: 1m
     input_series:

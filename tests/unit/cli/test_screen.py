@@ -205,12 +205,27 @@ def test_the_last_five_events_are_shown_in_order_and_escaped() -> None:
 
 def test_every_problem_that_the_operator_reports_has_a_step_and_a_section_in_the_runbook() -> None:
     notices = {Reason.ACCESS_OPEN, Reason.DEPRECATED_FIELDS, Reason.MAX_BYTES_ABOVE_MEMORY}
+    notices |= {Reason.BACKUP_SUCCEEDED, Reason.BACKUP_PENDING}
     problems = set(Reason) - notices  # the message of a notice is the advice
     assert set(STEPS) == {reason.value for reason in problems} - {reason for _, reason, _ in HEALTHY.values()}
     for reason in STEPS:
         [step] = choose_next_steps(report_on(build_store(Ready=("False", reason, ""))))
         page, _, section = str(step.runbook).partition("#")
         assert section in list_anchors(page)
+
+
+def test_the_screen_shows_the_last_backup_and_the_advice_for_a_failed_one() -> None:
+    store = build_store(BackedUp=("False", "BackupFailed", "Job settings-1: access denied"))
+
+    def show() -> str:
+        report = report_on(store)
+        return "\n".join(format_screen(report, choose_next_steps(report), now=NOW, columns=200))
+
+    assert re.search(r"^Backup +none yet$", show(), re.MULTILINE)
+    last = {"completionTime": CREATED, "location": "s3://b/f/1.slkv.gz", "revision": 7, "sizeBytes": 2048}
+    store["status"]["backup"] = {"lastSuccess": last}
+    assert re.search(r"^Backup +3h ago, 2Ki, revision 7, s3://b/f/1.slkv.gz$", show(), re.MULTILINE)
+    assert "Run: kubectl slkv backup settings -n default" in show()
 
 
 def test_the_runbook_keeps_the_section_to_which_released_plugins_link() -> None:

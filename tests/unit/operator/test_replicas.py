@@ -14,6 +14,7 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient, ReplicaStatus, parse_replica_status
+from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.leader import LeaderReport
 from sharedlogkv_operator.core.store_secrets import ReplicaLogin
@@ -61,6 +62,19 @@ def test_the_leader_is_parsed(change: dict[str, object], expected: LeaderReport)
 )
 def test_the_size_is_divided_by_its_limit(store: object, ratio: float) -> None:
     assert parse_replica_status({**DOCUMENT, "store": store}).size_ratio == ratio
+
+
+@pytest.mark.parametrize(
+    ("state", "expected"),
+    [
+        ("None", RestoreStatus(RestoreState.NONE)),
+        ("Awaited", RestoreStatus(RestoreState.AWAITED)),
+        ("Finished", RestoreStatus(RestoreState.FINISHED, 7)),
+        ("OfALaterVersion", RestoreStatus(RestoreState.RUNNING, 7)),
+    ],
+)
+def test_the_restore_is_parsed_and_an_unknown_state_is_not_complete(state: str, expected: RestoreStatus) -> None:
+    assert parse_replica_status({**DOCUMENT, "restore": {"state": state, "backupRevision": 7}}).restore == expected
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,21 @@
+# A store that is backed up every hour, and can be copied or undone at any moment of the last day.
+# The Secret backup-storage has AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. docs/scheduled-backups.md has the steps.
+apiVersion: sharedlog.dev/v1alpha1
+kind: SharedLogKV
+metadata:
+  name: settings
+spec:
+  kafka:
+    bootstrapServers: kafka.kafka.svc:9092
+  history:
+    retentionSeconds: 1d
+  backup:
+    schedule: "0 * * * *"
+    destination:
+      url: s3://backups/settings/
+      region: eu-central-1
+      secretRef:
+        name: backup-storage
+    retention:
+      count: 24
+      maxAgeSeconds: 7d

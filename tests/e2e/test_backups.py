@@ -1,0 +1,173 @@
+"""Backups to a real S3 server, restores by one manifest, and clones."""
+
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from tests.support.cluster.backups import (
+    await_reason,
+    back_up_now,
+    describe_folder,
+    give_credentials,
+    list_backups,
+    run_plugin,
+)
+from tests.support.cluster.kubectl import condition_of
+from tests.support.log.kafka_broker import broker
+from tests.support.s3_server import s3_server
+from tests.support.waiting import wait_until
+from tools.commands import CommandFailed
+from tools.testbed.layout import CLIENT_IP
+
+pytestmark = pytest.mark.faults  # the pods must reach servers that the test starts
+
+NO_CLIENTS = {"networkPolicy": {"clients": [{"ipBlock": {"cidr": f"{CLIENT_IP}/32"}}]}}
+"""Admits only the test itself, so the Jobs depend on the operator's own rules."""
+
+
+@pytest.fixture
+def s3(cluster, namespace):
+    with s3_server(CLIENT_IP) as server:
+        give_credentials(cluster, namespace, server)
+        yield server
+
+
+def fill(store):
+    """Write keys with several versions, a deleted key, and a key with a lease."""
+    with store.clients() as (client, *_):
+        for number in range(60):
+            assert client.put(b"key/%d" % (number % 25), b"value %d \xff" % number).status < 300
+        assert client.delete(b"key/3").status < 300
+        assert client.request("PUT", "/v1/kv/session?ttl=3000", body=b"ada").status < 300
+
+
+def read_all(store):
+    """Return all keys with their values, versions and leases, and the TTL of each lease."""
+    with store.clients() as (client, *_):
+        client.get(b"any", consistency="linearizable")
+        items = client.items()
+        leases = {item["lease"] for item in items if item.get("lease")}
+        assert leases
+        return items, {lease: client.request("GET", f"/v1/leases/{lease}").json()["ttl"] for lease in leases}
+
+
+def write(store, key, value):
+    """Write a key, and return the store's new revision."""
+    with store.clients() as (client, *_):
+        return int(client.put(key, value).headers["slkv-revision"])
+
+
+def await_new_backup(store, *, after):
+    def find():
+        last = store.get()["status"]["backup"].get("lastSuccess", {})
+        return last if last.get("location", after) != after else None
+
+    return wait_until(find, what="the status has a new backup", timeout_seconds=150, every_seconds=1)
+
+
+@pytest.mark.timeout(300)
+def test_a_backup_and_a_clone_have_the_keys_of_their_store(make_store, s3):
+    store, restored, clone = make_store("settings"), make_store("restored"), make_store("clone")
+    folder = describe_folder(s3, "settings")
+    store.apply(replicas=1, backup={"schedule": "@yearly", "destination": folder}, **NO_CLIENTS)
+    store.await_ready()
+    store.await_service()
+    fill(store)
+    expected, result = read_all(store), back_up_now(store)
+    assert await_new_backup(store, after=None)["location"] == result["location"]
+    assert f"revision {result['revision']}, {result['location']}" in run_plugin(store, "status")
+    write(store, b"key/1", b"after the backup")
+
+    restored.apply(replicas=1, bootstrap={"backup": folder}, **NO_CLIENTS)
+    clone.apply(replicas=1, bootstrap={"store": {"name": store.name, "revision": result["revision"]}})
+    for copy in (restored, clone):
+        assert copy.await_ready()["status"]["restore"]["backupRevision"] == result["revision"]
+        assert read_all(copy) == expected
+
+
+@pytest.mark.timeout(900)
+def test_scheduled_backups_bring_a_store_back_on_another_kafka(make_store, cluster, kafka, namespace, s3):
+    store, folder = make_store("settings"), describe_folder(s3, "settings")
+    spec = {"replicas": 2, "backup": {"schedule": "* * * * *", "destination": folder, "retention": {"count": 2}}}
+    store.apply(**spec)
+    store.await_ready()
+    fill(store)
+    first = await_new_backup(store, after=None)["location"]
+    assert list_backups(s3, "settings") == [first]
+
+    give_credentials(cluster, namespace, s3, secret_access_key="not-the-secret-access-key")
+    with pytest.raises(CommandFailed, match="failed: .*(?i:signature)"):
+        back_up_now(store)
+    assert "signature" in await_reason(store, "BackedUp", "BackupFailed").lower()
+    assert condition_of(store.get(), "Ready")["status"] == "True"
+    give_credentials(cluster, namespace, s3)
+    back_up_now(store)
+    revision = write(store, b"key/1", b"the last write")
+    expected = read_all(store)
+    back_up_now(store)
+    await_reason(store, "BackedUp", "BackupSucceeded")
+    wait_until(lambda: len(list_backups(s3, "settings")) == 2, what="two backups stay", timeout_seconds=30)
+    assert first not in list_backups(s3, "settings")
+
+    manifest = cluster.get("namespace", namespace, namespace=namespace)
+    cluster.kubectl("delete", "namespace", namespace, seconds=180)
+    kafka.delete_topics([store.topic])[store.topic].result(timeout=30)
+    metadata = {field: manifest["metadata"][field] for field in ("name", "labels")}
+    cluster.apply({"apiVersion": "v1", "kind": "Namespace", "metadata": metadata}, namespace=namespace)
+    give_credentials(cluster, namespace, s3)
+    with broker(host=CLIENT_IP) as other_kafka:
+        store = replace(store, brokers=1)
+        spec |= {"kafka": {"bootstrapServers": other_kafka}, "bootstrap": {"backup": folder}}
+        store.apply(**spec)
+        assert store.await_ready()["status"]["restore"]["backupRevision"] == revision
+        assert read_all(store) == expected
+        assert write(store, b"key/1", b"after the restore") > revision
+
+        expected = read_all(store)
+        store.delete()
+        store.apply(**spec)
+        store.await_ready()
+        assert read_all(store) == expected, "the same manifest must not restore over the topic"
+        await_new_backup(store, after=None)
+        store.delete()
+
+
+@pytest.mark.timeout(600)
+def test_a_clone_needs_a_reader_of_all_keys_and_a_moment_in_the_history(make_store, cluster):
+    source, clone = make_store("settings"), make_store("clone")
+    users = [
+        {"name": name, "secretName": name, "rules": [{"prefix": prefix, "actions": ["read"]}]}
+        for name, prefix in (("tenant", "key/"), ("reader", ""))
+    ]
+    source.apply(replicas=1, access={"users": users}, history={"retentionSeconds": "1d"})
+    source.await_ready()
+    fill(source)
+    expected, moment = read_all(source), datetime.now(UTC).isoformat()
+
+    def apply_clone(secret, time):
+        clone.apply(replicas=1, bootstrap={"store": {"secretRef": {"name": secret}, "time": time}})
+
+    apply_clone("tenant", moment)
+    assert "tenant" in await_reason(clone, "Ready", "RestoreFailed")
+    with clone.clients() as (client,):
+        assert client.get(b"key/1").status == client.put(b"key/1", b"too early").status == 503
+
+    write(source, b"key/1", b"a mistake")
+    present = read_all(source)
+    apply_clone("reader", "2020-01-01T00:00:00Z")
+    wait_until(
+        lambda: "oldest" in await_reason(clone, "Ready", "RestoreFailed"),
+        what="the message names the oldest moment",
+        timeout_seconds=120,
+        every_seconds=1,
+    )
+    apply_clone("reader", moment)
+    clone.await_ready()
+    assert read_all(clone) == expected
+    assert read_all(source) == present
+    wait_until(
+        lambda: not cluster.exists("job", "clone-restore", namespace=clone.namespace),
+        what="the Job is gone",
+        timeout_seconds=30,
+    )

@@ -1,0 +1,227 @@
+"""`spec.bootstrap`: the life of the restore Job, and the conditions of a store that lacks its data."""
+
+import pytest
+
+from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.errors import KubeRefused
+from sharedlogkv_operator.core.restore import merge_reports
+from tests.support.operator.jobs import (
+    BACKUP,
+    BOOTSTRAP,
+    RUNNING,
+    STORAGE,
+    end_job,
+    failed,
+    find_child,
+    report_restore,
+    run_pod,
+    succeeded,
+    waiting,
+)
+from tests.support.operator.objects import build_resource_body
+from tests.support.operator.world import World, failing, set_interference
+
+pytestmark = pytest.mark.asyncio
+
+
+async def start(state, **spec):
+    """Return a world whose replicas have reported this state."""
+    world = World()
+    world.create(spec=spec or BOOTSTRAP)
+    await world.reconcile()
+    report_restore(world, state)
+    await world.reconcile()
+    return world
+
+
+def find_job(world):
+    return find_child(world, "Job", "store-restore")
+
+
+async def judge(world, type_="Ready"):
+    await world.reconcile()
+    return world.condition(type_).status.value, world.condition(type_).reason
+
+
+async def test_a_new_store_is_ready_only_after_its_restore_and_then_has_no_job():
+    world = await start("Awaited")
+    assert await judge(world) == await judge(world, "Available") == ("False", "Restoring")
+    job = find_job(world)
+    run_pod(world, job, RUNNING)
+    report_restore(world, "Running", 7)
+    assert await judge(world) == ("False", "Restoring")
+    report_restore(world, "Finished", 7)
+    assert await judge(world) == await judge(world, "Available") == ("True", "Serving")
+    assert find_job(world) is job, "the command has not written its result yet"
+    run_pod(world, job, succeeded(7))
+    end_job(world, job)
+    await world.reconcile()
+    assert find_job(world) is None
+    world.take_writes()
+    await world.reconcile()
+    assert world.take_writes() == []
+    assert world.status["restore"] == {
+        "state": "Finished",
+        "backupRevision": 7,
+        "location": "s3://bucket/store/7.slkv.gz",
+    }
+
+
+async def test_a_topic_with_data_is_served_and_gets_no_restore():
+    world = await start("None")
+    assert await judge(world) == ("True", "Serving")
+    assert find_job(world) is None
+    assert world.status["restore"] == {"state": "None"}
+
+
+async def test_a_store_whose_replicas_do_not_answer_is_not_ready_and_gets_no_job():
+    world = World()
+    world.create(spec=BOOTSTRAP)
+    await world.reconcile()
+    world.serve()
+    assert await judge(world) == ("False", "Restoring")
+    assert find_job(world) is None
+
+
+async def test_an_image_without_restores_stalls_the_store_and_takes_no_backup():
+    world = await start(None, **BOOTSTRAP, backup=BACKUP)
+    assert await judge(world, "Stalled") == ("True", "RestoreUnsupported")
+    assert find_child(world, "CronJob")["spec"]["suspend"] is True
+
+
+async def test_backups_begin_only_after_the_restore():
+    world = await start("Awaited", **BOOTSTRAP, backup=BACKUP)
+    world.wait(86400)
+    assert await judge(world, "BackedUp") == ("Unknown", "BackupPending")
+    assert find_child(world, "CronJob")["spec"]["suspend"] is True
+    report_restore(world, "Finished", 7)
+    assert (await world.reconcile()).after_seconds == 1
+    await world.reconcile()
+    assert find_child(world, "CronJob")["spec"]["suspend"] is False
+
+
+@pytest.mark.parametrize(
+    ("state", "last_state", "cause"),
+    [
+        (waiting("CrashLoopBackOff"), failed("the backup is damaged"), ": the backup is damaged"),
+        ({"terminated": {"exitCode": 137, "reason": "OOMKilled"}}, None, ": OOMKilled, exit status 137"),
+        (waiting("CreateContainerConfigError", 'secret "s3" not found'), None, 'secret "s3" not found'),
+    ],
+)
+async def test_a_failed_restore_names_its_cause_and_a_corrected_spec_replaces_the_job(state, last_state, cause):
+    world = await start("Awaited")
+    job = find_job(world)
+    run_pod(world, job, state, last_state=last_state)
+    assert await judge(world, "Stalled") == ("True", "RestoreFailed")
+    assert world.condition("Ready").message.endswith(cause)
+    assert find_job(world) is job
+    world.kube.change_spec("demo", "store", bootstrap={"backup": {**STORAGE, "url": "s3://bucket/other/"}})
+    assert await judge(world) == ("False", "Restoring")
+    assert find_job(world)["metadata"]["uid"] != job["metadata"]["uid"]
+    assert "s3://bucket/other/" in find_job(world)["spec"]["template"]["spec"]["containers"][0]["command"]
+
+
+async def test_a_running_attempt_is_no_failure_but_shows_the_earlier_error():
+    world = await start("Awaited")
+    run_pod(world, find_job(world), RUNNING, last_state=failed("no answer"))
+    assert await judge(world) == ("False", "Restoring")
+    assert world.condition("Ready").message.endswith("an earlier attempt failed: no answer")
+
+
+async def test_a_job_that_gets_no_pod_is_reported():
+    world = await start("Awaited")
+    world.wait(30)
+    assert await judge(world) == ("False", "RestoreFailed")
+    assert "kubectl describe job store-restore" in world.condition("Ready").message
+
+
+@pytest.mark.parametrize("failure", [None, "PodFailurePolicy"])
+async def test_a_job_that_has_ended_is_replaced_if_the_replicas_still_wait(failure):
+    world = await start("Awaited")
+    job = find_job(world)
+    end_job(world, job, failure=failure)
+    await world.reconcile()
+    assert find_job(world) is job, "a replica may lag"
+    world.wait(30)
+    await world.reconcile()
+    assert "status" not in find_job(world)
+
+
+async def test_a_job_that_is_missing_from_the_cache_is_not_replaced():
+    world = await start("None")
+    world.kube.freeze_cache()
+    report_restore(world, "Awaited")
+    await world.reconcile()
+    job = find_job(world)
+    await world.reconcile()
+    assert find_job(world) is job
+
+
+@pytest.mark.parametrize("change", [{"suspend": True}, {"bootstrap": None}])
+async def test_the_job_ends_with_the_replicas_or_with_its_field(change):
+    world = await start("Awaited")
+    run_pod(world, find_job(world), RUNNING)
+    world.kube.change_spec("demo", "store", **change)
+    await world.reconcile()
+    assert find_job(world) is None
+
+
+async def test_a_paused_store_only_plans_its_job():
+    world = await start("None")
+    world.annotate({"sharedlog.dev/plan": "true"})
+    report_restore(world, "Awaited")
+    await world.reconcile()
+    assert world.status["plan"] == ["create Job store-restore"]
+    assert find_job(world) is None
+
+
+async def test_a_foreign_job_of_the_same_name_stays():
+    world = await start("None")
+    foreign = {"metadata": {"namespace": "demo", "name": "store-restore", "uid": "x", "labels": {}}}
+    world.kube.children["Job", "demo", "store-restore"] = foreign
+    report_restore(world, "Awaited")
+    assert await judge(world) == ("False", "ChildConflict")
+    assert find_job(world) is foreign
+
+
+async def test_a_refused_job_is_reported():
+    world = await start("None")
+    report_restore(world, "Awaited")
+    set_interference(world, failing("apply_child", KubeRefused("exceeded quota")))
+    assert await judge(world) == ("False", "ChildRefused")
+    assert world.condition("Ready").message == "Job store-restore: exceeded quota"
+    assert world.status["restore"] == {"state": "Awaited"}
+
+
+async def test_a_restore_by_hand_makes_a_store_unready_and_gets_no_job():
+    world = await start("None", writeMode="Leader")
+    assert "restore" not in world.status
+    report_restore(world, "Running", 7)
+    assert await judge(world) == await judge(world, "Available") == ("False", "Restoring")
+    assert find_job(world) is None
+    report_restore(world, "Finished", 7)
+    assert await judge(world) == ("True", "Serving")
+
+
+async def test_one_replica_that_refuses_clients_is_enough():
+    running = RestoreStatus(RestoreState.RUNNING, 7)
+    assert merge_reports([RestoreStatus(RestoreState.FINISHED, 7), None, running]) == running
+
+
+async def test_the_policy_of_a_source_admits_a_clone_only_while_its_job_exists():
+    world = await start("Awaited", writeMode="Leader", bootstrap={"store": {"name": "source"}})
+    spec = {"networkPolicy": {"enabled": True, "clients": []}}
+    world.kube.put(build_resource_body(metadata={"name": "source", "uid": "source-uid"}, spec=spec))
+
+    async def list_admitted():
+        await world.reconciler.reconcile("demo", "source")
+        rules = find_child(world, "NetworkPolicy", "source")["spec"]["ingress"]
+        return [peer for rule in rules if rule["ports"][0]["port"] == 8080 for peer in rule["from"]]
+
+    (peer,) = await list_admitted()
+    assert (
+        peer["podSelector"]["matchLabels"].items() <= find_job(world)["spec"]["template"]["metadata"]["labels"].items()
+    )
+    report_restore(world, "Finished", 7)
+    await world.reconcile()
+    assert await list_admitted() == []
