@@ -55,7 +55,7 @@ def read_all(store):
 def write(store, key, value):
     """Write a key, and return the store's new revision."""
     with store.clients() as (client, *_):
-        return int(client.put(key, value).headers["slkv-revision"])
+        return int(client.put(key, value).headers["etag"].strip('"'))
 
 
 def await_new_backup(store, *, after):
@@ -97,7 +97,7 @@ def test_scheduled_backups_bring_a_store_back_on_another_kafka(make_store, clust
     assert list_backups(s3, "settings") == [first]
 
     give_credentials(cluster, namespace, s3, secret_access_key="not-the-secret-access-key")
-    with pytest.raises(CommandFailed, match="failed: .*(?i:signature)"):
+    with pytest.raises(CommandFailed, match=r"failed: .*(?i:signature)"):
         back_up_now(store)
     assert "signature" in await_reason(store, "BackedUp", "BackupFailed").lower()
     assert condition_of(store.get(), "Ready")["status"] == "True"
