@@ -99,6 +99,20 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
     assert told == ["TopicKept"]
 
 
+async def test_the_role_of_an_earlier_release_is_enough_for_a_store_without_backups(
+    environment: Environment, api: KubeApi, kubeconfig: Path, namespace: str, topic: str
+) -> None:
+    path = f"/apis/rbac.authorization.k8s.io/v1/namespaces/{namespace}/roles"
+    for role in (await api.call("GET", path))["items"]:
+        role["rules"] = [rule for rule in role["rules"] if rule["apiGroups"] != ["batch"]]
+        await api.call("PUT", f"{path}/{role['metadata']['name']}", body=role)
+    async with running(kubeconfig, namespaces=namespace) as operator:
+        await until(operator.is_ready, what="a ready operator")
+        await api.create("SharedLogKV", store(environment, namespace, topic, networkPolicy={"clients": []}))
+        await until(lambda: ready_topic(api, namespace), what="a topic and a Deployment")
+        assert await operator.stop() == 0
+
+
 async def test_the_topic_of_a_running_store_is_deleted_with_it(
     environment: Environment,
     api: KubeApi,
