@@ -23,11 +23,14 @@ header = pathlib.Path(sysconfig.get_path("include"), "Python.h"); print("" if he
 RUN python3 -m venv /build/pip && python3 -m venv --without-pip /app
 WORKDIR /build/src
 
-# Install the dependencies in a separate layer, which stays cached when the sources change.
+# Install the dependencies in a separate layer, which stays cached when the sources change. Of AWS's services, only S3
+# and those that issue credentials are kept.
 COPY --from=requirements /requirements.txt ./
 COPY constraints.txt ./
 RUN /build/pip/bin/pip --python /app/bin/python install --no-compile -r requirements.txt -c constraints.txt \
     && find /app/lib -depth -type d \( -name tests -o -name test \) -exec rm -rf {} + \
+    && find /app/lib/python3*/site-packages/botocore/data -mindepth 1 -maxdepth 1 -type d \
+        ! -name s3 ! -name sts ! -name 'sso*' ! -name signin -exec rm -rf {} + \
     && /app/bin/python -m compileall -q --invalidation-mode unchecked-hash /app/lib
 
 # mypyc compiles the replica. It runs in pip's venv, and reads the types of the dependencies through app.pth.

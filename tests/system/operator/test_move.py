@@ -1,4 +1,4 @@
-"""The commands of docs/backup.md move, restore and clone a store, with all keys and their versions."""
+"""The commands of docs/moving.md move, restore and clone a store, with all keys and their versions."""
 
 import asyncio
 import os
@@ -33,7 +33,7 @@ pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(400)]
 Manifest = dict[str, Any]
 Items = list[dict[str, Any]]
 
-PAGE = REPOSITORY / "docs/backup.md"
+PAGE = REPOSITORY / "docs/moving.md"
 KEYS = 200
 START_SECONDS = 60
 SKIPPED_REVISIONS = 1_000_000_000
@@ -47,7 +47,7 @@ def new_kafka() -> Iterator[KafkaCluster]:
 
 
 def read_commands(heading: str) -> list[str]:
-    """Return the kubectl commands in the text of a section of docs/backup.md."""
+    """Return the kubectl commands in the text of a section of docs/moving.md."""
     (section,) = re.findall(rf"^### {heading}\n(.*?)^##", PAGE.read_text(), re.MULTILINE | re.DOTALL)
     return re.findall(r"`(kubectl [^`]+)`", section)
 

@@ -200,7 +200,7 @@ async def test_a_take_over_of_another_store_does_not_accept_a_replaced_topic() -
 
 
 async def test_a_suspended_store_moves_to_a_copy_and_takes_it_over_when_it_starts_again() -> None:
-    """The steps of "Move to another Kafka" in docs/backup.md."""
+    """The steps of "Move to another Kafka" in docs/moving.md."""
     world = await store(OwnershipReport("cluster/demo/store", "id-1", "s1"))
     world.kube.change_spec("demo", "store", suspend=True)
     world.kube.pods.clear()

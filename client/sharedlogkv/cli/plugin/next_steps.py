@@ -32,7 +32,7 @@ _PODS: Final = "{kubectl} get pods --selector sharedlog.dev/store={name} --watch
 _EDIT: Final = "{kubectl} edit slkv {name}"
 _BACK_UP: Final = "kubectl slkv backup {name} {options}"
 _OPERATOR: Final = "{cluster} get pods --all-namespaces --selector app.kubernetes.io/name=sharedlogkv-operator"
-_TAKE_OVER: Final = "docs/backup.md#take-over-a-topic"
+_TAKE_OVER: Final = "docs/moving.md#take-over-a-topic"
 _SCALING: Final = f"{RUNBOOK}#when-replicas-are-scaled"
 _PAUSING: Final = f"{RUNBOOK}#paused-planning"
 
