@@ -673,9 +673,11 @@ paths:
             schema:
               type: object
               additionalProperties: false
-              required: [backupRevision]
+              required: [backupRevision, checksum]
               properties:
                 backupRevision: {type: integer, minimum: 0, maximum: 4503599627370496}
+                checksum: {description: Identifies the backup., type: string, pattern: "^[0-9a-f]{1,64}$"}
+                cancel: {description: Refuse unless a restore is awaited or unfinished., type: boolean}
       responses:
         "200": {$ref: "#/components/responses/RestoreStep"}
         default: {$ref: "#/components/responses/AnyProblem"}

@@ -48,7 +48,9 @@ class TimedLog:
             for key, rev, value in scan.add(batch)[0]:
                 state[key] = rev, value
         present = {key: found for key, found in state.items() if found[1] is not None}
-        return scan.find_oldest_ms(horizon_ms=self.now_ms - lag_ms), scan.revision, present
+        horizon_ms = self.now_ms - lag_ms
+        oldest_ms = None if scan.is_in_reach(horizon_ms=horizon_ms) else scan.find_oldest_ms(horizon_ms=horizon_ms)
+        return oldest_ms, scan.revision, present
 
 
 @given(st.integers(), st.booleans(), st.booleans(), st.booleans())

@@ -59,7 +59,7 @@ def draw_backup(run, random):
         for key in random.sample(range(40), random.randrange(1, 30))
     ]
     loads = [LoadBackup(run, 0, (), tuple(items[at : at + 5])) for at in range(0, len(items), 5)]
-    steps = [BeginRestore(run, BACKUP_REVISION, FIRST_REVISION), LoadBackup(run, 0, tuple(leases), ()), *loads]
+    steps = [BeginRestore(run, BACKUP_REVISION, FIRST_REVISION, run), LoadBackup(run, 0, tuple(leases), ()), *loads]
     content = {key: (rev, value) for key, rev, value in items}, {lease.id: run for lease in leases}
     return [*steps, FinishRestore(run, 0, len(items))], content
 

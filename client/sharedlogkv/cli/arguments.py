@@ -347,7 +347,7 @@ def _add_undo(command: argparse.ArgumentParser) -> None:
     add("--all", action="store_true", help="all keys")
     add = command.add_argument
     add("--to", **_POINT, required=True, help=f"the state to return to: {_POINT_FORMS}")
-    add("--until", **_POINT, help="keep the changes after this one (default: the present)")
+    add("--until", **_POINT, help="undo only the changes up to this moment or revision")
     add("--yes", action="store_true", help="carry out the plan without asking")
 
 

@@ -246,11 +246,15 @@ class Restore:
         phase: how far it has come.
         run: id of the command that carries it out; empty while it is awaited.
         backup_revision: revision of the backup; 0 while it is awaited.
+        checksum: identifies the backup.
+        revision: revision of the store at this record.
     """
 
     phase: RestorePhase
     run: str = ""
     backup_revision: int = 0
+    checksum: str = ""
+    revision: int = 0
 
     @property
     def is_finished(self) -> bool:
@@ -339,8 +343,10 @@ def encode_control_record(record: ControlRecord) -> Entry:
             return Entry(UNREACHABLE_KEY, orjson.dumps({"term": term, "replica": replica, "candidate": is_candidate}))
         case Compaction(revision=revision):
             return Entry(COMPACTION_KEY, orjson.dumps({"revision": revision}))
-        case Restore(phase=phase, run=run, backup_revision=backup_revision):
-            return Entry(RESTORE_KEY, orjson.dumps({"phase": phase, "run": run, "backupRevision": backup_revision}))
+        case Restore():
+            backup: dict[str, object] = {"backupRevision": record.backup_revision, "checksum": record.checksum}
+            state: dict[str, object] = {"phase": record.phase.value, "run": record.run, "revision": record.revision}
+            return Entry(RESTORE_KEY, orjson.dumps(state | backup))
 
 
 def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | None:
@@ -369,7 +375,7 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
         if key == COMPACTION_KEY:
             return Compaction(Revision(_integer(fields["revision"])))
         if key == RESTORE_KEY:
-            return Restore(RestorePhase(fields["phase"]), str(fields["run"]), _integer(fields["backupRevision"]))
+            return _decode_restore(fields)
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError
         return None
     return None
@@ -426,6 +432,16 @@ def _decode_batch_header(fields: Mapping[str, object]) -> BatchHeader:
         standbys=tuple(str(name) for name in standbys),
         rewrites_below=_integer(fields.get("rewritesBelow", 0)),
         checkpoint_epoch=_integer(fields.get("checkpointEpoch", 0)),
+    )
+
+
+def _decode_restore(fields: Mapping[str, object]) -> Restore:
+    return Restore(
+        phase=RestorePhase(str(fields["phase"])),
+        run=str(fields["run"]),
+        backup_revision=_integer(fields["backupRevision"]),
+        checksum=str(fields["checksum"]),
+        revision=_integer(fields["revision"]),
     )
 
 

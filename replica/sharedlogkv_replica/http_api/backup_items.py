@@ -48,6 +48,8 @@ class ItemJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=Fa
         """Return key, header `slkv-rev` and value. Raises `RequestRefused` if the members do not fit together."""
         lease_id = NO_LEASE if self.lease is UNSET else parse_lease_id(self.lease.encode())
         created = self.version if self.created is UNSET else self.created
+        if created > self.version:
+            raise RequestRefused("bad-request", 'an item has a "created" above its "version"')
         rev = join_rev(self.version, created, self.writes, lease_id) if self.version else FOREIGN_REV
         return _choose(self.key, self.key_base64, "key"), rev, _choose(self.value, self.value_base64, "value")
 
@@ -56,7 +58,7 @@ class LeaseJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=F
     """A result of `describe_lease`."""
 
     id: str
-    ttl: _Number
+    ttl: Annotated[int, msgspec.Meta(ge=1, le=10**10)]  # etcd's API grants longer ones than the HTTP API
     user: str
     ends_when_empty: bool
 

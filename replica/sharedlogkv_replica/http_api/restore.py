@@ -35,10 +35,12 @@ class BeginJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
     """The body of `begin`."""
 
     backup_revision: Annotated[int, msgspec.Meta(ge=0, le=MAX_RAISED_REVISION)]
+    checksum: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{1,64}\Z")]
+    cancel: bool = False
 
     def parse(self, run: str) -> RestoreStep:
         """Return the step."""
-        return build_begin_step(run, Revision(self.backup_revision))
+        return build_begin_step(run, Revision(self.backup_revision), self.checksum, cancels=self.cancel)
 
 
 class LoadJson(msgspec.Struct, forbid_unknown_fields=True):

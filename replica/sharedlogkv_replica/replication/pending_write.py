@@ -12,7 +12,7 @@ from typing import Final
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.core.writes.branch_rules import branch_bound_bytes
 from sharedlogkv_replica.core.writes.branches import Branch
-from sharedlogkv_replica.core.writes.restores import LoadBackup, load_bound_bytes
+from sharedlogkv_replica.core.writes.restores import BeginRestore, LoadBackup, load_bound_bytes
 from sharedlogkv_replica.core.writes.transactions import (
     Delete,
     Get,
@@ -51,6 +51,8 @@ def _branch_bound_bytes(branch: tuple[Operation, ...]) -> int:
             size_bytes += branch_bound_bytes(operation)
         elif isinstance(operation, LoadBackup):
             size_bytes += load_bound_bytes(operation)
+        elif isinstance(operation, BeginRestore):
+            size_bytes += len(operation.checksum)
     return size_bytes
 
 

@@ -28,14 +28,14 @@ from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL, READER_OF_ALL
 from sharedlogkv_replica.service.state import StoreState
 
 
-def build_begin_step(run: str, backup_revision: Revision) -> BeginRestore:
+def build_begin_step(run: str, backup_revision: Revision, checksum: str, *, cancels: bool) -> BeginRestore:
     """Return the first step of a restore.
 
     The original store went on after the backup, and clients may know its later revisions. So the restored store skips
     as many revisions as after a take-over.
     """
     first_revision = first_revision_after_take_over(backup_revision, now_us=time.time_ns() // 1000)
-    return BeginRestore(run, backup_revision, first_revision)
+    return BeginRestore(run, backup_revision, first_revision, checksum, cancels)
 
 
 @final

@@ -56,9 +56,13 @@ class PastReads:
             Overloaded: there is no room for another scan.
         """
         self.guard.require(call, Action.READ, key_range)
+        self.require_room()
+        return PastRead(self, call, target, key_range)
+
+    def require_room(self) -> None:
+        """Raise `Overloaded` unless another scan may begin."""
         if self.scans >= MAX_SCANS:
             raise Overloaded(f"{MAX_SCANS} reads of the past are running at this replica; retry later")
-        return PastRead(self, call, target, key_range)
 
 
 @final
@@ -88,9 +92,11 @@ class PastRead:
         Raises:
             PastOutOfReach: the log no longer has the state.
             AccessDenied: the caller may no longer read the range.
+            Overloaded: there is no room for another scan.
             ReplicaError: an error of `SharedLog.scan` or `SharedLog.describe`.
         """
         reads, scan = self._reads, self._scan
+        reads.require_room()  # other reads may have begun since `open`
         reads.scans += 1
         try:
             async with contextlib.aclosing(reads.replica.log.scan()) as batches:
@@ -110,11 +116,11 @@ class PastRead:
 
     async def _require_in_reach(self) -> None:
         description = await self._reads.replica.log.describe()  # it also fails if the log was replaced
-        oldest_ms = self._scan.find_oldest_ms(horizon_ms=int((time.time() - description.compaction_lag_seconds) * 1000))
-        if oldest_ms is not None:
+        horizon_ms = int((time.time() - description.compaction_lag_seconds) * 1000)
+        if not self._scan.is_in_reach(horizon_ms=horizon_ms):
             time_ms = self._target.time_ms
             wanted = f"revision {self._target.revision}" if time_ms is None else _format_time(time_ms)
-            raise PastOutOfReach(wanted, _format_time(oldest_ms))
+            raise PastOutOfReach(wanted, _format_time(self._scan.find_oldest_ms(horizon_ms=horizon_ms)))
 
 
 def _split(batch: Batch) -> Iterator[Batch]:

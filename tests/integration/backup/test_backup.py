@@ -113,10 +113,11 @@ def test_a_store_without_a_leader_is_saved_but_not_restored(start_store, slkv, t
     assert "only a store with writeMode Leader" in slkv(source.url, "restore", path).notes
 
 
-def test_a_backup_passes_through_a_pipe(start_store):
+@pytest.mark.parametrize("output", ["-", "/dev/stdout"])
+def test_a_backup_passes_through_a_pipe(start_store, output):
     source, target = start_store(), start_store()
     with_store(source.url, write_all_kinds)
-    command = f"slkv backup - --url {source.url} | slkv restore - --url {target.url}"
+    command = f"slkv backup {output} --url {source.url} | slkv restore - --url {target.url}"
     done = subprocess.run(
         ["bash", "-o", "pipefail", "-c", command], env=build_environ(), capture_output=True, check=True
     )
@@ -133,6 +134,7 @@ def test_a_backup_passes_through_a_pipe(start_store):
         (lambda data: gzip.compress(gzip.decompress(data).replace(b"zweite", b"dritte")), "checksum is wrong"),
         (lambda data: gzip.compress(gzip.decompress(data).rsplit(b"\n", 2)[0] + b"\n"), "is cut"),
         (lambda data: gzip.compress(gzip.decompress(data).replace(b'"version":1,', b'"version":2,')), "later release"),
+        (lambda data: gzip.compress(gzip.decompress(data).replace(b":9,", b":1e999,", 1)), "in its first line"),
         (lambda _: b"key,value\n", "is not a backup"),
         (lambda _: b"", "is empty"),
     ],
@@ -151,10 +153,33 @@ def test_a_store_with_keys_is_refused(start_store, slkv):
     target = start_store()
     fill(target.url, 2)
     before = read_contents(target.url)
-    for words in ((SAMPLE,), ("--cancel",)):
-        result = slkv(target.url, "restore", *words)
-        assert (result.status, read_contents(target.url)) == (ExitStatus.CONDITION_FAILED, before)
-        assert "not empty" in result.notes
+    result = slkv(target.url, "restore", SAMPLE)
+    assert (result.status, read_contents(target.url)) == (ExitStatus.CONDITION_FAILED, before)
+    assert "not empty" in result.notes
+
+
+def test_a_finished_restore_can_be_repeated_until_the_store_changes(start_store, slkv, tmp_path):
+    source, target = start_store(), start_store()
+    fill(source.url, 8)
+    slkv(source.url, "backup", tmp_path)
+    assert [slkv(target.url, "restore", SAMPLE).status for _ in range(2)] == [0, 0]
+    assert read_contents(target.url) == read_file(SAMPLE)
+    assert "not empty" in slkv(target.url, "restore", tmp_path).notes
+    fill(target.url, 1)
+    assert "not empty" in slkv(target.url, "restore", SAMPLE).notes
+
+
+def test_a_cancel_without_a_restore_leaves_the_past_of_an_emptied_store(start_store, slkv):
+    url = start_store().url
+    revision = fill(url, 2)
+    slkv(url, "del", "--prefix", "key/")
+    assert "no unfinished restore" in slkv(url, "restore", "--cancel").notes
+    assert "2 deleted" in slkv(url, "diff", "--from", revision).notes
+
+
+def test_a_past_state_never_becomes_the_newest_backup_of_a_folder(start_store, slkv, tmp_path):
+    assert slkv(start_store().url, "backup", tmp_path, "--at=1").status == ExitStatus.USAGE
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_a_restore_that_fails_leaves_the_store_closed_until_it_is_cancelled(start_store, slkv):

@@ -101,10 +101,14 @@ def test_a_key_that_changes_while_the_user_reads_the_plan_is_not_overwritten(sta
 def test_an_undo_with_an_end_keeps_the_later_changes(start_store, slkv):
     url = start_store().url
     first, second = with_store(url, write_first), with_store(url, make_mistake)
-    with_store(url, lambda store: store.put("app/rewritten", "later"))
-    assert slkv(url, "undo", "--all", "--to", first, "--until", second, "--yes").status == 0
+    for key in ("app/created", "app/rewritten"):
+        last = with_store(url, lambda store, key=key: store.put(key, "later")).revision
+    words = "undo", "--all", "--to", first, "--until", second, "--yes"
+    assert f"Wrote 3 keys. Before that, the revision was {last}." in slkv(url, *words).output
+    assert "Nothing to undo" in slkv(url, *words).output
     assert read_values(url) == {
         "app/changed": b"old",
+        "app/created": b"later",
         "app/deleted": b"old",
         "app/rewritten": b"later",
         "other": b"old",
@@ -115,19 +119,22 @@ def test_an_undo_neither_revives_an_ended_lease_nor_takes_a_key_from_a_live_one(
     async def change(store):
         live, ended = await store.leases.grant(600), await store.leases.grant(600)
         await store.put("deleted", "value", lease=live.id)
+        await store.put("taken", "value")
         revision = (await store.put("expired", "value", lease=ended.id)).revision
         await store.delete("deleted")
         await store.leases.revoke(ended.id)
         await store.put("lock", "value", lease=live.id)
+        await store.put("taken", "by another client", lease=live.id)
         return revision, live.id
 
     url = start_store().url
     revision, lease = with_store(url, change)
     done = slkv(url, "undo", "--all", "--to", revision, "--yes", "-o", "json").json()
-    assert (done["written"], done["leased"]) == (1, 2)
+    assert (done["written"], done["leased"]) == (1, 3)
     assert {item.key: item.lease for item in with_store(url, lambda store: store.list())} == {
         "deleted": lease,
         "lock": lease,
+        "taken": lease,
     }
 
 

@@ -172,7 +172,13 @@ CASES: Final = [
     Case("token-invalid", headers={"SLKV-Token": "none"}),
     Case("token-of-another-log", headers={"SLKV-Token": "another:5"}),
     Case("transaction-too-large", "POST", "/v1/txn", body=orjson.dumps({"then": [{"get": "a"}] * 129}), mode=LEADER),
-    Case("restore-refused", "POST", target=f"/v1/restores/{'0' * 16}/begin", body=b'{"backupRevision":1}', mode=LEADER),
+    Case(
+        "restore-refused",
+        "POST",
+        target=f"/v1/restores/{'0' * 16}/begin",
+        body=b'{"backupRevision":1,"checksum":"0"}',
+        mode=LEADER,
+    ),
     Case("uri-too-long", target="/v1/kv/" + "k" * 5000),
     Case("value-too-large", "PUT", body=b"x" * 2000, settings={"value_limit_bytes": 1000}),
 ]

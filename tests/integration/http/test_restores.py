@@ -24,7 +24,7 @@ async def send(service, step, **members):
 
 
 async def begin(service):
-    return (await send(service, "begin", backupRevision=50)).json["revision"]
+    return (await send(service, "begin", backupRevision=50, checksum="0")).json["revision"]
 
 
 async def test_both_apis_refuse_until_the_end_and_then_show_the_saved_numbers():
@@ -60,6 +60,7 @@ async def test_the_time_of_a_lease_begins_when_the_restore_ends(leader):
         (ITEM | {"key": "\0T"}, "key-reserved"),
         (ITEM | {"keyBase64": "YQ=="}, "bad-request"),
         (ITEM | {"lease": "none"}, "bad-request"),
+        (ITEM | {"created": 41}, "bad-request"),
         (ITEM | {"version": 51}, "bad-request"),
         ({"key": "a", "version": 1}, "bad-request"),
     ],
@@ -79,14 +80,15 @@ async def test_only_a_new_log_awaits_a_restore():
         assert (await old.ask("GET", "/v1/kv/a")).problem == "key-not-found"
 
 
-async def test_a_read_of_the_past_that_its_client_leaves_frees_its_place(leader):
+async def test_reads_of_the_past_are_limited_and_end_with_their_clients(leader):
     for number in range(40):
         await leader.ask("PUT", f"/v1/kv/{number}", body=bytes(1 << 19))
-    clients = [await leader.connect() for _ in range(MAX_SCANS)]
+    clients = [await leader.connect() for _ in range(3 * MAX_SCANS)]
     for client in clients:
-        await client.send(request("GET", "/v1/past?at=41"))
-    await eventually(lambda: leader.rules.past.scans == MAX_SCANS)
+        client.writer.write(request("GET", "/v1/past?at=41"))  # all arrive in one turn of the loop
+    await eventually(lambda: leader.rules.past.scans >= MAX_SCANS)
     assert (await leader.ask("GET", "/v1/past?at=41")).problem == "overloaded"
+    assert leader.rules.past.scans == MAX_SCANS
     for client in clients:
         client.cut()
     await eventually(lambda: leader.rules.past.scans == 0)

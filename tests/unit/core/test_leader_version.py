@@ -7,6 +7,7 @@ from sharedlogkv_replica.core.leadership.leader_version import find_missing_feat
 from sharedlogkv_replica.core.records import LeaseId, Offset
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.branches import Branch
+from sharedlogkv_replica.core.writes.restores import BeginRestore
 from sharedlogkv_replica.core.writes.transactions import (
     Compact,
     Delete,
@@ -41,6 +42,7 @@ def find_lowest_version(operation, store):
         (Branch(), 3),
         (Compact(5), 3),
         (RaiseRevision(5), 4),
+        (BeginRestore("run", 5, 6), 5),
         (ReadLeaseTtl(LEASE), 3),
     ],
     ids=repr,

@@ -26,6 +26,7 @@ from sharedlogkv_replica.core.writes.branches import (
     UpdateResult,
 )
 from sharedlogkv_replica.core.writes.record_writer import LEASE_LIMIT_BYTES
+from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, SavedLease
 from sharedlogkv_replica.core.writes.transactions import (
     MAX_OPERATIONS,
     REQUEST_ID_LIMIT_BYTES,
@@ -111,6 +112,10 @@ WRITES = [
     Transaction((ExpireLease(LEASE),)),
     Transaction((Compact(LAST_REVISION),)),
     Transaction((RaiseRevision(LAST_REVISION),)),
+    Transaction((BeginRestore("f" * 16, LAST_REVISION, LAST_REVISION, "f" * 64, True),)),
+    Transaction((LoadBackup("f" * 16, LAST_REVISION, (SavedLease("f" * 16, 10**17, "ü" * 200, True),) * 9, ()),)),
+    Transaction((LoadBackup("f" * 16, LAST_REVISION, (), ((b"k" * 300, b"9" * 73, b"v" * 70_000),) * 9),)),
+    Transaction((FinishRestore("f" * 16, LAST_REVISION, 10**17),)),
     Transaction((ReadLeaseTtl(LEASE),)),
     Transaction((Branch((WIDEST_COMPARE,), (WIDEST_RANGE, Update(b"k", b"v", LEASE)), (Branch(), DeleteRange(b"a"))),)),
 ]

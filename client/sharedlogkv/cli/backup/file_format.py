@@ -107,10 +107,15 @@ class BackupReader:
         self._lines = gzip.GzipFile(fileobj=file, mode="rb")
         self.header = self._read_header()
 
+    @property
+    def checksum(self) -> str:
+        """A digest of all lines so far."""
+        return self._digest.hexdigest()
+
     def read_pages(self) -> Iterator[tuple[str, list[Json]]]:
         """Yield `leases` or `items` with each page. The pages are valid only if the iteration ends without an error."""
         while True:
-            checksum = self._digest.hexdigest()
+            checksum = self.checksum
             document = self._parse(self._read_line(_LINE_LIMIT_BYTES))
             if "sha256" in document:
                 break
@@ -132,7 +137,7 @@ class BackupReader:
             raise CommandFailed(f"{self._name} {found}; use a later release")
         try:
             return Header(int(document["revision"]), str(document["time"]), int(document["expectedKeys"]))
-        except (KeyError, TypeError, ValueError):
+        except (KeyError, OverflowError, TypeError, ValueError):
             raise self._build_error("is damaged in its first line") from None
 
     def _read_line(self, limit_bytes: int) -> bytes:

@@ -1,5 +1,6 @@
 """The location that a user names: its storage, and in a folder the names and the retention of backups."""
 
+import os
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -26,6 +27,14 @@ class Location:
     def is_folder(self) -> bool:
         """True if the backups in it have names by `build_name`."""
         return self.text.endswith("/")
+
+    @property
+    def is_standard_output(self) -> bool:
+        """True for `-`, and for another name of the command's output, such as /dev/stdout."""
+        try:
+            return self.text == STANDARD_STREAM or os.path.samestat(parse_path(self.text).stat(), os.fstat(1))
+        except OSError:
+            return False
 
     def find_newest(self) -> str:
         """Return the location of the newest backup in a folder, or else this location."""

@@ -27,7 +27,7 @@ def verify_backup(arguments: Namespace) -> None:
     source = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds)
     location = source.find_newest()
     with source.storage.open(location) as file:
-        summary = _verify(file, location)
+        summary, _ = _verify(file, location)
     summary.show("verified", arguments)
 
 
@@ -39,9 +39,9 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
     source = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds)
     location = source.find_newest()
     with source.storage.open(location) as file:
-        summary = _verify(file, location)
+        summary, checksum = _verify(file, location)
         run = _Run(store.transport)
-        await run.begin(summary.header.revision)
+        await run.begin(summary.header.revision, checksum)
         try:
             with show_phase("restoring", summary.totals["items"]) as advance:
                 for kind, page in BackupReader(file, location).read_pages():
@@ -49,7 +49,7 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
                     advance(len(page) if kind == "items" else 0)
             await run.finish(summary.totals["items"])
         except BaseException:
-            streams.note("the restore is not finished, so the store serves nobody; repeat it, or use --cancel")
+            streams.note("the store serves nobody until a restore has finished; repeat the command, or use --cancel")
             raise
     summary.show("restored", arguments)
 
@@ -57,17 +57,18 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
 async def _cancel(transport: Transport) -> None:
     """Restore an empty backup, which removes an unfinished restore."""
     run = _Run(transport)
-    await run.begin(0)
+    await run.begin(0, "0", cancels=True)
     await run.finish(0)
     streams.note("the store is empty, and serves its clients")
 
 
-def _verify(file: IO[bytes], location: str) -> Summary:
+def _verify(file: IO[bytes], location: str) -> tuple[Summary, str]:
+    """Read a whole backup, and return its summary and its checksum."""
     reader = BackupReader(file, "the input" if location == STANDARD_STREAM else location)
     with show_phase("verifying", reader.header.expected_keys) as advance:
         for kind, page in reader.read_pages():
             advance(len(page) if kind == "items" else 0)
-    return Summary(location, reader.header, reader.totals, file.seek(0, os.SEEK_END))
+    return Summary(location, reader.header, reader.totals, file.seek(0, os.SEEK_END)), reader.checksum
 
 
 class _Run:
@@ -78,8 +79,8 @@ class _Run:
         self._path = f"/v1/restores/{secrets.token_hex(8)}"
         self._revision = 0  # of the store, after `begin`
 
-    async def begin(self, backup_revision: int) -> None:
-        body = encode_json({"backupRevision": backup_revision})
+    async def begin(self, backup_revision: int, checksum: str, *, cancels: bool = False) -> None:
+        body = encode_json({"backupRevision": backup_revision, "checksum": checksum, "cancel": cancels})
         answer = await self._send("begin", body)
         if not answer["done"]:
             streams.note("deleting what an earlier restore or client has left")

@@ -7,7 +7,6 @@ from datetime import UTC, datetime, timedelta
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.file_format import BackupWriter, Header
 from sharedlogkv.cli.backup.locations import Location, build_name, parse_location, select_expired
-from sharedlogkv.cli.backup.storage import STANDARD_STREAM
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.log_state import open_log_state
@@ -23,6 +22,10 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     target = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds)
     if not target.is_folder and (arguments.keep_count or arguments.keep_seconds is not None):
         raise CommandFailed("--keep and --keep-for need a folder; end the target with /", ExitStatus.USAGE)
+    if target.is_folder and arguments.at is not None:
+        raise CommandFailed(
+            "--at needs a file: in a folder, the past state would count as the newest", ExitStatus.USAGE
+        )
     transport, now = store.transport, datetime.now(UTC)
     present = await Present.ask(transport, "/v1/backup", {})
     present.require_reached(arguments.at)
@@ -36,7 +39,7 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     else:
         async with open_log_state(transport, b"", arguments.at, consistency=present.consistency) as past:
             summary = await _write(target, past, past.read_leases(), expected_keys=past.count_keys(), now=now)
-    summary.show("saved", arguments, is_output_taken=target.text == STANDARD_STREAM)
+    summary.show("saved", arguments, is_output_taken=target.is_standard_output)
     if target.is_folder:
         _delete_expired(target, summary, arguments, now)
 

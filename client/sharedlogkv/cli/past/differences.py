@@ -8,8 +8,7 @@ from dataclasses import dataclass
 from typing import Any, Final, Literal, TypeAlias
 
 from sharedlogkv.cli import results, streams
-from sharedlogkv.cli.past.states import LIST_PATH, Present, State, open_state
-from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.past.states import State, open_states
 from sharedlogkv.client import Item, Store
 from sharedlogkv.client.model import Json, build_member, parse_item, parse_member
 
@@ -47,19 +46,6 @@ def _format_item(item: Item) -> str:
     return results.format_value(item.value) + (f" (lease {results.format_key(item.lease)})" if item.lease else "")
 
 
-@contextlib.asynccontextmanager
-async def open_states(
-    store: Store, prefix: bytes, first: Point, second: Point | None
-) -> AsyncIterator[tuple[State, State]]:
-    """Yield the states of a prefix at two points. None is the present."""
-    present = await Present.ask(store.transport, LIST_PATH, {"prefix": prefix or None, "limit": 1})
-    async with (
-        open_state(store.transport, prefix, first, present) as before,
-        open_state(store.transport, prefix, second, present) as after,
-    ):
-        yield before, after
-
-
 async def compare_states(before: State, after: State) -> AsyncIterator[Difference]:
     """Yield the differences in the order of the keys. A key that was written again with its old value has none."""
     async with contextlib.aclosing(_read_keys(before)) as olds, contextlib.aclosing(_read_keys(after)) as news:
@@ -86,7 +72,7 @@ async def _read_keys(state: State) -> AsyncGenerator[tuple[bytes, Json], None]:
 async def show_diff(store: Store, arguments: Namespace) -> None:
     """Run `slkv diff`."""
     counts = collections.Counter[Kind]()
-    async with open_states(store, arguments.prefix, arguments.first, arguments.second) as (before, after):
+    async with open_states(store.transport, arguments.prefix, [arguments.first, arguments.second]) as (before, after):
         async for difference in compare_states(before, after):
             counts[difference.kind] += 1
             if arguments.output == "json":

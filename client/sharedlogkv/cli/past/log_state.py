@@ -3,10 +3,9 @@
 import asyncio
 import contextlib
 import json
-import sqlite3
 from collections.abc import AsyncIterator, Iterator
 from datetime import datetime
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import aiohttp
 
@@ -18,6 +17,9 @@ from sharedlogkv.client.errors import build_error
 from sharedlogkv.client.messages import OpenBody, Request
 from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member
 from sharedlogkv.client.transport import Transport
+
+if TYPE_CHECKING:
+    import sqlite3
 
 PAGE_BYTES: Final = 1 << 20
 
@@ -32,7 +34,7 @@ _SCHEMA: Final = """
 class LogState:
     """The keys of a prefix at one revision. Items and leases have the form of `GET /v1/backup/...`."""
 
-    def __init__(self, database: sqlite3.Connection, revision: int) -> None:
+    def __init__(self, database: "sqlite3.Connection", revision: int) -> None:
         self.revision = revision
         self._database = database
 
@@ -68,6 +70,8 @@ async def open_log_state(
     transport: Transport, prefix: bytes, point: Point, *, consistency: str | None
 ) -> AsyncIterator[LogState]:
     """Yield the state of a prefix at `point`. Raises `HistoryGone` if it is out of reach."""
+    import sqlite3  # noqa: PLC0415 -- some builds of Python lack it, and other commands must work there
+
     at = format_moment(point, timespec="milliseconds") if isinstance(point, datetime) else point
     request = Request("GET", "/v1/past", {"prefix": prefix or None, "at": at, "consistency": consistency})
     try:
@@ -78,7 +82,7 @@ async def open_log_state(
         raise CommandFailed(f"can't use a temporary file: {error}; set TMPDIR to a folder with room") from error
 
 
-async def _apply_changes(database: sqlite3.Connection, transport: Transport, request: Request) -> int:
+async def _apply_changes(database: "sqlite3.Connection", transport: Transport, request: Request) -> int:
     """Keep the last change of each key and lease in `database`. Return the revision of the result."""
     answer = await transport.open_stream(request)
     assert answer.rest is not None

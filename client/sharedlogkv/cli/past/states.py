@@ -4,7 +4,7 @@ A replica's history in memory is the quick source. The log has what the history 
 """
 
 import contextlib
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol, Self
 
@@ -92,16 +92,21 @@ class ListedState:
 
 
 @contextlib.asynccontextmanager
-async def open_state(
-    transport: Transport, prefix: bytes, point: Point | None, present: Present
-) -> AsyncIterator[State]:
-    """Yield the state of a prefix at `point`, or at `present` for None."""
-    present.require_reached(point)
-    if point is None or isinstance(point, int):
-        yield ListedState(transport, LIST_PATH, prefix, present.revision if point is None else point)
-    else:
-        async with open_log_state(transport, prefix, point, consistency=present.consistency) as state:
-            yield state
+async def open_states(
+    transport: Transport, prefix: bytes, points: Sequence[Point | None]
+) -> AsyncIterator[list[State]]:
+    """Yield the states of a prefix at `points`. None is the present."""
+    present = await Present.ask(transport, LIST_PATH, {"prefix": prefix or None, "limit": 1})
+    states: list[State] = []
+    async with contextlib.AsyncExitStack() as stack:
+        for point in points:
+            present.require_reached(point)
+            if point is None or isinstance(point, int):
+                states.append(ListedState(transport, LIST_PATH, prefix, present.revision if point is None else point))
+            else:
+                opening = open_log_state(transport, prefix, point, consistency=present.consistency)
+                states.append(await stack.enter_async_context(opening))
+        yield states
 
 
 async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Json]:

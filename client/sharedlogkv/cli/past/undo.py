@@ -13,7 +13,8 @@ from typing import Final
 
 from sharedlogkv.cli import results, streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.past.differences import Difference, open_states
+from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.past.states import open_states
 from sharedlogkv.cli.past.undo_plan import UndoPlan
 from sharedlogkv.cli.points import format_moment
 from sharedlogkv.cli.progress_bar import show_phase
@@ -28,22 +29,23 @@ async def undo(store: Store, arguments: Namespace) -> None:
     """Run `slkv undo`."""
     with tempfile.TemporaryFile(prefix="slkv-") as file:
         plan = UndoPlan(file)
-        async with open_states(store, arguments.prefix, arguments.to, arguments.until) as (wanted, seen):
-            if wanted.revision > seen.revision:
+        points = [arguments.to, arguments.until, None]
+        async with open_states(store.transport, arguments.prefix, points) as (wanted, until, present):
+            if arguments.until is not None and wanted.revision > until.revision:
                 raise CommandFailed("--until is before --to", ExitStatus.USAGE)
-            await plan.fill(store, wanted, seen)
+            await plan.fill(store, wanted=wanted, until=until, present=present)
         _show_plan(plan, arguments, wanted.revision)
         if plan and not arguments.yes:
             _ask()
         skipped = await _carry_out(store, plan)
     if arguments.output == "json":
-        revisions = {"toRevision": wanted.revision, "planRevision": seen.revision}
+        revisions = {"toRevision": wanted.revision, "planRevision": present.revision}
         streams.write_json(
             {**revisions, "written": len(plan) - skipped, "skipped": skipped, "leased": plan.leased_keys}
         )
     elif plan:
         streams.write_lines(
-            [f"Wrote {format_count(len(plan) - skipped, 'key')}. Before that, the revision was {seen.revision}."]
+            [f"Wrote {format_count(len(plan) - skipped, 'key')}. Before that, the revision was {present.revision}."]
         )
     if skipped:
         message = f"left {format_count(skipped, 'key')} unchanged, because others have changed them since the plan"

@@ -1,12 +1,12 @@
 """The plan of an undo: the writes that take a prefix back to an earlier state.
 
-Keys with a lease belong to running clients, such as the holder of a lock. So a plan does not delete such a key, and
+Keys with a lease belong to running clients, such as the holder of a lock. So a plan takes no key from its lease, and
 brings one back only while its lease lasts.
 """
 
 import collections
 import pickle
-from collections.abc import Iterator
+from collections.abc import AsyncIterator, Iterator
 from typing import IO, Final
 
 from sharedlogkv.cli.past.differences import Difference, Kind, compare_states
@@ -19,7 +19,7 @@ SHOWN_WRITES: Final = 20
 class UndoPlan:
     """The planned writes. They are kept in `file`, so that the memory stays constant.
 
-    Each write is a `Difference` from the key that the plan has seen to the wanted one.
+    Each write is a `Difference`: `before` is the present item, and `after` the wanted one.
 
     Attributes:
         counts: the number of writes of each kind.
@@ -40,17 +40,17 @@ class UndoPlan:
         self._file.seek(0)
         return (pickle.load(self._file) for _ in range(len(self)))
 
-    async def fill(self, store: Store, wanted: State, seen: State) -> None:
-        """Plan the writes that turn `seen` into `wanted`."""
-        last_lease, is_alive = None, False
-        async for write in compare_states(seen, wanted):
-            if write.after is not None and write.after.lease not in (None, last_lease):
-                last_lease, is_alive = write.after.lease, await _is_alive(store, write.after.lease)
-            if write.after is None:
-                is_left_out = write.before is not None and write.before.lease is not None
-            else:
-                is_left_out = write.after.lease is not None and not is_alive
-            if is_left_out:
+    async def fill(self, store: Store, *, wanted: State, until: State, present: State) -> None:
+        """Plan the writes that turn `present` into `wanted`, except for the keys that have changed since `until`."""
+        writes = compare_states(present, wanted)
+        if until.revision < present.revision:
+            writes = _leave_out(writes, compare_states(until, present))
+        checked_lease, is_alive = None, True
+        async for write in writes:
+            present_lease, wanted_lease = (item and item.lease for item in (write.before, write.after))
+            if wanted_lease and wanted_lease != checked_lease:
+                checked_lease, is_alive = wanted_lease, await _is_alive(store, wanted_lease)
+            if present_lease not in (None, wanted_lease) or (wanted_lease and not is_alive):
                 self.leased_keys += 1
             else:
                 self._add(write)
@@ -70,6 +70,16 @@ class UndoPlan:
             *lines,
             f"Keys: {counts['created']:,} to create, {counts['changed']:,} to change, {counts['deleted']:,} to delete.",
         ]
+
+
+async def _leave_out(writes: AsyncIterator[Difference], later: AsyncIterator[Difference]) -> AsyncIterator[Difference]:
+    """Yield the writes whose keys are not in `later`. Both are in the order of the keys."""
+    change = await anext(later, None)
+    async for write in writes:
+        while change is not None and change.key < write.key:
+            change = await anext(later, None)
+        if change is None or change.key != write.key:
+            yield write
 
 
 async def _is_alive(store: Store, lease_id: str) -> bool:

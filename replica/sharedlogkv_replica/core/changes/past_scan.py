@@ -9,8 +9,8 @@ after the point, the state at the point is lost. So a point is in reach only if 
 
 - No offset is missing before the point.
 - The record at the point is younger than the lag, and no offset is missing after it. The second condition matters if
-  the lag was raised. With a leader, it is exact, because compaction removes all but the last batch header that it
-  passes. So the first batch after a gap may have replaced records too, and later batches have not.
+  the lag was raised. Compaction keeps only the last batch header of the range that it has cleaned. So a leader's log
+  is intact from the end of the first batch after the last gap.
 
 A point before a take-over or before the end of a restore is never in reach, because those records are a copy. Nor
 is a moment before the first record: it is more likely a mistake than a wish for an empty store.
@@ -119,16 +119,14 @@ class PastScan:
             self.position = position
         return changes, leases
 
-    def find_oldest_ms(self, *, horizon_ms: int) -> int | None:
-        """Return None if the complete scan has found the wanted state. Otherwise return the oldest moment in reach.
-
-        Args:
-            horizon_ms: the present time minus the compaction lag.
-        """
+    def is_in_reach(self, *, horizon_ms: int) -> bool:
+        """Return whether the complete scan has found the wanted state. `horizon_ms` is now minus the compaction lag."""
         is_young = self._point is None or self._point.time_ms > horizon_ms
         is_exact = not self._has_gap_before_point or (is_young and self._is_at_or_after(self._intact))
-        if is_exact and self._is_at_or_after(self._beginning):
-            return None
+        return is_exact and self._is_at_or_after(self._beginning)
+
+    def find_oldest_ms(self, *, horizon_ms: int) -> int:
+        """Return the moment from which on all moments are in reach, once the scan is complete."""
         if self._intact.position == START:
             return self._beginning.time_ms
         return max(self._beginning.time_ms, self._intact.time_ms, horizon_ms)

@@ -7,14 +7,18 @@
 | `FinishRestore` | the same, and all keys of the backup | finished |
 
 Replicas serve no client in the phases before the last one. So nobody sees a part of a backup, and nobody else writes.
-A new run replaces an unfinished one, whose later steps are refused. A late `BeginRestore` may bring the old run back,
-but with another revision. So it can't finish without the data that it had loaded before.
+A new run replaces an unfinished one, whose later steps are refused. A delayed `BeginRestore` of the old run deletes
+the loaded keys, and raises the revision. The later steps of that run have the old revision, so they are refused too.
+
+A command may die just after its last step. So if the store has not changed since, a new run of the same backup takes
+over the finished restore, and its steps do nothing.
 
 Keys keep their versions, which are below the store's revision. So the history begins after the restore, and etcd's API
 reports all earlier revisions as compacted.
 """
 
 import itertools
+from dataclasses import replace
 from typing import Final, assert_never, final
 
 from sharedlogkv_replica.core.control_records import Restore, RestorePhase, encode_control_record
@@ -68,6 +72,8 @@ class RestorePlanner:
         """
         if isinstance(step, BeginRestore):
             return self._begin(step)
+        if self.restore is not None and self.restore.run == step.run and self.restore.is_finished:
+            return True
         if isinstance(step, LoadBackup):
             self._load(step)
         elif isinstance(step, FinishRestore):
@@ -80,12 +86,20 @@ class RestorePlanner:
         restore = self.restore
         if restore is not None and restore.run == step.run and restore.phase is not RestorePhase.CLEARING:
             return True  # a late repetition must not delete the loaded keys
-        if (restore is None or restore.is_finished) and len(self._store):
-            raise RestoreRefused(f"the store is not empty: it has {len(self._store)} keys; restore into a new store")
+        if restore is None or restore.is_finished:
+            if step.cancels:
+                raise RestoreRefused("there is no unfinished restore to cancel")
+            if restore is not None and (restore.checksum, restore.revision) == (step.checksum, self.revision):
+                self._record(replace(restore, run=step.run))
+                return True
+            if len(self._store):
+                raise RestoreRefused(
+                    f"the store is not empty: it has {len(self._store)} keys; restore into a new store"
+                )
         is_empty = self._delete_leftovers()
         self.revision = Revision(max(self.revision + 1, step.first_revision))
         phase = RestorePhase.LOADING if is_empty else RestorePhase.CLEARING
-        self._record(Restore(phase, step.run, step.backup_revision))
+        self._record(Restore(phase, step.run, step.backup_revision, step.checksum, self.revision))
         return is_empty
 
     def _delete_leftovers(self) -> bool:
@@ -115,13 +129,11 @@ class RestorePlanner:
             draft.write(key, value, rev, previous=draft.get_visible(key))
 
     def _finish(self, step: FinishRestore) -> None:
-        if self.restore is not None and self.restore.run == step.run and self.restore.is_finished:
-            return
         restore = self._require_loading(step)
         if len(self._store) != step.keys:
             raise RestoreRefused(f"the store has {len(self._store)} keys instead of {step.keys}; restore it again")
         self._draft.write_compaction(self.revision)
-        self._record(Restore(RestorePhase.FINISHED, step.run, restore.backup_revision))
+        self._record(replace(restore, phase=RestorePhase.FINISHED))
 
     def _require_loading(self, step: LoadBackup | FinishRestore) -> Restore:
         restore, is_current = self.restore, step.revision == self.revision

@@ -17,17 +17,21 @@ MAX_LOAD_PARTS: Final = 1000
 
 
 class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=17):
-    """Close an empty store to its clients, or delete a part of an unfinished restore. It succeeds once none is left.
+    """Close an empty store to its clients. Repeat it until no key or lease of an earlier restore remains.
 
     Attributes:
         run: id of the command.
         backup_revision: revision of the backup.
         first_revision: the store skips to this revision if it is below it.
+        checksum: identifies the backup.
+        cancels: True if the step may only replace a restore that is awaited or unfinished.
     """
 
     run: str
     backup_revision: int
     first_revision: int
+    checksum: str = ""
+    cancels: bool = False
 
 
 class SavedLease(msgspec.Struct, frozen=True, array_like=True, gc=False):
