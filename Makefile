@@ -123,6 +123,7 @@ models: venv ## Check the TLA+ models of the election, compacted logs, watches a
 INTEGRATION_WORKERS = $(if $(filter 1,$(shell nproc)),0,3)
 .PHONY: integration
 integration: venv ## Run the tests of the replica's servers, its processes, and its log on a real Kafka
+	case "$${PYTEST_ADDOPTS-}" in *"not slow"*) ;; *) $(BIN)/python -m tests.support.s3_server ;; esac
 	$(WITH_BROKER) $(PYTEST) tests/integration -n $(INTEGRATION_WORKERS) --dist loadfile $(ARGS)
 
 .PHONY: coverage
@@ -134,6 +135,11 @@ coverage: venv ## Print the lines that the unit, property and integration tests 
 recipes: venv ## Run docs/recipes.md with Prometheus, Chromium, curl and flagd's libraries (root installs Chromium)
 	$(BIN)/python -m tests.recipes.programs
 	$(PYTEST) tests/recipes -n 4 --dist loadfile $(ARGS)
+
+.PHONY: console
+console: venv ## Test the console in Chromium (root installs Chromium)
+	command -v chromium >/dev/null || tools/install-debian-packages chromium
+	$(PYTEST) tests/console $(ARGS)
 
 .PHONY: test-etcd
 test-etcd: ## Judge etcd's API with the tests and clients of other projects (ETCD_SERVER=etcd judges etcd itself)

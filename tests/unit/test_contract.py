@@ -20,10 +20,10 @@ from sharedlogkv_operator.core.resource import parse_resource
 from sharedlogkv_operator.core.topic_owner import OwnershipReport
 from sharedlogkv_replica.config import SETTINGS, Config, parse_config
 from sharedlogkv_replica.core.access.access_policy import CallerLimits, parse_access_policy
-from sharedlogkv_replica.core.control_records import Ownership
+from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase, encode_control_record
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
-from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.records import Batch, Offset, records_from
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_server.messages import Request, Response
@@ -200,6 +200,24 @@ def test_the_operator_understands_the_owner_that_the_replica_reports(record: Own
         replica.ownership.apply(record)
     expected = (None, None, None) if record is None else ("c/demo/store", "topic-1", "s1")
     assert parse_replica_status(replica.status()).ownership == OwnershipReport(*expected)
+
+
+@pytest.mark.parametrize(
+    ("phase", "state"),
+    [(None, "None"), ("awaited", "Awaited"), ("clearing", "Running"), ("loading", "Running"), ("finished", "Finished")],
+)
+def test_the_operator_understands_the_restore_that_the_replica_reports(phase, state):
+    replica = Replica(
+        MemoryLog(MemoryBroker()),
+        name="a",
+        write_mode=WriteMode.LEADERLESS,
+        write_timeout_seconds=1,
+        value_limit_bytes=9,
+    )
+    replica.state.has_map = True
+    if phase is not None:
+        replica.state.apply(Batch(records_from(0, [encode_control_record(Restore(RestorePhase(phase)))]), 1, 0))
+    assert parse_replica_status(replica.status()).restore.state.value == state
 
 
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/status"])

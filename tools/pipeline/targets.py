@@ -32,12 +32,13 @@ REPLICA_SYSTEM_TESTS: Final = ("tests/system/kafka", "tests/system/replica")
 """The system tests without an operator. They fill the lane that would otherwise end first."""
 
 LONG_E2E_TESTS: Final = (
+    "tests/e2e/test_autoscaling.py::test_the_count_follows_the_reads_without_failed_requests_despite_an_operator_crash",
     "tests/e2e/test_autoscaling.py::test_a_throttled_replica_is_replaced_and_a_frozen_replica_is_restarted",
     "tests/e2e/test_autoscaling.py::test_the_count_holds_while_the_replicas_are_unreachable",
     "tests/e2e/test_autoscaling_by_others.py::test_the_example_hpa_scales_a_store_by_its_request_rate",
     "tests/e2e/test_rest.py::test_unchanged_stores_under_light_load_cause_no_writes",
 )
-"""The end-to-end tests that only `make test-long` and `make e2e` run. Each waits for about a minute."""
+"""The end-to-end tests that only `make test-long` and `make e2e` run. Each waits for a minute or more."""
 
 COMPILED_TESTS: Final = tuple(
     f"tests/unit/{name}" for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "peers", "replication")
@@ -102,6 +103,7 @@ _SYSTEM_PROGRAMS: Final = (
 )
 _BENCH_PROGRAMS: Final = _python("bench prepare", 600, "tests.bench", "prepare")
 _RECIPE_PROGRAMS: Final = _python("recipe programs", 180, "tests.recipes.programs")
+_S3_SERVER: Final = _python("S3 server", 60, "tests.support.s3_server")
 _ETCDCTL: Final = _python("etcdctl", 90, "tests.etcd.support.programs", "etcdctl")
 _ETCD_PROGRAMS: Final = (
     _ETCDCTL,
@@ -124,7 +126,8 @@ def _prepare(options: Options) -> Pipeline:
     # Builds share one lock. So the download of `make test`, which may run at the same time, comes first.
     kafka = _python("Kafka", 90, "tests.support.log.kafka_broker", "true")
     images = (*_build_with_image(options), _BROKER_IMAGE, _RELEASE_IMAGES)
-    programs = (_RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *_ETCD_PROGRAMS, *_CONTROL_PLANE_PROGRAMS)
+    servers = (*_ETCD_PROGRAMS, *_CONTROL_PLANE_PROGRAMS, _S3_SERVER)
+    programs = (_RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *servers)
     # The image and `make compiled` each compile the replica on one processor, so they run side by side.
     return [_VENV, kafka, _BUILD, SideBySide([images, [_COMPILE, *programs]])]
 
@@ -186,7 +189,7 @@ def _control_plane_long(options: Options) -> Pipeline:
 
 
 def _test_kubernetes(options: Options) -> Pipeline:
-    builds = (_VENV, _COMPILE, *_build_with_image(options), _ETCDCTL, *_CONTROL_PLANE_PROGRAMS)
+    builds = (_VENV, _COMPILE, *_build_with_image(options), _ETCDCTL, *_CONTROL_PLANE_PROGRAMS, _S3_SERVER)
     return [*builds, *_control_plane_smoke(options), *_control_plane_long(options)]
 
 
@@ -204,6 +207,7 @@ def _stages_without_cluster(options: Options) -> list[Stage]:
         _compiled(options.pytest("compiled unit", 60, *COMPILED_TESTS, "-n", "2")),
         _compiled(_with_broker(options.pytest("slow", 90, "tests/integration", "-m", "slow", "-n", "2"))),
         _compiled(_make("recipes", 120)),
+        _compiled(_make("console", 60)),
     ]
 
 
@@ -255,12 +259,14 @@ def _test_long(options: Options) -> Pipeline:
         *_ETCD_PROGRAMS,
         _ETCD_SUITES,
         *_CONTROL_PLANE_PROGRAMS,
+        _S3_SERVER,
         _make("models", 180),
         _compiled(_with_broker(options.pytest("all compiled", 600, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile"))),
         options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow"),
-        *options.testbed("test", nodes=3).around(options.pytest("e2e long", 480, *LONG_E2E_TESTS)),
+        *options.testbed("test", nodes=3).around(options.pytest("e2e long", 900, *LONG_E2E_TESTS)),
         *_control_plane_long(options),
         _make("demo", 180),
+        _make("demo-undo", 60),
         _make("demo-kubernetes", 180),
         replace(_make("demo-down", 30), cleans_up="demo"),
         _make("verify-testbed", 1200),
@@ -303,6 +309,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         _VENV,
         *_build_with_image(options),
         _ETCDCTL,
+        _S3_SERVER,
         *options.testbed("test", nodes=3).around(options.pytest("e2e", 1500, "tests/e2e")),
     ],
     "getting-started": lambda options: [_VENV, *_build_with_image(options), _BROKER_IMAGE, *_getting_started(options)],
@@ -335,6 +342,7 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "test-rest": lambda options: [
         _VENV,
         _COMPILE,
+        _S3_SERVER,
         *_stages_without_cluster(options),
         *_SYSTEM_PROGRAMS,
         _ETCDCTL,
@@ -342,7 +350,7 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         _without_faults(options, "e2e"),
     ],
     "system": lambda options: [_VENV, *_SYSTEM_PROGRAMS, _without_faults(options, "system")],
-    "e2e": lambda options: [_VENV, _ETCDCTL, _without_faults(options, "e2e")],
+    "e2e": lambda options: [_VENV, _ETCDCTL, _S3_SERVER, _without_faults(options, "e2e")],
     "bench": lambda options: [_VENV, _COMPILE, _BENCH_PROGRAMS, _bench_run(options)],
 }
 """The targets that can run without a testbed."""
