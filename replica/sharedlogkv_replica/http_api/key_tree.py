@@ -42,12 +42,14 @@ class KeyTreeEndpoint:
         render = functools.partial(self._render, request, _parse_tree_query(parameters))
         return self._pipeline.admit(request, parameters, functools.partial(self._pipeline.defer, request, render))
 
-    def _render(self, request: Request, query: TreeQuery) -> Answer:
+    def _render(self, request: Request, query: TreeQuery, revision: Revision | None = None) -> Answer:
+        """Make a step of a page. The page has the `revision` of its first step, so no item is older."""
+        revision = self._state.revision if revision is None else revision
         page = self._reads.list_tree(request, query)
         if isinstance(page, TreeQuery):
-            return self._pipeline.defer(request, functools.partial(self._render, request, page))
+            return self._pipeline.defer(request, functools.partial(self._render, request, page, revision))
         items = [_describe(item) for item in page.items]
-        document: JsonObject = {"revision": self._state.revision, "count": page.key_count, "items": items}
+        document: JsonObject = {"revision": revision, "count": page.key_count, "items": items}
         if page.next_key is not None:
             document["cursor"] = listing.encode_cursor(_NO_REVISION, page.next_key)
         readable = listing.filter_header(request.require_caller(), (query.prefix, prefix_end(query.prefix)))

@@ -11,32 +11,12 @@ from typing import Final, NamedTuple
 from sharedlogkv_replica.core.access.authorization import Action, Caller, allowed_ranges
 from sharedlogkv_replica.core.storage.store import Store, prefix_end
 
-PAGE_PREFIXES: Final = 100  # each prefix costs a count and a seek
+PAGE_PREFIXES: Final = 100
+STEP_PREFIXES: Final = 20  # each prefix costs a count and a seek
 STEP_KEYS: Final = 2000
 STEP_BYTES: Final = 256 << 10  # of keys
 SEARCH_STEPS: Final = 50
 """A search that finds nothing ends its page after this many steps."""
-
-
-@dataclass(frozen=True, slots=True)
-class TreeQuery:
-    """The keys that one page lists.
-
-    Attributes:
-        prefix: only keys that begin with it.
-        start: lower bound, inclusive. It begins with `prefix`.
-        limit: maximum number of items.
-        delimiter: keys that have it after `prefix` are grouped; empty for no grouping.
-        contains: only keys that contain it, whatever the case of their ASCII letters; empty for all keys.
-        steps: number of steps that the page may still take.
-    """
-
-    prefix: bytes
-    start: bytes
-    limit: int
-    delimiter: bytes = b""
-    contains: bytes = b""
-    steps: int = SEARCH_STEPS
 
 
 class KeySummary(NamedTuple):
@@ -55,6 +35,31 @@ class PrefixSummary(NamedTuple):
 
 
 @dataclass(frozen=True, slots=True)
+class TreeQuery:
+    """The keys that one page lists.
+
+    Attributes:
+        prefix: only keys that begin with it.
+        start: lower bound, inclusive. It begins with `prefix`.
+        limit: maximum number of items.
+        delimiter: keys that have it after `prefix` are grouped; empty for no grouping.
+        contains: only keys that contain it, whatever the case of their ASCII letters; empty for all keys.
+        steps: number of steps that the page may still take.
+        found: the items of the earlier steps of this page, which all lie below `start`.
+        found_for: the caller of these steps.
+    """
+
+    prefix: bytes
+    start: bytes
+    limit: int
+    delimiter: bytes = b""
+    contains: bytes = b""
+    steps: int = SEARCH_STEPS
+    found: tuple[KeySummary | PrefixSummary, ...] = ()
+    found_for: Caller | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class TreePage:
     """One page.
 
@@ -70,11 +75,23 @@ class TreePage:
 
 
 def scan_tree(store: Store, query: TreeQuery, caller: Caller) -> TreePage | TreeQuery:
-    """Make one step, and return the page. If a search has found nothing yet, return the query to go on with."""
-    items, next_key = _collect(store, query, caller)
-    if not items and next_key is not None and query.steps > 1:
-        return replace(query, start=next_key, steps=query.steps - 1)
-    return TreePage(items, _count(store, query.prefix, caller), next_key)
+    """Make one step, and return the page, or the query to go on with."""
+    if query.found and query.found_for is not caller:  # the rules have changed, so the page begins again
+        return replace(query, start=query.found[0][0], found=())
+    new_items, next_key = _collect(store, query, caller)
+    items = [*query.found, *new_items]
+    if next_key is None or query.steps <= 1 or _is_full(items, query):
+        return TreePage(items, _count(store, query.prefix, caller), next_key)
+    return replace(query, start=next_key, steps=query.steps - 1, found=tuple(items), found_for=caller)
+
+
+def _is_full(items: list[KeySummary | PrefixSummary], query: TreeQuery) -> bool:
+    """Return whether a page ends with these items. A search ends its page as soon as a step has found a key."""
+    if not query.delimiter:
+        return bool(items)
+    prefixes = sum(isinstance(item, PrefixSummary) for item in items)
+    size_bytes = sum(len(item[0]) for item in items)
+    return len(items) == query.limit or prefixes >= PAGE_PREFIXES or size_bytes >= STEP_BYTES
 
 
 def _collect(store: Store, query: TreeQuery, caller: Caller) -> tuple[list[KeySummary | PrefixSummary], bytes | None]:
@@ -82,9 +99,10 @@ def _collect(store: Store, query: TreeQuery, caller: Caller) -> tuple[list[KeySu
     items: list[KeySummary | PrefixSummary] = []
     text, end = query.contains.lower(), prefix_end(query.prefix)
     keys = _scan(store, query.start, end, caller)
-    visited_keys = visited_bytes = prefixes = 0
+    visited_keys = prefixes = 0
+    visited_bytes = sum(len(item[0]) for item in query.found)
     while (key := next(keys, None)) is not None:
-        if len(items) == query.limit or prefixes == PAGE_PREFIXES:
+        if len(query.found) + len(items) == query.limit or prefixes == STEP_PREFIXES:
             return items, key
         if visited_keys == STEP_KEYS or visited_bytes >= STEP_BYTES:
             return items, key

@@ -8,9 +8,10 @@ from urllib.parse import quote
 
 import pytest
 
+from sharedlogkv_replica.core.access.authorization import Action, Caller
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.service.key_tree import PAGE_PREFIXES, SEARCH_STEPS, STEP_KEYS
+from sharedlogkv_replica.service.key_tree import PAGE_PREFIXES, SEARCH_STEPS, STEP_KEYS, TreeQuery, scan_tree
 from tests.support.eventually import eventually
 from tests.support.replica.access import bearer, build_policy, build_user
 from tests.support.replica.http import Service, serving
@@ -90,6 +91,17 @@ async def test_hidden_keys_change_no_answer() -> None:
         await fill(service, [b"a1", b"other/1", b"z1", *(b"app/b/%d" % number for number in range(2 * STEP_KEYS))])
         assert await read_all() == before
     assert summarize(before[0]) == [(b"app/", 3), (b"top", None)]
+
+
+async def test_a_page_begins_again_if_the_rules_change_between_its_steps() -> None:
+    async with serving() as service:
+        await fill(service, (b"%03d/x" % number for number in range(100)))
+        step = scan_tree(service.replica.store, TreeQuery(b"", b"", 100, b"/"), Caller("a", [(Action.READ, b"")]))
+        assert isinstance(step, TreeQuery)
+        restricted = Caller("a", [(Action.READ, b"001/"), (Action.READ, b"099/")])
+        while isinstance(step, TreeQuery):
+            step = scan_tree(service.replica.store, step, restricted)
+    assert step.items == [(b"001/", 1), (b"099/", 1)]
 
 
 @pytest.mark.parametrize(
