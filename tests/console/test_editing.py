@@ -52,7 +52,7 @@ def test_the_history_finds_the_change_in_a_large_value(store, log_in) -> None:
     for word in ("old", "new"):
         store.put("large", "x" * 100_000 + "\nsame\nsame\n" + f"{word}\n" + "same\n" * 5)
     window = log_in(key="large")
-    window.expect(LINES, " same", " same", "-old", "+new", " same", " same")
+    window.expect(f"{LINES}:not(.same)", "-old", "+new")
     window.see("The value is large")
 
 

@@ -1,10 +1,11 @@
 """A window with the console, which tests read, click and type in."""
 
 import json
+from collections.abc import Callable
 from typing import Any, Final
 
 from tests.support.chromium import Browser, Tab
-from tests.support.waiting import wait_until
+from tests.support.waiting import DeadlinePassed, wait_until
 
 WAIT_SECONDS: Final = 20.0
 _KEY_CODES: Final = {
@@ -27,13 +28,11 @@ class Window:
 
     def wait_for(self, expression: str) -> Any:
         """Return the value of a JavaScript expression as soon as it is true."""
-
-        def probe() -> Any:
-            value = self.tab.evaluate(expression)
-            assert value, self.tab.evaluate("document.body?.innerText")
-            return value
-
-        return wait_until(probe, what=expression, timeout_seconds=WAIT_SECONDS, every_seconds=0.02)
+        try:
+            return _wait(lambda: self.tab.evaluate(expression), expression)
+        except DeadlinePassed as error:
+            error.add_note(f"The page shows: {self.tab.evaluate('document.body?.innerText')}")
+            raise
 
     def read(self, selector: str) -> list[str]:
         """Return the text of each element, or its value if it is a field."""
@@ -47,7 +46,7 @@ class Window:
             assert (found := self.read(selector)) == list(texts), found
             return True
 
-        wait_until(probe, what=f"{selector} with {texts}", timeout_seconds=WAIT_SECONDS, every_seconds=0.02)
+        _wait(probe, f"{selector} with {texts}")
 
     def see(self, text: str) -> None:
         """Wait until the page shows this text."""
@@ -94,6 +93,10 @@ class Window:
         entries = [event["entry"] for event in self.tab.read_events("Log.entryAdded")]
         logged = [entry for entry in entries if entry["source"] != "network" and entry["level"] != "verbose"]
         return [*logged, *self.tab.read_events("Runtime.exceptionThrown")]
+
+
+def _wait(probe: Callable[[], Any], what: str) -> Any:
+    return wait_until(probe, what=what, timeout_seconds=WAIT_SECONDS, every_seconds=0.03)
 
 
 def _select(selector: str) -> str:

@@ -26,7 +26,6 @@ _OPTIONS: Final = (
     "--force-prefers-reduced-motion",
     "--disable-extensions",
     "--disable-features=SpareRendererForSitePerProcess,BackForwardCache",
-    "--no-startup-window",
     # The browser must not contact other machines.
     "--disable-background-networking",
     "--disable-component-update",
