@@ -85,6 +85,7 @@ def _show_welcome(port: int, log: str, etcd_advice: str, admin_url: str) -> None
             f"The store runs at http://{HOST}:{port}, with its data in {escape_text(log)}. Ctrl-C stops it.",
             f"Try: {slkv} put greeting hello && {slkv} get greeting",
             etcd_advice,
+            f"Console: http://{HOST}:{port}/ui/",
             f"Metrics: {admin_url}/metrics",
         ]
     )
