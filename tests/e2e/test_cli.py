@@ -46,6 +46,17 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     with pytest.raises(CommandFailed, match=f"the stores in the namespace {namespace} are: settings"):
         run(*plugin, "get", environ=environ)
 
+    with subprocess.Popen([*plugin, "console", "settings"], env=environ, stdout=subprocess.PIPE, text=True) as console:
+        try:
+            page, _, token = console.stdout.readline().strip().partition("#token=")
+            origin = page.removesuffix("/ui/")
+            assert "<title>SharedLogKV" in run("curl", "-fsS", page)
+            as_page = ("-H", f"Authorization: Bearer {token}", "-H", f"Origin: {origin}", "-o/dev/null")
+            put = ("curl", "-sS", "-w%{http_code}", "-XPUT", "-dvalue", f"{origin}/v1/kv/from-console")
+            assert [run(*put, *as_page), run(*put, "-o/dev/null")] == ["204", "401"]
+        finally:
+            console.terminate()
+
     events, notes = tmp_path / "events", tmp_path / "notes"
     with (
         events.open("w") as stdout,

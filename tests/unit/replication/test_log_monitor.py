@@ -6,7 +6,9 @@ import pytest
 
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.log_monitor import CHECK_SECONDS, LogMonitor
+from sharedlogkv_replica.replication.replica import Replica
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
@@ -90,3 +92,13 @@ async def test_settings_that_are_corrected_apply_without_a_replay() -> None:
         await replica.write(put(b"key", bytes(100_000)))
         assert (replica.value_limit_bytes, replica.window.window_ms) == (100_000, 3_600_000)
         assert replica.follower.starts == 1
+
+
+@pytest.mark.asyncio
+async def test_a_long_history_does_not_make_a_replica_remember_requests_for_as_long():
+    log = MemoryLog(MemoryBroker(compaction_lag_seconds=86_400))
+    settings = {"write_timeout_seconds": 1, "value_limit_bytes": 100, "idempotency_seconds": 600}
+    replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, **settings)
+    async with in_background(replica.run):
+        await eventually(lambda: replica.state.has_map)
+    assert replica.window.window_ms == 600_000
