@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from tests.support.cluster.backups import (
+    SECRET,
     await_reason,
     back_up_now,
     describe_folder,
@@ -84,6 +85,8 @@ def test_a_backup_and_a_clone_have_the_keys_of_their_store(make_store, s3):
     for copy in (restored, clone):
         assert copy.await_ready()["status"]["restore"]["backupRevision"] == result["revision"]
         assert read_all(copy) == expected
+    with pytest.raises(CommandFailed, match=r"has no spec\.backup"):
+        back_up_now(clone)
 
 
 @pytest.mark.timeout(900)
@@ -94,12 +97,24 @@ def test_scheduled_backups_bring_a_store_back_on_another_kafka(make_store, clust
     store.await_ready()
     fill(store)
     first = await_new_backup(store, after=None)["location"]
-    assert list_backups(s3, "settings") == [first]
+    assert first in list_backups(s3, "settings")
+
+    cluster.kubectl("delete", "secret", SECRET, namespace=namespace)
+    with pytest.raises(CommandFailed, match=f"can't start .*{SECRET}"):
+        back_up_now(store)
+    assert SECRET in await_reason(store, "BackedUp", "BackupFailed")
+    cluster.kubectl("delete", "jobs", "--all", "--cascade=foreground", namespace=namespace)
+    assert store.get()["status"]["backup"]["lastSuccess"]["location"] in list_backups(s3, "settings")
 
     give_credentials(cluster, namespace, s3, secret_access_key="not-the-secret-access-key")
     with pytest.raises(CommandFailed, match=r"failed: .*(?i:signature)"):
         back_up_now(store)
-    assert "signature" in await_reason(store, "BackedUp", "BackupFailed").lower()
+    wait_until(
+        lambda: "signature" in await_reason(store, "BackedUp", "BackupFailed").lower(),
+        what="the condition names the wrong credential",
+        timeout_seconds=60,
+        every_seconds=1,
+    )
     assert condition_of(store.get(), "Ready")["status"] == "True"
     give_credentials(cluster, namespace, s3)
     back_up_now(store)

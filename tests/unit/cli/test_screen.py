@@ -228,6 +228,11 @@ def test_the_screen_shows_the_last_backup_and_the_advice_for_a_failed_one() -> N
     assert "Run: kubectl slkv backup settings -n default" in show()
 
 
+def test_a_failed_restore_gets_no_advice_to_wait() -> None:
+    store = build_store(Ready=("False", "RestoreFailed", ""), Available=("False", "Restoring", ""))
+    assert [step.runbook for step in choose_next_steps(report_on(store))] == ["docs/operations.md#restorefailed"]
+
+
 def test_the_runbook_keeps_the_section_to_which_released_plugins_link() -> None:
     assert "take-over-a-topic" in list_anchors("docs/operations.md")
 

@@ -9,7 +9,7 @@ from typing import Final
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import StoreResource, find_store
-from sharedlogkv.cli.plugin.kubectl import Kubectl, Manifest, _build_failure
+from sharedlogkv.cli.plugin.kubectl import Kubectl, Manifest
 from sharedlogkv.cli.text import escape_text, format_count, format_size
 
 POLL_SECONDS: Final = 1.0
@@ -17,26 +17,12 @@ _STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing", "ErrImagePul
 """A container that waits for another reason needs a person. A failed pull becomes `ImagePullBackOff`."""
 
 
-class _JobKubectl(Kubectl):
-    """A kubectl that can also start a Job."""
-
-    async def create_job(self, name: str, *, cron_job: str) -> None:
-        """Create a Job from the template of a CronJob."""
-        async with (
-            self._start("create", "job", name, f"--from=cronjob/{cron_job}") as process,
-            self._limit_time("create"),
-        ):
-            _, errors = await process.communicate()
-        if process.returncode:
-            raise _build_failure(errors)
-
-
 async def request_backup(arguments: Namespace) -> None:
     """Back up the store that the arguments name to its `spec.backup.destination`, and print the result."""
     store = await find_store(arguments)
     await _check_cron_job(store)
     job = f"{store.name[:50]}-manual-{secrets.token_hex(3)[:5]}"  # The name of a Job has at most 63 characters.
-    await _JobKubectl(store.kubectl.options, store.kubectl.timeout_seconds).create_job(job, cron_job=store.name)
+    await store.kubectl.create_job(job, cron_job=store.name)
     streams.note(f"waiting for the Job {job}; it continues if you interrupt this command")
     result = await _wait_for_result(store.kubectl, job)
     if arguments.output == "json":

@@ -216,8 +216,8 @@ def _find_reasons(report: Report) -> Iterator[str]:
     if not report.reconciled:
         yield "Progressing"
         return
-    # Without ready replicas, these reasons only follow from the problem that `Ready` names.
-    consequences = ("Progressing", "ReplicasNotReady", "LeaderUnknown")
+    # In a store that is not ready, these reasons only follow from the problem that `Ready` names.
+    consequences = ("Progressing", "ReplicasNotReady", "LeaderUnknown", "Restoring")
     ready = report.find_condition("Ready")
     for type_ in ("Ready", "TopicReady", "Paused", "Available", "BackedUp"):
         condition = report.find_condition(type_)
