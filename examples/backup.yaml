@@ -3,7 +3,7 @@
 apiVersion: sharedlog.dev/v1alpha1
 kind: SharedLogKV
 metadata:
-  name: settings
+  name: invoices
 spec:
   kafka:
     bootstrapServers: kafka.kafka.svc:9092
@@ -12,7 +12,7 @@ spec:
   backup:
     schedule: "0 * * * *"
     destination:
-      url: s3://backups/settings/
+      url: s3://backups/invoices/
       region: eu-central-1
       secretRef:
         name: backup-storage

@@ -1,21 +1,15 @@
-# Brings back the store of backup.yaml from its newest backup, also on another Kafka, and continues its backups.
-# If the store's topic still exists, the store serves it, and nothing is restored.
+# A new store from the newest backup of backup.yaml. Its Kafka, cluster and namespace may all be new.
+# To bring back a lost store under its own name, add this `bootstrap` to its manifest instead.
 apiVersion: sharedlog.dev/v1alpha1
 kind: SharedLogKV
 metadata:
-  name: settings
+  name: invoices-restored
 spec:
   kafka:
     bootstrapServers: kafka.kafka.svc:9092
   bootstrap:
-    backup: &storage
-      url: s3://backups/settings/
+    backup:
+      url: s3://backups/invoices/
       region: eu-central-1
       secretRef:
         name: backup-storage
-  backup:
-    schedule: "0 * * * *"
-    destination: *storage
-    retention:
-      count: 24
-      maxAgeSeconds: 7d
