@@ -80,6 +80,26 @@ def test_the_replica_takes_the_environment_that_the_operator_gives(write_mode: s
     assert (config.http_port, config.admin_port) == (constants.HTTP_PORT, constants.ADMIN_PORT)
 
 
+def test_the_replica_takes_the_settings_for_history_console_and_bootstrap() -> None:
+    def parse(**spec):
+        deployment = manifests.build_deployment(
+            build_resource(spec=spec), topic_id=TOPIC_ID, owner="o", default_image="i"
+        )
+        variables = deployment["spec"]["template"]["spec"]["containers"][0]["env"]
+        config = parse_config(
+            [], {each["name"]: each["value"] for each in variables if "$" not in each.get("value", "$")}
+        )
+        return config.idempotency_seconds, config.console, config.await_restore
+
+    fields = {
+        "history": {"retentionSeconds": "1d"},
+        "console": {"enabled": False},
+        "bootstrap": {"store": {"name": "a"}},
+    }
+    assert parse(writeMode="Leader") == (None, True, False)
+    assert parse(writeMode="Leader", **fields) == (600, False, True)
+
+
 def test_the_replica_takes_the_login_that_the_operator_gives() -> None:
     assert replica_config("Leaderless").kafka_security == PLAINTEXT
     certificate = {"name": "user", "certificate": "user.crt", "privateKey": "user.key"}

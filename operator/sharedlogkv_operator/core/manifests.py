@@ -353,6 +353,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         environment.append({"name": constants.ENV_FIRST_OFFSET, "value": str(resource.binding.first_offset)})
     if spec.max_bytes is not None:
         environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
+    if spec.history.retention_seconds is not None:  # otherwise replicas would remember each request for this long
+        environment.append({"name": constants.ENV_IDEMPOTENCY_SECONDS, "value": "600"})
     if not spec.console.enabled:
         environment.append({"name": constants.ENV_CONSOLE, "value": "false"})
     ports: list[Manifest] = [
