@@ -22,15 +22,18 @@ def test_a_user_logs_in_stays_logged_in_and_logs_out(store, open_url) -> None:
     assert window.tab.evaluate("sessionStorage.length + localStorage.length + document.cookie.length") == 0
 
 
-def test_a_token_in_the_fragment_leaves_the_address(store, log_in) -> None:
-    store.put("a/b", "1")
-    window = log_in(key="a/b")
+def test_a_token_leaves_the_address_and_the_next_user_sees_nothing_of_the_last(store, log_in) -> None:
+    store.transact({"put": "shop/a", "value": "1"}, {"put": "secret", "value": "2"})
+    window = log_in(key="shop/a")
     window.expect("#value", "1")
-    assert window.tab.evaluate("location.href") == f"{store.url}/ui/#key=a/b"
+    assert window.tab.evaluate("location.href") == f"{store.url}/ui/#key=shop/a"
+    window.fill("#value", "a draft")
+    window.see("Not saved yet")
 
-    window.tab.call("Page.navigate", url=f"{store.url}/ui/#token={token_of('shop')}")  # this loads no new page
+    window.tab.call("Page.navigate", url=f"{store.url}/ui/#token={token_of('shop')}&key=shop/a")  # loads no new page
     window.expect(".user", "shop")
-    window.expect(".summary", "0 keys")
+    window.expect(".summary", "1 key")
+    window.expect("#value", "1")
     assert "token" not in str([entry["url"] for entry in window.tab.call("Page.getNavigationHistory")["entries"]])
 
 

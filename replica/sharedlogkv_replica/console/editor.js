@@ -11,6 +11,8 @@ import { isSameVersion, LeaseChoice, NoConditions, useWrite } from "./writing.js
 const drafts = new Map();
 addEventListener("beforeunload", (event) => drafts.size > 0 && event.preventDefault());
 
+export const forgetDrafts = () => drafts.clear();
+
 function toField(bytes, wantsEscapes) {
   const plain = wantsEscapes ? null : toPlainText(bytes);
   return { text: plain ?? toEscaped(bytes, { keepLines: true }), isEscaped: plain === null };

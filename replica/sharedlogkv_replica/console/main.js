@@ -2,12 +2,14 @@
 
 import { takeToken } from "./address.js";
 import { Api, Problem } from "./api.js";
+import { forgetDrafts } from "./editor.js";
 import { Login } from "./login.js";
 import { Shell } from "./shell.js";
 import { savedTheme, savedToken } from "./storage.js";
 import { html, render } from "./view.js";
 
 let activeApi = null;
+let lastUser = null;
 
 async function logIn(token) {
   const showLogin = (problem) => {
@@ -26,7 +28,9 @@ async function logIn(token) {
     const caller = await api.whoami();
     if (activeApi !== api) return;
     savedToken.write(caller.user && token);
-    render(null, document.body); // drops all state of an earlier login
+    if (caller.user !== lastUser) forgetDrafts(); // a user whose token was replaced keeps the drafts
+    lastUser = caller.user;
+    render(null, document.body); // drops the other state of an earlier login
     render(html`<${Shell} api=${api} firstCaller=${caller} onLogOut=${logOut} />`, document.body);
   } catch (problem) {
     showLogin(problem);
