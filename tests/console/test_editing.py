@@ -1,6 +1,16 @@
 """Writes, their conditions, and the history."""
 
 LINES = ".history li:first-child .line"
+LOSE_NEXT_WRITE = """{
+    const send = fetch;
+    window.fetch = async (url, options) => {
+        if (options.method === "PUT") {
+            window.fetch = send;
+            await send(url, {method: "PUT", body: "theirs", headers: {Authorization: options.headers.Authorization}});
+        }
+        return send(url, options);
+    };
+}"""
 
 
 def test_a_lost_compare_and_set_writes_nothing_until_the_user_decides(store, log_in) -> None:
@@ -15,8 +25,15 @@ def test_a_lost_compare_and_set_writes_nothing_until_the_user_decides(store, log
     window.expect(".editor .line", "-30", "+20")
     assert store.get("limit") == b"30"
 
+    later = store.put("limit", "40")
+    window.expect(".facts .badge:first-child", f"Version {later}")
+    window.expect(".editor .line", "-30", "+20")  # the offer does not change under the pointer
     window.click("button", f"Overwrite version {version}")
-    window.see(f"Saved as version {version + 1}")
+    window.expect(".editor .line", "-40", "+20")
+    assert store.get("limit") == b"40"
+
+    window.click("button", f"Overwrite version {later}")
+    window.see(f"Saved as version {later + 1}")
     assert store.get("limit") == b"20"
 
 
@@ -75,7 +92,10 @@ def test_a_new_key_overwrites_no_other_and_a_draft_survives_a_visit_elsewhere(st
     window.click("[aria-label='New key']")
     window.fill("#new-key", "empty")
     window.press("Enter")
+    window.tab.evaluate(LOSE_NEXT_WRITE)
     window.click("button", "Create")
+    window.expect(".editor .line", "-theirs")
+    window.click("button", "Overwrite version")
     window.see("Saved as version")
     assert store.get("empty") == b""
 
@@ -90,3 +110,13 @@ def test_an_edit_keeps_the_lease_unless_the_user_drops_it(store, log_in) -> None
         window.click("button", "Save")
         window.see(f"Saved as version {version + number}")
         assert ("SLKV-Lease" in store.send("GET", "/v1/kv/session")[0]) == has_lease
+
+    # A later lease is kept again. After a deletion, there is none to keep.
+    store.put("session", "3", "?ttl=600")
+    window.expect("#value", "3")
+    window.fill("#value", "4")
+    window.expect(".editor > .choice:has(:checked)", "Keep the lease. Without it, the key never expires.")
+    store.transact({"delete": "session"})
+    window.click("button", "Save")
+    window.see("The lease is gone, so the key would never expire.")
+    window.expect(".editor > .choice")

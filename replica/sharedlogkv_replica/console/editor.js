@@ -47,8 +47,10 @@ export function Editor({ name, live, mayWrite }) {
     area.current.focus();
   };
   const save = async (base) => {
-    if (!maySave || !(await writing.write(fromField(field), base))) return;
-    const typedMeanwhile = drafts.get(name) !== draft && drafts.get(name);
+    if (!maySave) return;
+    setDraft(field); // a new key with an empty value has no draft yet
+    if (!(await writing.write(fromField(field), base))) return;
+    const typedMeanwhile = drafts.get(name) !== field && drafts.get(name);
     setDraft(typedMeanwhile && { ...typedMeanwhile, base: live.data.current });
     area.current?.focus();
   };
@@ -89,12 +91,12 @@ export function Editor({ name, live, mayWrite }) {
         placeholder=${current ? "The value is empty." : mayWrite ? "Type a value to create this key." : ""}
         onInput=${onInput} onKeyDown=${onKeyDown}
       />
-      ${draft && html`<${LeaseChoice} base=${field.base} writing=${writing} />`}
+      ${draft && html`<${LeaseChoice} base=${writing.hasLost ? writing.winner : field.base} writing=${writing} />`}
       ${mayWrite && html`<${NoConditions} />`}
       <${ProblemNotice} problem=${writing.problem} />
       ${
         writing.hasLost &&
-        html`<${Conflict} current=${current} mine=${fromField(field)} onOverwrite=${save} onDiscard=${discard} />`
+        html`<${Conflict} winner=${writing.winner} mine=${field} onOverwrite=${save} onDiscard=${discard} />`
       }
       <footer>
         <span class=${draft && isOutdated ? "warning-text" : "muted"} role="status">${describe()}</span>
@@ -113,14 +115,15 @@ export function Editor({ name, live, mayWrite }) {
   `;
 }
 
-const Conflict = ({ current, mine, onOverwrite, onDiscard }) => html`
+const Conflict = ({ winner, mine, onOverwrite, onDiscard }) => html`
   <${Notice} kind="warning" title="Not saved: another write came first">
-    <p>${current ? `The key now has version ${current.version}` : "The key was deleted"}. Your value would do this:</p>
-    <${Difference} before=${current?.value ?? null} after=${mine} />
+    <p>${winner ? `The key changed to version ${winner.version}` : "The key was deleted"}. Your value would do this:</p>
+    <${Difference} before=${winner?.value ?? null} after=${fromField(mine)} />
+    ${mine.base?.lease && !winner?.lease && html`<p>The lease is gone, so the key would never expire.</p>`}
     <div class="actions">
       <button onClick=${onDiscard}>Discard mine</button>
-      <button class="danger" onClick=${() => onOverwrite(current)}>
-        ${current ? `Overwrite version ${current.version}` : "Create it again"}
+      <button class="danger" onClick=${() => onOverwrite(winner)}>
+        ${winner ? `Overwrite version ${winner.version}` : "Create it again"}
       </button>
     </div>
   <//>

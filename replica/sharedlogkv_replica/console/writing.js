@@ -11,7 +11,8 @@ export const isSameVersion = (one, other) => one?.version === other?.version;
  * Return the state of the latest write of a key, and `write(value, base)`. `live` is the `useLive` of the key.
  *
  * `write` replaces the state `base` by `value`, or deletes the key if `value` is null. It returns true after a success.
- * `hasLost` tells that it has failed because the key was no longer in the state `base`.
+ * `hasLost` tells that it has failed because the key was no longer in the state `base`. `winner` is then the state that
+ * was found instead. It does not follow the store, so the user overwrites only a version that the page has shown.
  */
 export function useWrite(name, live) {
   const { api, caller } = useStore();
@@ -34,8 +35,10 @@ export function useWrite(name, live) {
     setState({ isBusy: true });
     try {
       const written = await tryWrite(value, base);
-      live.replace(written ?? (await api.read(name)));
-      setState(written ? { savedVersion: written.revision } : { hasLost: true });
+      const latest = written ?? (await api.read(name));
+      live.replace(latest);
+      setState(written ? { savedVersion: written.revision } : { hasLost: true, winner: latest.current });
+      if (written) setKeepsLease(true); // the choice was for this write only
       return written !== null;
     } catch (problem) {
       setState({ problem });
