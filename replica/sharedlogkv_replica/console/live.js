@@ -4,9 +4,13 @@ import { pause } from "./timing.js";
 import { createContext, useContext, useLayoutEffect, useMemo, useState } from "./view.js";
 
 const MIN_REST_MS = 150;
-const REST_FACTOR = 4; // a view rests this many times as long as its load took, so it never keeps a replica busy
+const REST_FACTOR = 4; // a view rests this many times as long as its load took, to leave the replica time
+const MAX_REST_MS = 10_000; // one stalled request must not freeze a view for minutes
 const RETRY_MS = 1000;
 const RENDER_MS = 100;
+
+/** Return the milliseconds between the end of a load and the next load. */
+export const restAfter = (loadMs) => Math.min(MAX_REST_MS, Math.max(MIN_REST_MS, REST_FACTOR * loadMs));
 
 /** Holds `{api, feed, caller}`. */
 export const Store = createContext(null);
@@ -42,8 +46,7 @@ export function useLive(load, isAffectedBy, inputs) {
         }
         if (stop.signal.aborted) return;
         render({});
-        const restMs = Math.max(MIN_REST_MS, REST_FACTOR * (performance.now() - began));
-        await pause(result.problem ? RETRY_MS : restMs, stop.signal);
+        await pause(result.problem ? RETRY_MS : restAfter(performance.now() - began), stop.signal);
       }
       isRunning = false;
     }

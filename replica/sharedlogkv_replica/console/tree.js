@@ -9,10 +9,14 @@ import { html, useLayoutEffect, useRef, useState } from "./view.js";
 import { Icon, ProblemNotice } from "./widgets.js";
 
 const PAGE_ITEMS = 100;
+const REVEALED_FOLDERS = 20; // each open folder costs requests, and a key can have thousands of slashes
 
 const rowId = (kind, name) => `${kind}:${percentEncode(name)}`;
 const lowerAscii = (bytes) => bytes.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
-const listFolders = (key) => [...key.matchAll(/\//g)].map(({ index }) => key.slice(0, index + 1));
+
+/** Return the folders that open when `key` is selected, outermost first. */
+export const listFolders = (key) =>
+  [...key.matchAll(/\//g)].slice(0, REVEALED_FOLDERS).map(({ index }) => key.slice(0, index + 1));
 
 /** `query` is `{prefix}` for a tree, or `{prefix, contains}` for a search. */
 export function Tree({ query, selected }) {

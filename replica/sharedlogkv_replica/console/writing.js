@@ -4,8 +4,11 @@ import { useStore } from "./live.js";
 import { html, useState } from "./view.js";
 import { Notice } from "./widgets.js";
 
-/** Return whether two states of a key are the same version. Each is `{version}`, or null for a missing key. */
-export const isSameVersion = (one, other) => one?.version === other?.version;
+/**
+ * Return whether two states of a key are the same version. Each is `{version, value}`, or null for a missing key.
+ * The values count too, because all foreign records have the version 0 (docs/topic-format.md).
+ */
+export const isSameVersion = (one, other) => one?.version === other?.version && one?.value === other?.value;
 
 /**
  * Return the state of the latest write of a key, and `write(value, base)`. `live` is the `useLive` of the key.
