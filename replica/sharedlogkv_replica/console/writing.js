@@ -4,14 +4,18 @@ import { useStore } from "./live.js";
 import { html, useState } from "./view.js";
 import { Notice } from "./widgets.js";
 
-/** Return whether two states of a key are the same version. Each is `{version}`, or null for a missing key. */
-export const isSameVersion = (one, other) => one?.version === other?.version;
+/**
+ * Return whether two states of a key are the same version. Each is `{version, value}`, or null for a missing key.
+ * The values count too, because all foreign records have the version 0 (docs/topic-format.md).
+ */
+export const isSameVersion = (one, other) => one?.version === other?.version && one?.value === other?.value;
 
 /**
  * Return the state of the latest write of a key, and `write(value, base)`. `live` is the `useLive` of the key.
  *
  * `write` replaces the state `base` by `value`, or deletes the key if `value` is null. It returns true after a success.
- * `hasLost` tells that it has failed because the key was no longer in the state `base`.
+ * `hasLost` tells that it has failed because the key was no longer in the state `base`. `winner` is then the state that
+ * was found instead. It does not follow the store, so the user overwrites only a version that the page has shown.
  */
 export function useWrite(name, live) {
   const { api, caller } = useStore();
@@ -34,8 +38,10 @@ export function useWrite(name, live) {
     setState({ isBusy: true });
     try {
       const written = await tryWrite(value, base);
-      live.replace(written ?? (await api.read(name)));
-      setState(written ? { savedVersion: written.revision } : { hasLost: true });
+      const latest = written ?? (await api.read(name));
+      live.replace(latest);
+      setState(written ? { savedVersion: written.revision } : { hasLost: true, winner: latest.current });
+      if (written) setKeepsLease(true); // the choice was for this write only
       return written !== null;
     } catch (problem) {
       setState({ problem });
