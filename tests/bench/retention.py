@@ -17,7 +17,7 @@ _LOADS: Final = {"one write in each batch": (1, 40.0), "64 clients": (64, 15.0)}
 
 
 def measure(site: Site) -> Iterator[Figure]:
-    """Yield three figures for each load. The times are without those of an empty topic."""
+    """Yield three figures for each load. The times of an empty topic are subtracted."""
     empty_topic = site.create_topic()
     empty_start_seconds = _measure_start(site, empty_topic)
     with leading(site, empty_topic) as replica:

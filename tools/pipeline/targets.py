@@ -36,6 +36,7 @@ LONG_E2E_TESTS: Final = (
     "tests/e2e/test_autoscaling.py::test_a_throttled_replica_is_replaced_and_a_frozen_replica_is_restarted",
     "tests/e2e/test_autoscaling.py::test_the_count_holds_while_the_replicas_are_unreachable",
     "tests/e2e/test_autoscaling_by_others.py::test_the_example_hpa_scales_a_store_by_its_request_rate",
+    "tests/e2e/test_backups.py::test_scheduled_backups_bring_a_store_back_on_another_kafka",
     "tests/e2e/test_rest.py::test_unchanged_stores_under_light_load_cause_no_writes",
 )
 """The end-to-end tests that only `make test-long` and `make e2e` run. Each waits for a minute or more."""
@@ -179,11 +180,13 @@ def _control_plane_long(options: Options) -> Pipeline:
         for storage in ("etcd", "store")
     ]
     faults = options.pytest("control plane faults", 1500, "tests/control_plane/test_faults.py", "--capture=no")
+    disaster = options.pytest("control plane disaster", 300, "tests/control_plane/test_disaster.py")
     e2e = options.pytest("e2e on store", 1800, "tests/e2e")
     return [
         _python("conformance program", 900, "tests.control_plane.programs", "conformance"),
         SideBySide(conformance),
         *options.testbed("faults", nodes=1, storage="store").around(faults),
+        *options.testbed("disaster", nodes=1).around(disaster),
         *options.testbed("onstore", nodes=3, storage="store").around(e2e),
     ]
 
@@ -263,7 +266,7 @@ def _test_long(options: Options) -> Pipeline:
         _make("models", 180),
         _compiled(_with_broker(options.pytest("all compiled", 600, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile"))),
         options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow"),
-        *options.testbed("test", nodes=3).around(options.pytest("e2e long", 900, *LONG_E2E_TESTS)),
+        *options.testbed("test", nodes=3).around(options.pytest("e2e long", 1200, *LONG_E2E_TESTS)),
         *_control_plane_long(options),
         _make("demo", 180),
         _make("demo-undo", 60),

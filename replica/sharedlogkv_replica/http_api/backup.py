@@ -1,4 +1,4 @@
-"""The reads below `/v1/backup`, of which `slkv backup` makes its file. docs/backup.md explains them."""
+"""The reads below `/v1/backup`. `slkv backup` makes its file from them. docs/backup.md explains them."""
 
 import functools
 from collections.abc import Callable, Mapping

@@ -15,8 +15,8 @@ PAGE_PREFIXES: Final = 100
 STEP_PREFIXES: Final = 20  # each prefix costs a count and a seek
 STEP_KEYS: Final = 2000
 STEP_BYTES: Final = 256 << 10  # of keys
-SEARCH_STEPS: Final = 50
-"""A search that finds nothing ends its page after this many steps."""
+PAGE_STEPS: Final = 50
+"""A page ends after this many steps, even if a search has found nothing."""
 
 
 class KeySummary(NamedTuple):
@@ -54,7 +54,7 @@ class TreeQuery:
     limit: int
     delimiter: bytes = b""
     contains: bytes = b""
-    steps: int = SEARCH_STEPS
+    steps: int = PAGE_STEPS
     found: tuple[KeySummary | PrefixSummary, ...] = ()
     found_for: Caller | None = None
 
@@ -74,10 +74,14 @@ class TreePage:
     next_key: bytes | None
 
 
+def _name_of(item: KeySummary | PrefixSummary) -> bytes:
+    return item.key if isinstance(item, KeySummary) else item.prefix
+
+
 def scan_tree(store: Store, query: TreeQuery, caller: Caller) -> TreePage | TreeQuery:
     """Make one step, and return the page, or the query to go on with."""
     if query.found and query.found_for is not caller:  # the rules have changed, so the page begins again
-        return replace(query, start=query.found[0][0], found=())
+        return replace(query, start=_name_of(query.found[0]), found=())
     new_items, next_key = _collect(store, query, caller)
     items = [*query.found, *new_items]
     if next_key is None or query.steps <= 1 or _is_full(items, query):
@@ -86,11 +90,11 @@ def scan_tree(store: Store, query: TreeQuery, caller: Caller) -> TreePage | Tree
 
 
 def _is_full(items: list[KeySummary | PrefixSummary], query: TreeQuery) -> bool:
-    """Return whether a page ends with these items. A search ends its page as soon as a step has found a key."""
+    """Return whether a page ends with these items. Without a delimiter, it ends as soon as a step has found a key."""
     if not query.delimiter:
         return bool(items)
     prefixes = sum(isinstance(item, PrefixSummary) for item in items)
-    size_bytes = sum(len(item[0]) for item in items)
+    size_bytes = sum(len(_name_of(item)) for item in items)
     return len(items) == query.limit or prefixes >= PAGE_PREFIXES or size_bytes >= STEP_BYTES
 
 
@@ -100,7 +104,7 @@ def _collect(store: Store, query: TreeQuery, caller: Caller) -> tuple[list[KeySu
     text, end = query.contains.lower(), prefix_end(query.prefix)
     keys = _scan(store, query.start, end, caller)
     visited_keys = prefixes = 0
-    visited_bytes = sum(len(item[0]) for item in query.found)
+    visited_bytes = sum(len(_name_of(item)) for item in query.found)
     while (key := next(keys, None)) is not None:
         if len(query.found) + len(items) == query.limit or prefixes == STEP_PREFIXES:
             return items, key

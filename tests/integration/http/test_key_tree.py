@@ -11,7 +11,7 @@ import pytest
 from sharedlogkv_replica.core.access.authorization import Action, Caller
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.service.key_tree import PAGE_PREFIXES, SEARCH_STEPS, STEP_KEYS, TreeQuery, scan_tree
+from sharedlogkv_replica.service.key_tree import PAGE_PREFIXES, PAGE_STEPS, STEP_KEYS, TreeQuery, scan_tree
 from tests.support.eventually import eventually
 from tests.support.replica.access import bearer, build_policy, build_user
 from tests.support.replica.http import Service, serving
@@ -68,7 +68,7 @@ async def test_a_key_has_its_version_size_and_lease_but_no_value() -> None:
 
 
 async def test_the_work_of_a_page_is_bounded() -> None:
-    count = SEARCH_STEPS * STEP_KEYS + 10
+    count = PAGE_STEPS * STEP_KEYS + 10
     async with serving() as service:
         await fill(service, [*(b"%06d/x" % number for number in range(count)), b"z/Needle"])
         search = await read_pages(service, "contains=nEEDLE")

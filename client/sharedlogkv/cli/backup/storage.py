@@ -20,7 +20,7 @@ Write: TypeAlias = Callable[[bytes], object]
 
 
 class Storage(Protocol):
-    """A kind of storage. A location is a path or a URL, and that of a folder ends with `/`."""
+    """A kind of storage. A location is a path or a URL. A folder's location ends with `/`."""
 
     def create(self, location: str) -> AbstractContextManager[Write]:
         """Yield a function that writes the content. It appears at `location` only if the block ends normally."""

@@ -14,7 +14,7 @@ from sharedlogkv.inputs.typed import parse_path
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """A whole backup. `totals` are those of its last line."""
+    """A whole backup. `totals` has its numbers of `items` and `leases`."""
 
     location: str
     header: Header

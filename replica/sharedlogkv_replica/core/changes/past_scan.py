@@ -12,8 +12,8 @@ after the point, the state at the point is lost. So a point is in reach only if 
   the lag was raised. Compaction keeps only the last batch header of the range that it has cleaned. So a leader's log
   is intact from the end of the first batch after the last gap.
 
-A point before a take-over or before the end of a restore is never in reach, because those records are a copy. Nor
-is a moment before the first record: it is more likely a mistake than a wish for an empty store.
+A point before a take-over or before the end of a restore is never in reach, because those records are a copy. A
+moment before the first record is refused too, because an undo to a mistyped date would delete all keys.
 """
 
 from dataclasses import dataclass
