@@ -40,6 +40,7 @@ class JobView:
         failure: Kubernetes' reason for giving up; empty unless the Job has failed.
         result: None until the command has succeeded, and after its pod is gone.
         error: the cause of the last failed attempt; empty if no pod shows one.
+        failed_attempts: number of failed runs of the containers in the existing pods.
         obstacle: the reason why a pod can't start; empty if there is none.
         has_pod: True if the Job has a pod.
         is_running: True if a container runs.
@@ -51,6 +52,7 @@ class JobView:
     failure: str
     result: CommandResult | None
     error: str
+    failed_attempts: int
     obstacle: str
     has_pod: bool
     is_running: bool
@@ -75,6 +77,7 @@ def view_job(job: JsonObject, pods: Sequence[JsonObject]) -> JobView:
         failure="" if failed is None else f"{failed.get('reason')}: {failed.get('message', '')}",
         result=next(filter(None, reversed(results)), None),
         error=shorten(errors[-1], TEXT_LIMIT) if errors else "",
+        failed_attempts=sum(map(_count_failures, containers)),
         obstacle=shorten(next(filter(None, map(_describe_obstacle, own)), ""), TEXT_LIMIT),
         has_pod=bool(own),
         is_running=any("running" in get_object(container, "state") for container in containers),
@@ -91,6 +94,14 @@ def _list_containers(pod: JsonObject) -> list[JsonObject]:
     """Return the statuses of the operator's containers. A service mesh may have added others."""
     statuses = [*get_objects(pod, "status", "initContainerStatuses"), *get_objects(pod, "status", "containerStatuses")]
     return [status for status in statuses if status.get("name") in ("backup", "restore")]
+
+
+def _count_failures(container: JsonObject) -> int:
+    """Return the number of failed runs. `restartCount` includes a failure only when the next run has begun."""
+    state = get_object(container, "state")
+    is_backing_off = get_object(state, "waiting").get("reason") == "CrashLoopBackOff"
+    has_just_failed = bool(get_object(state, "terminated").get("exitCode"))
+    return int(str(container.get("restartCount", 0))) + (is_backing_off or has_just_failed)
 
 
 def _parse_result(terminated: JsonObject) -> CommandResult | None:

@@ -22,6 +22,9 @@ from sharedlogkv_operator.core.resource import Spec
 GRACE: Final = timedelta(seconds=30)
 """Time for a Job to get its pod, and for all replicas to read the end of a restore."""
 
+FAILED_ATTEMPTS_LIMIT: Final = 3
+"""From this many failures on, the reason is `RestoreFailed`, also during an attempt. A change would reset alerts."""
+
 UNSUPPORTED: Final = Finding(
     Reason.RESTORE_UNSUPPORTED,
     "the replicas' image is too old for spec.bootstrap, so they serve the topic as it is; remove spec.bootstrap, or "
@@ -98,4 +101,5 @@ def _find_problem(job: JobView, *, now: datetime) -> str:
         return job.error or job.failure
     if job.ended is None and not job.has_pod and now >= job.created + GRACE:
         return f"it has no pod; `kubectl describe job {job.name}` shows the cause"
-    return "" if job.is_running or job.ended is not None or job.result is not None else job.error
+    has_succeeded = job.ended is not None or job.result is not None
+    return job.error if job.failed_attempts >= FAILED_ATTEMPTS_LIMIT and not has_succeeded else ""

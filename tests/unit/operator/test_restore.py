@@ -38,6 +38,12 @@ def find_job(world):
     return find_child(world, "Job", "store-restore")
 
 
+def run_attempt(world, number, state, last_state):
+    """Let the Job's container be in this state during or after its attempt `number`, counted from 1."""
+    run_pod(world, find_job(world), state, last_state=last_state)
+    world.kube.pods[-1]["status"]["containerStatuses"][0]["restartCount"] = number - 1
+
+
 async def judge(world, type_="Ready"):
     await world.reconcile()
     return world.condition(type_).status.value, world.condition(type_).reason
@@ -111,7 +117,7 @@ async def test_backups_begin_only_after_the_restore():
 async def test_a_failed_restore_names_its_cause_and_a_corrected_spec_replaces_the_job(state, last_state, cause):
     world = await start("Awaited")
     job = find_job(world)
-    run_pod(world, job, state, last_state=last_state)
+    run_attempt(world, 3, state, last_state)
     assert await judge(world, "Stalled") == ("True", "RestoreFailed")
     assert world.condition("Ready").message.endswith(cause)
     assert find_job(world) is job
@@ -121,11 +127,16 @@ async def test_a_failed_restore_names_its_cause_and_a_corrected_spec_replaces_th
     assert "s3://bucket/other/" in find_job(world)["spec"]["template"]["spec"]["containers"][0]["command"]
 
 
-async def test_a_running_attempt_is_no_failure_but_shows_the_earlier_error():
-    world = await start("Awaited")
-    run_pod(world, find_job(world), RUNNING, last_state=failed("no answer"))
+async def test_the_reason_changes_once_at_the_third_failed_attempt():
+    world, error, reasons = await start("Awaited"), failed("no answer"), []
+    for number in (2, 3, 4):
+        for state in (RUNNING, error, waiting("CrashLoopBackOff")):
+            run_attempt(world, number, state, error)
+            reasons.append((await judge(world))[1])
+            assert world.condition("Ready").message.endswith(": no answer")
+    assert reasons == ["Restoring"] * 4 + ["RestoreFailed"] * 5
+    run_attempt(world, 5, succeeded(7), error)
     assert await judge(world) == ("False", "Restoring")
-    assert world.condition("Ready").message.endswith("an earlier attempt failed: no answer")
 
 
 async def test_a_job_that_gets_no_pod_is_reported():
