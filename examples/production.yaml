@@ -45,10 +45,12 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
         labelSelector:
           matchLabels:
+            app.kubernetes.io/component: replica
             sharedlog.dev/store: accounts
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: DoNotSchedule
         labelSelector:
           matchLabels:
+            app.kubernetes.io/component: replica
             sharedlog.dev/store: accounts

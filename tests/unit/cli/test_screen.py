@@ -251,3 +251,8 @@ def test_pods_that_cannot_be_created_get_a_remedy_instead_of_the_advice_to_wait(
     store = build_store(Ready=("False", reason, f'0 of 1 replicas serve; FailedCreate: pods "s" {error}'))
     [step] = choose_next_steps(report_on(store))
     assert words in step.text
+
+
+@pytest.mark.parametrize("reason", ["NoLeader", "BeginningLost"])
+def test_a_command_about_replicas_leaves_out_the_pods_of_jobs(reason):
+    assert "app.kubernetes.io/component=replica," in STEPS[reason].command

@@ -27,7 +27,10 @@ class Step:
 
 
 # In the commands, {kubectl} has the user's options and the store's namespace. {cluster} has no namespace.
-_LOGS: Final = "{kubectl} logs --selector sharedlog.dev/store={name} --prefix --tail 20"
+_REPLICAS: Final = "--selector app.kubernetes.io/component=replica,sharedlog.dev/store={name}"
+"""The label of the store alone also selects the pods of its Jobs."""
+
+_LOGS: Final = "{kubectl} logs " + _REPLICAS + " --prefix --tail 20"
 _PODS: Final = "{kubectl} get pods --selector sharedlog.dev/store={name} --watch"
 _EDIT: Final = "{kubectl} edit slkv {name}"
 _BACK_UP: Final = "kubectl slkv backup {name} {options}"
@@ -58,7 +61,7 @@ STEPS: Final = {
     "RecordsLeftOut": Step("Check that no client needs the records in the message. The store serves all other keys."),
     "BeginningLost": Step(
         "Do not restart the pods. Save the keys from the oldest pod and write them again. Then accept the loss.",
-        "{kubectl} get pods --selector sharedlog.dev/store={name} --sort-by .metadata.creationTimestamp",
+        "{kubectl} get pods " + _REPLICAS + " --sort-by .metadata.creationTimestamp",
     ),
     "WriteModeChanging": Step("Wait until all pods of the old write mode have stopped.", _PODS),
     "Suspended": Step(
