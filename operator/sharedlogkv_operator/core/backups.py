@@ -30,7 +30,7 @@ def are_backups_suspended(spec: Spec, restore: RestoreStatus | None) -> bool:
 def update_backup_status(
     previous: BackupStatus, jobs: Sequence[JobView], backup: BackupSpec, *, scheduled_since: datetime | None
 ) -> BackupStatus:
-    """Return the status with the news of these Jobs. `scheduled_since` is the CronJob's creation, if it exists."""
+    """Return the status with the results of these Jobs. `scheduled_since` is the CronJob's creation time."""
     success, failure = previous.last_success, previous.last_failure
     for job in jobs:
         if job.ended is not None and not job.failure:

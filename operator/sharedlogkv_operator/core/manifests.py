@@ -29,6 +29,9 @@ COMPONENT_LABEL: Final = "app.kubernetes.io/component"
 REPLICAS_SELECTOR: Final = f"app.kubernetes.io/managed-by={constants.FIELD_MANAGER},{COMPONENT_LABEL}=replica"
 """Selects the pods of all stores."""
 TERMINATION_GRACE_SECONDS = 30
+IDEMPOTENCY_SECONDS: Final = 600
+"""Set with `spec.history`. By default, replicas would remember each `Idempotency-Key` for the whole history."""
+
 SERVICE_PORTS: Final = {"http": 80, "https": 443}
 MOUNT_ROOT: Final = "/etc/sharedlogkv"
 """Each volume of the operator is mounted in this folder, under its name. The CRD reserves the folder and the names."""
@@ -251,7 +254,7 @@ def compute_digest(value: object) -> str:
 
 
 def build_pod_settings(template: PodTemplate) -> Manifest:
-    """Return the fields that all pods of a store have in their spec: those of replicas, and those of Jobs."""
+    """Return the fields of the pod spec that replicas and Jobs share."""
     optional = {
         "serviceAccountName": template.service_account_name,
         # The API server fills in this alias. Unless we own it too, it brings back a removed serviceAccountName.
@@ -353,8 +356,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         environment.append({"name": constants.ENV_FIRST_OFFSET, "value": str(resource.binding.first_offset)})
     if spec.max_bytes is not None:
         environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
-    if spec.history.retention_seconds is not None:  # otherwise replicas would remember each request for this long
-        environment.append({"name": constants.ENV_IDEMPOTENCY_SECONDS, "value": "600"})
+    if spec.history.retention_seconds is not None:
+        environment.append({"name": constants.ENV_IDEMPOTENCY_SECONDS, "value": str(IDEMPOTENCY_SECONDS)})
     if not spec.console.enabled:
         environment.append({"name": constants.ENV_CONSOLE, "value": "false"})
     ports: list[Manifest] = [

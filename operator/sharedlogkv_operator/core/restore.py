@@ -41,7 +41,7 @@ class JobAction(Enum):
 
 
 def merge_reports(reports: Iterable[RestoreStatus | None]) -> RestoreStatus | None:
-    """Return the state of the store from those of its ready replicas; None if no replica reports one."""
+    """Return the first reported state in the order of `RestoreState`; None if no replica reports a state."""
     return min(filter(None, reports), key=lambda report: list(RestoreState).index(report.state), default=None)
 
 
@@ -72,8 +72,8 @@ def choose_job_action(
         return None if job is None or is_ending else JobAction.DELETE
     if job is None:
         return JobAction.CREATE
-    has_ended_in_vain = job.ended is not None and now >= job.ended + GRACE
-    return JobAction.REPLACE if has_ended_in_vain or not is_job_current else None
+    has_ended_without_effect = job.ended is not None and now >= job.ended + GRACE
+    return JobAction.REPLACE if has_ended_without_effect or not is_job_current else None
 
 
 def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | None, *, now: datetime) -> Finding | None:

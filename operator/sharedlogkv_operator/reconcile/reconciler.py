@@ -145,10 +145,8 @@ class Reconciler:
             problem = Finding(Reason.CHILD_REFUSED, str(error))
             return await self._report(resource, Outcome(None, resource.binding, problem))
         except KafkaBusy:
-            conditions, last = (
-                tuple(parse_conditions(resource.raw).values()),
-                parse_backup_status(resource.status).last_success,
-            )
+            conditions = tuple(parse_conditions(resource.raw).values())
+            last = parse_backup_status(resource.status).last_success
             return Result(conditions, after_seconds=BUSY_SECONDS, was_tried=False, last_backup=last)
 
     async def _converge(self, resource: Resource) -> Result:

@@ -51,9 +51,8 @@ class RestoreStep:
         except (KubeRefused, KubeUnavailable) as error:
             problem = describe_failure(error, f"Job {name_restore_job(resource.identity)}: ")
         spec, before = resource.spec, parse_restore_status(resource.status)
-        if spec.backup and are_backups_suspended(spec, before) != are_backups_suspended(
-            spec, outcome.restore or before
-        ):
+        after = outcome.restore or before
+        if spec.backup and are_backups_suspended(spec, before) != are_backups_suspended(spec, after):
             outcome = replace(outcome, requeue_seconds=BUSY_SECONDS)  # The CronJob follows the written status.
         return replace(outcome, problem=outcome.problem or problem)
 
@@ -94,7 +93,7 @@ class RestoreStep:
         return None, None
 
     async def _carry_out(self, resource: Resource, action: JobAction, seen: JsonObject | None) -> Finding | None:
-        """Change the Job, unless it is not the one that was `seen` in the cache. Return a conflict, if there is one."""
+        """Change the Job, or return a conflict. A Job stays if the cache had `seen` another Job, or none."""
         identity, wanted = resource.identity, self._build_job(resource)
         name = name_restore_job(identity)
         live = await self._kube.get_child("Job", identity.namespace, name, fresh=True)
