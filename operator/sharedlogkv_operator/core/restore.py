@@ -22,6 +22,9 @@ from sharedlogkv_operator.core.resource import Spec
 GRACE: Final = timedelta(seconds=30)
 """Time for a Job to get its pod, and for all replicas to read the end of a restore."""
 
+FAILED_ATTEMPTS_LIMIT: Final = 3
+"""From this many failures on, the reason is `RestoreFailed`, also during an attempt. A change would reset alerts."""
+
 UNSUPPORTED: Final = Finding(
     Reason.RESTORE_UNSUPPORTED,
     "the replicas' image is too old for spec.bootstrap, so they serve the topic as it is; remove spec.bootstrap, or "
@@ -38,7 +41,7 @@ class JobAction(Enum):
 
 
 def merge_reports(reports: Iterable[RestoreStatus | None]) -> RestoreStatus | None:
-    """Return the state of the store from those of its ready replicas; None if no replica reports one."""
+    """Return the first reported state in the order of `RestoreState`; None if no replica reports a state."""
     return min(filter(None, reports), key=lambda report: list(RestoreState).index(report.state), default=None)
 
 
@@ -69,8 +72,8 @@ def choose_job_action(
         return None if job is None or is_ending else JobAction.DELETE
     if job is None:
         return JobAction.CREATE
-    has_ended_in_vain = job.ended is not None and now >= job.ended + GRACE
-    return JobAction.REPLACE if has_ended_in_vain or not is_job_current else None
+    has_ended_without_effect = job.ended is not None and now >= job.ended + GRACE
+    return JobAction.REPLACE if has_ended_without_effect or not is_job_current else None
 
 
 def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | None, *, now: datetime) -> Finding | None:
@@ -98,4 +101,5 @@ def _find_problem(job: JobView, *, now: datetime) -> str:
         return job.error or job.failure
     if job.ended is None and not job.has_pod and now >= job.created + GRACE:
         return f"it has no pod; `kubectl describe job {job.name}` shows the cause"
-    return "" if job.is_running or job.ended is not None or job.result is not None else job.error
+    has_succeeded = job.ended is not None or job.result is not None
+    return job.error if job.failed_attempts >= FAILED_ATTEMPTS_LIMIT and not has_succeeded else ""
