@@ -177,6 +177,17 @@ def test_a_cancel_without_a_restore_leaves_the_past_of_an_emptied_store(start_st
     assert "2 deleted" in slkv(url, "diff", "--from", revision).notes
 
 
+def test_a_store_that_has_lost_its_data_displaces_no_backup_until_it_is_restored(start_store, slkv, tmp_path):
+    old, new = start_store(), start_store()
+    fill(old.url, 1)
+    slkv(old.url, "backup", tmp_path)
+    [good] = tmp_path.iterdir()
+    assert slkv(new.url, "backup", tmp_path, "--keep=1").status == ExitStatus.CONDITION_FAILED
+    assert list(tmp_path.iterdir()) == [good]
+    assert [slkv(new.url, "restore", tmp_path).status, slkv(new.url, "backup", tmp_path, "--keep=1").status] == [0, 0]
+    assert [path != good for path in tmp_path.iterdir()] == [True]
+
+
 def test_a_past_state_never_becomes_the_newest_backup_of_a_folder(start_store, slkv, tmp_path):
     assert slkv(start_store().url, "backup", tmp_path, "--at=1").status == ExitStatus.USAGE
     assert list(tmp_path.iterdir()) == []

@@ -72,6 +72,12 @@ def sort_backups(names: Iterable[str]) -> list[str]:
     return [match[0] for match in sorted(matches, key=lambda each: (each["time"], int(each["revision"])), reverse=True)]
 
 
+def find_newest_revision(names: Iterable[str]) -> int:
+    """Return the revision of the newest backup; 0 if there is none."""
+    newest = sort_backups(names)[:1]
+    return int(newest[0].partition("-")[2].partition(".")[0]) if newest else 0
+
+
 def select_expired(
     names: Iterable[str], *, new_name: str, keep_count: int | None, keep_since: datetime | None
 ) -> list[str]:

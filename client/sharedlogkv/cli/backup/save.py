@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.file_format import BackupWriter, Header
-from sharedlogkv.cli.backup.locations import Location, build_name, parse_location, select_expired
+from sharedlogkv.cli.backup.locations import Location, build_name, find_newest_revision, parse_location, select_expired
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.log_state import open_log_state
@@ -20,15 +20,21 @@ from sharedlogkv.client.model import Json
 async def save_backup(store: Store, arguments: Namespace) -> None:
     """Run `slkv backup`."""
     target = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds)
-    if not target.is_folder and (arguments.keep_count or arguments.keep_seconds is not None):
+    has_retention = arguments.keep_count is not None or arguments.keep_seconds is not None
+    if has_retention and not target.is_folder:
         raise CommandFailed("--keep and --keep-for need a folder; end the target with /", ExitStatus.USAGE)
     if target.is_folder and arguments.at is not None:
         raise CommandFailed(
             "--at needs a file: in a folder, the past state would count as the newest", ExitStatus.USAGE
         )
+    names = _list_folder(target) if target.is_folder else []
     transport, now = store.transport, datetime.now(UTC)
     present = await Present.ask(transport, "/v1/backup", {})
     present.require_reached(arguments.at)
+    if (newest := find_newest_revision(names)) > present.revision:
+        problem = f"{target.text} has a backup of revision {newest}, and the store is only at {present.revision}"
+        advice = "if this store has lost its data, restore it; otherwise give it another folder"
+        raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
     if arguments.at is None:
         listed = ListedState(transport, "/v1/backup/keys", b"", present.revision)
         leases = (
@@ -40,8 +46,18 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
         async with open_log_state(transport, b"", arguments.at, consistency=present.consistency) as past:
             summary = await _write(target, past, past.read_leases(), expected_keys=past.count_keys(), now=now)
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
-    if target.is_folder:
+    if has_retention:
         _delete_expired(target, summary, arguments, now)
+
+
+def _list_folder(folder: Location) -> list[str]:
+    """Return the names in a folder; none if the credentials may only write."""
+    try:
+        return folder.storage.list_names(folder.text)
+    except CommandFailed as error:
+        if error.status is not ExitStatus.ACCESS_DENIED:
+            raise
+        return []
 
 
 async def _write(
@@ -61,8 +77,6 @@ async def _write(
 
 
 def _delete_expired(folder: Location, new: Summary, arguments: Namespace, now: datetime) -> None:
-    if arguments.keep_count is None and arguments.keep_seconds is None:
-        return  # the user may lack the right to list the folder
     keep_seconds = arguments.keep_seconds
     keep_since = None if keep_seconds is None else now - timedelta(seconds=min(keep_seconds, now.timestamp()))
     names, new_name = folder.storage.list_names(folder.text), new.location.removeprefix(folder.text)
