@@ -140,7 +140,7 @@ def _measure_delay(site: Site, replica: Replica, connections: int) -> Figure:
             backups.result()
     return Figure(
         name=f"backup-delay-{connections}",
-        title=f"p99 of puts during a backup through the leader, {connections} connections",
+        title=f"p99 of puts during a backup through the leader, connections: {connections}",
         unit="ms",
         ours=statistics.median(during),
         peer="without a backup",

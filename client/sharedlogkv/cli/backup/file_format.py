@@ -22,7 +22,7 @@ from sharedlogkv.client.model import Json
 FORMAT: Final = "sharedlogkv-backup"
 VERSION: Final = 1
 
-_COMPRESSION_LEVEL: Final = 3
+_COMPRESSION_LEVEL: Final = 1
 _GZIP_WINDOW_BITS: Final = 31
 _GZIP_MAGIC: Final = b"\x1f\x8b"
 _HEADER_LIMIT_BYTES: Final = 4096
@@ -93,10 +93,12 @@ class BackupReader:
     Attributes:
         header: the first line.
         totals: the number of `items` and `leases` so far.
+        read_bytes: the size of the lines so far.
     """
 
     def __init__(self, file: IO[bytes], name: str) -> None:
         self.totals = {"items": 0, "leases": 0}
+        self.read_bytes = 0
         self._name = name
         self._digest = hashlib.sha256()
         file.seek(0)
@@ -148,6 +150,7 @@ class BackupReader:
         except (gzip.BadGzipFile, zlib.error) as error:
             raise self._build_error(f"is damaged: {error}") from None
         self._digest.update(line)
+        self.read_bytes += len(line)
         return line
 
     def _parse(self, line: bytes) -> dict[str, Any]:

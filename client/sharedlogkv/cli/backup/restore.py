@@ -4,7 +4,7 @@ import base64
 import os
 import secrets
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import IO, Final
 
 from sharedlogkv.cli import streams
@@ -15,7 +15,7 @@ from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.progress_bar import show_phase
 from sharedlogkv.client import Refused, Store
 from sharedlogkv.client.messages import Request
-from sharedlogkv.client.model import Json, parse_member
+from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member
 from sharedlogkv.client.transport import Transport
 
 PART_BYTES: Final = 512 << 10
@@ -44,7 +44,7 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
         await run.begin(summary.header.revision, checksum)
         try:
             with show_phase("restoring", summary.totals["items"]) as advance:
-                for kind, page in BackupReader(file, location).read_pages():
+                for kind, page in _join_pages(BackupReader(file, location)):
                     await run.load(kind, page)
                     advance(len(page) if kind == "items" else 0)
             await run.finish(summary.totals["items"])
@@ -69,6 +69,20 @@ def _verify(file: IO[bytes], location: str) -> tuple[Summary, str]:
         for kind, page in reader.read_pages():
             advance(len(page) if kind == "items" else 0)
     return Summary(location, reader.header, reader.totals, file.seek(0, os.SEEK_END)), reader.checksum
+
+
+def _join_pages(reader: BackupReader) -> Iterator[tuple[str, list[Json]]]:
+    """Yield the pages of a backup, joined into larger ones, because each request waits for the log."""
+    joined_kind, joined, first_byte = "", list[Json](), 0
+    for kind, page in reader.read_pages():
+        is_full = len(joined) + len(page) > PAGE_ITEMS or reader.read_bytes - first_byte > PART_BYTES // 2
+        if joined and (is_full or kind != joined_kind):
+            yield joined_kind, joined
+            joined, first_byte = [], reader.read_bytes
+        joined_kind = kind
+        joined += page
+    if joined:
+        yield joined_kind, joined
 
 
 class _Run:

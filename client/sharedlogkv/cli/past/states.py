@@ -3,7 +3,9 @@
 A replica's history in memory is the quick source. The log has what the history lacks, and alone knows moments.
 """
 
+import asyncio
 import contextlib
+import time
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol, Self
@@ -17,8 +19,11 @@ from sharedlogkv.client.model import Json, parse_member
 from sharedlogkv.client.transport import Transport
 
 LIST_PATH: Final = "/v1/kv"
-PAGE_ITEMS: Final = 250
-"""A replica answers nobody while it renders a page. With this size, it pauses for less than a write takes."""
+BUSY_PAGE_ITEMS: Final = 100
+"""A replica answers nobody while it renders a page. Pages of 250 items more than doubled the p99 of writes."""
+IDLE_PAGE_ITEMS: Final = 500
+IDLE_SECONDS: Final = 1.0
+_MAX_REST_SECONDS: Final = 0.01
 
 
 class State(Protocol):
@@ -110,13 +115,22 @@ async def open_states(
 
 
 async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Json]:
-    """Yield all pages of a list."""
-    cursor = None
+    """Yield all pages of a list.
+
+    While other clients write, the pages are small, and each is followed by a rest as long as the page took. The token
+    shows these writes, because it has the replica's revision.
+    """
+    cursor, written_at = None, time.monotonic()
     while True:
-        page = (await _get(transport, path, {**query, "limit": PAGE_ITEMS, "cursor": cursor})).json()
+        began, token = time.monotonic(), transport.token
+        limit = IDLE_PAGE_ITEMS if began - written_at > IDLE_SECONDS else BUSY_PAGE_ITEMS
+        page = (await _get(transport, path, {**query, "limit": limit, "cursor": cursor})).json()
         yield page
         if (cursor := page.get("cursor")) is None:
             return
+        if transport.token != token:
+            written_at = time.monotonic()
+            await asyncio.sleep(min(written_at - began, _MAX_REST_SECONDS))
 
 
 async def _get(transport: Transport, path: str, query: Query) -> Answer:
