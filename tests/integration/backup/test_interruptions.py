@@ -1,13 +1,69 @@
-"""A restore into three replicas on Kafka, during which the command and the replicas are killed."""
+"""Restores during which the command or a replica dies."""
 
+import itertools
+import signal
 import subprocess
+import sys
 
-from tests.support.replica.cli import build_environ
+import pytest
+
+from sharedlogkv.cli.backup.restore import _Run
 from tests.support.replica.contents import fill, read_contents, with_store
 from tests.support.replica.led_store import HTTP_PORT, LONG_TIMEOUTS, running_store
 from tests.support.waiting import wait_until
 
-KEYS = 20_000
+KEYS = 2500
+KILLED_BEFORE_THE_END = """
+import signal
+from sharedlogkv.cli import __main__
+from sharedlogkv.cli.backup.restore import _Run
+_Run.finish = lambda *_: signal.raise_signal(signal.SIGKILL)
+__main__.main()
+"""
+
+
+class Died(BaseException):
+    """Ends a command in this process."""
+
+
+@pytest.fixture
+def backup(start_store, slkv, tmp_path):
+    """The path and the contents of a backup whose restore takes several requests."""
+    source, path = start_store(), tmp_path / "backup"
+    fill(source.url, KEYS)
+    with_store(source.url, lambda store: store.put("a/leased", "value", ttl_seconds=600))
+    assert slkv(source.url, "backup", path).status == 0
+    return path, read_contents(source.url)
+
+
+def after_request(monkeypatch, number, action):
+    """Call `action` when the store has answered this request of a restore."""
+    send, numbers = _Run._send, itertools.count(1)
+
+    async def send_and_act(*arguments):
+        answer = await send(*arguments)
+        if next(numbers) == number:
+            action()
+        return answer
+
+    monkeypatch.setattr(_Run, "_send", send_and_act)
+
+
+def die():
+    raise Died
+
+
+@pytest.mark.parametrize("number", range(1, 7))
+def test_a_restore_that_dies_after_any_request_can_be_repeated(start_store, slkv, backup, monkeypatch, number):
+    (path, contents), (url, service) = backup, start_store()
+    for dying_after in (number, 2):  # the second run dies too, often while it deletes the first one's keys
+        with monkeypatch.context() as patches:
+            after_request(patches, dying_after, die)
+            with pytest.raises(Died):
+                slkv(url, "restore", path)
+        assert service.replica.state.is_restoring == (number < 6)
+    assert slkv(url, "restore", path).status == 0
+    assert read_contents(url) == contents
 
 
 def url_of(replica):
@@ -15,54 +71,36 @@ def url_of(replica):
 
 
 def assert_closed(store, state):
+    def all_have_state():
+        return all(replica.status()["restore"]["state"] == state for replica in store.replicas)
+
+    wait_until(all_have_state, what=state, timeout_seconds=30)
     for replica in store.replicas:
-        wait_until(
-            lambda replica=replica: replica.status()["restore"]["state"] == state, what=state, timeout_seconds=30
-        )
         assert replica.status()["ready"]
         with replica.client() as client:
             assert [client.get(b"key/0000000").status, client.put(b"key", b"value").status] == [503, 503]
 
 
-def test_a_killed_restore_shows_nothing_and_can_be_repeated(start_store, slkv, kafka_cluster, tmp_path):
-    source, path = start_store(), tmp_path / "backup"
-    fill(source.url, KEYS)
-    with_store(source.url, lambda store: store.put("a/leased", "value", ttl_seconds=600))
-    slkv(source.url, "backup", path)
-    options = LONG_TIMEOUTS | {"await-restore": "true"}
+def test_a_restore_on_kafka_outlasts_a_kill_and_a_failover(slkv, backup, kafka_cluster, tmp_path, monkeypatch):
+    (path, contents), options = backup, LONG_TIMEOUTS | {"await-restore": "true"}
     with (
         kafka_cluster.new_topic("restored") as topic,
         running_store(f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", tmp_path, options) as store,
     ):
         assert_closed(store, "Awaited")
-        leader, follower = store.leader(), store.followers()[0]
-        command = ["slkv", "restore", str(path), f"--url={url_of(follower)}"]
-
-        def await_keys(is_enough):
-            wait_until(
-                lambda: is_enough(leader.status()["store"]["keys"]),
-                what="keys",
-                timeout_seconds=60,
-                every_seconds=0.002,
-            )
-
-        with subprocess.Popen(command, env=build_environ()) as process:
-            await_keys(lambda keys: keys >= KEYS // 4)
-            process.kill()
+        leader, follower = store.leader(), url_of(store.followers()[0])
+        command = [sys.executable, "-c", KILLED_BEFORE_THE_END, "restore", str(path), f"--url={follower}"]
+        assert subprocess.run(command, check=False).returncode == -signal.SIGKILL
         assert_closed(store, "Running")
 
-        loaded = leader.status()["store"]["keys"]
-        with subprocess.Popen(command, env=build_environ()) as process:
-            await_keys(lambda keys: keys != loaded)
-            leader.kill()
-            assert process.wait(timeout=60) == 0
+        after_request(monkeypatch, 7, leader.kill)  # the earlier keys are deleted, and some are loaded again
+        assert slkv(follower, "restore", path, "--timeout=60").status == 0
 
         store.start()  # the former leader reads both restores from the log
         for replica in store.replicas:
-            assert read_contents(url_of(replica)) == read_contents(source.url)
-        written = with_store(url_of(leader), lambda client: client.put("new", "value"))
-        assert slkv(url_of(leader), "history").output.split()[4:] == [str(written.revision), "put", "new", "value"]
-        assert (
-            slkv(url_of(leader), "backup", path, "--at", written.revision - 1, "-o", "json").json()["keys"] == KEYS + 1
-        )
-        assert "out of reach" in slkv(url_of(leader), "diff", "--from", 100).notes
+            assert read_contents(url_of(replica)) == contents
+        url = url_of(leader)
+        revision = with_store(url, lambda client: client.put("new", "value")).revision
+        assert slkv(url, "history").output.split()[4:] == [str(revision), "put", "new", "value"]
+        assert slkv(url, "backup", path, "--at", revision - 1, "-o", "json").json()["keys"] == KEYS + 1
+        assert "out of reach" in slkv(url, "diff", "--from", 100).notes
