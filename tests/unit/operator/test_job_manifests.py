@@ -112,12 +112,13 @@ def test_a_policy_that_limits_clients_admits_the_jobs_to_the_data_port_only():
 @pytest.mark.parametrize(
     ("spec", "added"),
     [
-        ({"backup": BACKUP, "history": {"retentionSeconds": "1d"}, "console": {"enabled": True}}, {}),
+        ({"backup": BACKUP, "console": {"enabled": True}}, {}),
+        ({"history": {"retentionSeconds": "1d"}}, {"SLKV_REPLICA_IDEMPOTENCY_SECONDS": "600"}),
         ({"console": {"enabled": False}}, {"SLKV_REPLICA_CONSOLE": "false"}),
         (BOOTSTRAP, {"SLKV_REPLICA_AWAIT_RESTORE": "true"}),
     ],
 )
-def test_only_a_bootstrap_and_a_disabled_console_change_the_replicas(spec, added):
+def test_each_field_adds_only_its_variable_to_the_replicas_and_a_backup_adds_none(spec, added):
     def build(**fields):
         resource = build_resource(spec={"writeMode": "Leader", **fields})
         return read_template_variables(build_deployment(resource, topic_id="1", owner="o", default_image="i"))
