@@ -13,7 +13,7 @@ _REMEDIES: Final = (
     ("Auth", f"AuthEnable AuthDisable {_USERS} {_ROLES}", "set users and rules in spec.access, or in the access file"),
     ("Cluster", "MemberAdd MemberRemove MemberUpdate MemberPromote", "it is one member; scale it with spec.replicas"),
     ("Maintenance", "MoveLeader", "it is one member; POST /leader/transfer moves the leadership between its replicas"),
-    ("Maintenance", "Snapshot", "it has no database file; back up its Kafka topic"),
+    ("Maintenance", "Snapshot", "it has no database file; use `slkv backup`"),
     ("Maintenance", "Downgrade", "roll its replicas back to the earlier image"),
 )
 

@@ -206,7 +206,7 @@ def test_make_mirror_copies_keys_and_follows_changes(tmp_path: Path, is_source: 
 
 def test_a_replica_explains_the_commands_that_it_lacks(tmp_path: Path) -> None:
     remedies = {
-        "snapshot save backup.db": "topic",
+        "snapshot save backup.db": "slkv backup",
         "user add ann:s3cret": "access",
         "role list": "access",
         "auth enable": "access",
