@@ -106,6 +106,14 @@ def test_a_run_that_a_late_begin_brings_back_is_refused():
             leader.send(step)
 
 
+def test_a_run_that_has_not_begun_is_refused_even_with_the_current_revision():
+    leader = Leader()
+    leader.run(BeginRestore("a", BACKUP_REVISION, FIRST_REVISION))
+    with pytest.raises(RestoreRefused, match="has not begun"):
+        leader.run(FinishRestore("b", leader.revision, 0))
+    assert leader.restore.phase is RestorePhase.LOADING
+
+
 def test_a_restore_that_lacks_keys_does_not_finish():
     leader, ((begin, *_, finish), _) = Leader(), draw_backup("a", Random(0))
     leader.send(begin)
