@@ -124,13 +124,11 @@ def _build_with_image(options: Options) -> list[Stage]:
 
 
 def _prepare(options: Options) -> Pipeline:
-    # Builds share one lock. So the download of `make test`, which may run at the same time, comes first.
-    kafka = _python("Kafka", 90, "tests.support.log.kafka_broker", "true")
     images = (*_build_with_image(options), _BROKER_IMAGE, _RELEASE_IMAGES)
     servers = (*_ETCD_PROGRAMS, *_CONTROL_PLANE_PROGRAMS, _S3_SERVER)
     programs = (_RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *servers)
     # The image and `make compiled` each compile the replica on one processor, so they run side by side.
-    return [_VENV, kafka, _BUILD, SideBySide([images, [_COMPILE, *programs]])]
+    return [_VENV, _BUILD, SideBySide([images, [_COMPILE, *programs]])]
 
 
 # --- suites ----------------------------------------------------------------------------------------------------------
