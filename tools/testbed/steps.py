@@ -214,7 +214,7 @@ def _archive_classes(new: Path) -> None:
         with _running(["unshare", "--net", "sh", "-c", f'{address}; exec "$@"', "sh", *broker], log) as process:
             wait_for("the broker", lambda: kafka.STARTED in log.read_bytes(), timeout_seconds=300)
             process.terminate()
-            process.wait(120)
+            process.wait(300)
 
 
 @contextlib.contextmanager

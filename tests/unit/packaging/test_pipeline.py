@@ -228,3 +228,8 @@ def test_an_interrupted_stage_ends_before_its_clean_up_begins(tmp_path: Path, nu
         output, _ = process.communicate(timeout=30)
     assert output.splitlines()[-2:] == ["begun interrupted", "clean ok"]
     assert log.read_text() == "waiting\ncaught\n"
+
+
+def test_ci_awaits_the_log_of_the_last_quick_stage_before_it_builds():
+    log = plan("test")[-1].log
+    assert f"until [ -e {log} ]" in (REPOSITORY / ".ci/run").read_text()
