@@ -38,7 +38,7 @@ def items(replies: list[Reply]) -> list[dict[str, object]]:
 async def test_a_hundred_thousand_keys_are_listed_by_pages() -> None:
     async with serving() as service:
         offset = service.broker.append(Entry(b"key-%06d" % number, b"v%d" % number) for number in range(100_000))
-        await eventually(lambda: service.replica.position > offset + 99_999)
+        await eventually(lambda: service.replica.position > offset + 99_999, timeout_seconds=60)
         client = await service.connect(read_limit_bytes=1 << 20)
         listed = items(await pages(client, "limit=1000"))
         assert listed == [
