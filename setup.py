@@ -6,8 +6,7 @@ The build needs a C compiler and Python's headers. The same environment must con
 dependencies in the versions of constraints.txt, because the compiled code depends on their types. `make compiled` and
 the Dockerfile provide all this. With pip, use `--no-build-isolation`.
 
-Without the variable, nothing is compiled. SHAREDLOGKV_OPT_LEVEL is the C compiler's optimization level, by default 3.
-pyproject.toml has the rest of the project's configuration.
+Without the variable, nothing is compiled. pyproject.toml has the rest of the project's configuration.
 """
 
 import importlib.util
@@ -204,8 +203,11 @@ def extensions() -> list[Extension]:
         sys.exit(f"SHAREDLOGKV_COMPILE: {', '.join(missing)} must be installed as well, as in constraints.txt")
     os.environ["MYPYPATH"] = "client"  # for the types of sharedlogkv.inputs
     sources = [f"replica/sharedlogkv_replica/{module}.py" for module in COMPILED]
-    level = os.environ.get("SHAREDLOGKV_OPT_LEVEL") or "3"
-    return mypycify([*MYPY_OPTIONS, *sources], opt_level=level, debug_level="0", group_name="sharedlogkv_replica")
+    modules = mypycify([*MYPY_OPTIONS, *sources], opt_level="3", debug_level="0", group_name="sharedlogkv_replica")
+    for module in modules:
+        # mypyc indents its C deeper and deeper, and gcc would spend minutes on checking this indentation.
+        module.extra_compile_args = [*module.extra_compile_args, "-Wno-misleading-indentation"]
+    return modules
 
 
 setup(ext_modules=extensions())

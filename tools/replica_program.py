@@ -22,7 +22,6 @@ from tools.project import REPOSITORY
 COMPILED: Final = REPOSITORY / "build/compiled"
 _PACKAGE: Final = REPOSITORY / "replica/sharedlogkv_replica"
 DIGEST: Final = "digest"
-OPT_LEVEL: Final = "opt-level"
 
 
 class NotCompiled(Exception):
@@ -52,38 +51,23 @@ def require_compiled(folder: Path = COMPILED) -> None:
         raise NotCompiled(f"{folder} does not hold the replica of these sources: run `make compiled`")
 
 
-def is_current(folder: Path) -> bool:
-    """Return whether a folder holds the build of the present sources, with the present `SHAREDLOGKV_OPT_LEVEL`.
-
-    The level counts so that no benchmark measures the less optimized build of `.ci/run`.
-    """
-    level_file = folder / OPT_LEVEL
-    level = level_file.read_text() if level_file.exists() else ""
-    return _holds(folder, digest_of_sources()) and level == _get_opt_level()
-
-
 def compile_replica() -> None:
-    """Builds `build/compiled/` anew unless it is current.
+    """Builds `build/compiled/` anew when it is not that of the sources.
 
     Raises:
         subprocess.CalledProcessError: What the compilation needs is missing, or mypyc refuses the sources.
     """
-    if is_current(COMPILED):
-        return
     digest = digest_of_sources()
+    if _holds(COMPILED, digest):
+        return
     new = COMPILED.with_name("compiled.new")
     shutil.rmtree(new, ignore_errors=True)
     shutil.copytree(_PACKAGE, new / _PACKAGE.name, ignore=shutil.ignore_patterns("__pycache__"))
     command = [sys.executable, "setup.py", "--quiet", "build_ext", "--build-lib", str(new)]
     subprocess.run(command, cwd=REPOSITORY, env={**os.environ, "SHAREDLOGKV_COMPILE": "1"}, check=True)
     (new / DIGEST).write_text(digest)
-    (new / OPT_LEVEL).write_text(_get_opt_level())
     shutil.rmtree(COMPILED, ignore_errors=True)
     new.rename(COMPILED)
-
-
-def _get_opt_level() -> str:
-    return os.environ.get("SHAREDLOGKV_OPT_LEVEL", "")
 
 
 def _holds(folder: Path, digest: str) -> bool:

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from tools.replica_program import DIGEST, OPT_LEVEL, NotCompiled, digest_of_sources, is_current, require_compiled
+from tools.replica_program import DIGEST, NotCompiled, digest_of_sources, require_compiled
 
 REPOSITORY = Path(__file__).parents[3]
 
@@ -65,12 +65,3 @@ def test_the_compiled_replica_of_other_sources_is_not_run(tmp_path: Path) -> Non
         require_compiled(tmp_path)
     (tmp_path / DIGEST).write_text(digest_of_sources())
     require_compiled(tmp_path)
-
-
-def test_a_build_with_another_optimization_level_is_not_current(tmp_path, monkeypatch):
-    (tmp_path / DIGEST).write_text(digest_of_sources())
-    (tmp_path / OPT_LEVEL).write_text("1")
-    monkeypatch.setenv("SHAREDLOGKV_OPT_LEVEL", "1")
-    assert is_current(tmp_path)
-    monkeypatch.delenv("SHAREDLOGKV_OPT_LEVEL")
-    assert not is_current(tmp_path)
