@@ -20,10 +20,11 @@ from sharedlogkv.client.transport import Transport
 
 LIST_PATH: Final = "/v1/kv"
 BUSY_PAGE_ITEMS: Final = 100
-"""A replica answers nobody while it renders a page. Pages of 250 items more than doubled the p99 of writes."""
+"""A replica answers nobody while it renders a page. So larger pages would delay the writes of other clients."""
 IDLE_PAGE_ITEMS: Final = 500
 IDLE_SECONDS: Final = 1.0
-_MAX_REST_SECONDS: Final = 0.01
+"""A store counts as idle after this time without a write."""
+_MAX_PAUSE_SECONDS: Final = 0.01
 
 
 class State(Protocol):
@@ -117,8 +118,8 @@ async def open_states(
 async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Json]:
     """Yield all pages of a list.
 
-    While other clients write, the pages are small, and each is followed by a rest as long as the page took. The token
-    shows these writes, because it has the replica's revision.
+    While other clients write, the pages are small, and a short pause follows each one. A change of the session's token
+    reveals these writes, because the token contains the replica's revision.
     """
     cursor, written_at = None, time.monotonic()
     while True:
@@ -130,7 +131,7 @@ async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIter
             return
         if transport.token != token:
             written_at = time.monotonic()
-            await asyncio.sleep(min(written_at - began, _MAX_REST_SECONDS))
+            await asyncio.sleep(min(written_at - began, _MAX_PAUSE_SECONDS))
 
 
 async def _get(transport: Transport, path: str, query: Query) -> Answer:
