@@ -15,7 +15,9 @@ header `slkv-rev`, in base64.
   disk has confirmed it. So a power failure can remove a batch that a reader has seen, but none that was acknowledged.
 - **Crash.** If a process dies while it writes, the last line has no line break. Readers ignore this line, and the next
   append removes it. A complete line with a wrong checksum is damage, which is never removed.
-- **Claim.** The first line has the epoch of the newest claim. The log refuses the batches of all other claims.
+- **Claim.** The first line has the epoch of the newest claim. The log refuses the batches of all other claims. As with
+  Kafka, only the batch of a claim fences, so a writer may withdraw before. If several writers were offered the same
+  epoch, the first batch wins.
 
 All work happens in the event loop, except for the wait for the disk. A long file is read in steps of `STEP_BYTES`.
 """
@@ -30,6 +32,8 @@ import time
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
+from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import BinaryIO, Final
 from urllib.parse import unquote
@@ -194,6 +198,13 @@ def open_file(path: Path, flags: int) -> Iterator[BinaryIO]:
 # --- the log ---------------------------------------------------------------------------------------------------------
 
 
+@dataclass(slots=True)
+class _Claimant:
+    """One fenced writer. `offer` is the identity for its next claim, until the batch of this claim is sent."""
+
+    offer: ProducerIdentity | None = None
+
+
 class FileLog(SharedLog):
     """One replica's handle on a log file. Create and use it within one event loop.
 
@@ -299,26 +310,30 @@ class FileLog(SharedLog):
         return Batch(records, position, timestamps_ms[-1] if records else 0, timestamps_ms)
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
-        return await self._append_batch(entries, None, deadline)
+        return await self._append_batch(_Claimant(), entries, None, deadline)
 
     def fenced_writer(self) -> FencedWriter:
         """See `SharedLog.fenced_writer`."""
-        return FencedWriter(self._append_batch, self._next_epoch, continuity=self._continuity, counters=self.counters)
+        claimant = _Claimant()
+        append_batch, next_epoch = partial(self._append_batch, claimant), partial(self._next_epoch, claimant)
+        return FencedWriter(append_batch, next_epoch, continuity=self._continuity, counters=self.counters)
 
-    async def _next_epoch(self, deadline: float) -> ProducerIdentity:
+    async def _next_epoch(self, claimant: _Claimant, deadline: float) -> ProducerIdentity:
         async with self._locked(deadline) as file:
             log_id, epoch = read_header(file)
             self._continuity.check_writable(log_id)
-            os.pwrite(file.fileno(), encode_header(log_id, epoch + 1), 0)
-        return ProducerIdentity(PRODUCER_ID, epoch + 1)
+        claimant.offer = ProducerIdentity(PRODUCER_ID, epoch + 1)
+        return claimant.offer
 
     async def _append_batch(
-        self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
+        self, claimant: _Claimant, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
     ) -> Offset:
         """Append one batch under a producer identity, or without a claim. See `AppendBatch`."""
         check_batch_size(entries, self._batch_limit_bytes)
         async with self._locked(deadline) as file:
-            first = self._write(file, await self._catch_up(file), entries, producer)
+            end = await self._catch_up(file)
+            self._admit(file, claimant, producer)
+            first = self._write(file, end, entries)
             # The thread has its own descriptor of the locked file. So the lock is held until the disk answers, even if
             # this coroutine is cancelled.
             synced = asyncio.get_running_loop().run_in_executor(None, _sync, os.dup(file.fileno()))
@@ -329,14 +344,25 @@ class FileLog(SharedLog):
                 raise OutcomeUnknown(f"the disk has not confirmed a batch in {self._path}: {error!r}") from error
         return first
 
-    def _write(
-        self, file: BinaryIO, first: Position, entries: Sequence[Entry], producer: ProducerIdentity | None
-    ) -> Offset:
-        """Write one batch at the end of the locked file, which is the position `first`; return its first offset."""
+    def _admit(self, file: BinaryIO, claimant: _Claimant, producer: ProducerIdentity | None) -> None:
+        """Check that `producer` may write to the locked file. For the batch of a claim, raise the file's epoch.
+
+        Raises:
+            Fenced: another claim is the newest, or has taken the offered epoch.
+        """
         log_id, epoch = read_header(file)
         self._continuity.check_writable(log_id)
-        if producer is not None and producer.producer_id == PRODUCER_ID and producer.epoch != epoch:
-            raise Fenced(f"{self._path} was claimed with epoch {epoch}, and refuses epoch {producer.epoch}")
+        if producer is None or producer.producer_id != PRODUCER_ID:
+            return
+        is_claim = producer == claimant.offer
+        claimant.offer = None
+        if producer.epoch != (epoch + 1 if is_claim else epoch):
+            raise Fenced(f"{self._path} was claimed by another writer, with epoch {epoch}")
+        if is_claim:
+            os.pwrite(file.fileno(), encode_header(log_id, producer.epoch), 0)
+
+    def _write(self, file: BinaryIO, first: Position, entries: Sequence[Entry]) -> Offset:
+        """Write one batch at the end of the locked file, which is the position `first`; return its first offset."""
         records = [(entry.key, entry.value, entry.rev) for entry in entries]
         line = encode_batch(StoredBatch(first, first + len(entries), time.time_ns() // 1_000_000, records))
         os.ftruncate(file.fileno(), self._tail.next_byte)  # removes the incomplete line of a process that died

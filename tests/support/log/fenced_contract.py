@@ -136,6 +136,25 @@ class FencedContract:
         assert log.counters.failed_appends["fenced"] == 3
 
     @pytest.mark.asyncio
+    async def test_a_claim_that_is_withdrawn_before_its_batch_fences_nobody(self, site: LogSite) -> None:
+        """A standby withdraws its claim if a rival was faster. If that fenced the rival, no replica would lead."""
+        log = await opened(site)
+        leader, standby = log.fenced_writer(), (await opened(site)).fenced_writer()
+        claimed = await claim(leader, "leader")
+
+        def withdraw(_: ProducerIdentity) -> list[Entry]:
+            raise Fenced("withdrawn")
+
+        with pytest.raises(Fenced, match="withdrawn"):
+            await standby.claim(
+                withdraw, open_producer_ids=[claimed.producer.producer_id], timeout_seconds=DEADLINE_SECONDS
+            )
+        await write(leader, Entry(b"leader", b"1"))
+        await claim(standby, "standby")
+        await old_is_fenced(leader)
+        assert [value for _, _, value, _ in await contents(log)] == [b"leader", b"1", b"standby"]
+
+    @pytest.mark.asyncio
     async def test_a_fenced_writer_can_claim_the_log_again(self, site: LogSite) -> None:
         log = await opened(site)
         writers = [log.fenced_writer(), (await opened(site)).fenced_writer()]

@@ -7,6 +7,7 @@ import os
 import resource
 import threading
 from collections.abc import AsyncIterator, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import aclosing, contextmanager
 from pathlib import Path
 
@@ -18,7 +19,7 @@ from sharedlogkv_replica.errors import Fenced, LogRefused, LogTruncated, LogUnav
 from sharedlogkv_replica.log.file import STEP_BYTES, FileLog, encode_header, parse_path
 from tests.support.eventually import eventually
 from tests.support.log.contract import LogContract
-from tests.support.log.fenced_contract import FencedContract, claim, write
+from tests.support.log.fenced_contract import CLAIM_KEY, FencedContract, claim, contents, write
 from tests.support.log.file import LIMIT_BYTES, FileSite
 from tests.support.log.site import DEADLINE_SECONDS, append, batches_to, numbered, opened, read_to
 
@@ -39,6 +40,24 @@ class TestFileLog(LogContract):
 
 class TestFileFencedWriter(FencedContract):
     """The contract of fenced writers, on a file."""
+
+
+@pytest.mark.asyncio
+async def test_of_two_writers_that_were_offered_one_epoch_only_the_faster_one_writes(site: FileSite) -> None:
+    log = await opened(site)
+    fast, slow = log.fenced_writer(), (await opened(site)).fenced_writer()
+
+    def build_after_the_rival(offer) -> list[Entry]:
+        with ThreadPoolExecutor(1) as thread:
+            assert thread.submit(asyncio.run, claim(fast, "fast")).result().producer == offer
+        return [Entry(CLAIM_KEY, b"slow")]
+
+    with pytest.raises(Fenced):
+        await slow.claim(build_after_the_rival, open_producer_ids=(), timeout_seconds=DEADLINE_SECONDS)
+    with pytest.raises(Fenced):
+        await write(slow, Entry(b"slow", b"late"))
+    await write(fast, Entry(b"fast", b"1"))
+    assert [value for _, _, value, _ in await contents(log)] == [b"fast", b"1"]
 
 
 # --- creating a log --------------------------------------------------------------------------------------------------
