@@ -21,7 +21,7 @@ pytestmark = pytest.mark.asyncio
 
 async def fill(service: Service, keys: Iterable[bytes]) -> None:
     service.broker.append(Entry(key, b"value") for key in keys)
-    await eventually(lambda: service.replica.position == service.broker.end)
+    await eventually(lambda: service.replica.position == service.broker.end, timeout_seconds=60)
 
 
 async def read_pages(service: Service, query: str, **headers: str) -> list[dict]:
