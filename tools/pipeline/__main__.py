@@ -23,7 +23,7 @@ def main() -> int:
     )
     begin = time.monotonic()
     try:
-        needs_cluster = target not in ("test", "test-etcd", "prepare")
+        needs_cluster = target not in ("test", "test-etcd")
         targets = OWN_CLUSTER_TARGETS if needs_cluster and has_own_cluster(environ) else TARGETS
         if target not in targets:
             print(f"{target} runs on a testbed of its own, not on your cluster", file=sys.stderr)

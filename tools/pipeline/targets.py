@@ -294,7 +294,6 @@ def _bench(options: Options) -> Pipeline:
 
 TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "test": _test,
-    "prepare": _prepare,
     "test-rest": _test_rest,
     "test-long": _test_long,
     "test-etcd": _test_etcd,

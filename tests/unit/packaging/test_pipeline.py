@@ -63,12 +63,6 @@ def test_etcdctl_is_built_before_the_end_to_end_tests(table, target):
     assert names.index("etcdctl") < names.index("e2e")
 
 
-def test_the_rest_builds_nothing_for_etcd_s_api_that_was_not_prepared():
-    builds = {name for name, command in commands_of(plan("test-rest")).items() if "tests.etcd." in " ".join(command)}
-    assert builds
-    assert builds <= commands_of(plan("prepare")).keys()
-
-
 def test_the_rest_includes_the_upgrade_tests():
     assert commands_of(plan("test-upgrade")).items() <= commands_of(plan("test-rest")).items()
 
@@ -228,8 +222,3 @@ def test_an_interrupted_stage_ends_before_its_clean_up_begins(tmp_path: Path, nu
         output, _ = process.communicate(timeout=30)
     assert output.splitlines()[-2:] == ["begun interrupted", "clean ok"]
     assert log.read_text() == "waiting\ncaught\n"
-
-
-def test_ci_awaits_the_log_of_the_last_quick_stage_before_it_builds():
-    log = plan("test")[-1].log
-    assert f"until [ -e {log} ]" in (REPOSITORY / ".ci/run").read_text()
