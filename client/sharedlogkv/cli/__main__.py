@@ -7,7 +7,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import NoReturn
 
-from sharedlogkv.cli import streams
+from sharedlogkv.cli import signals, streams
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.completion import show_completion_script
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus, Signalled
@@ -17,18 +17,16 @@ from sharedlogkv.dependencies import explain_missing_package
 
 def main(*, is_plugin: bool = False) -> NoReturn:
     """Run `slkv` with the arguments and the environment of the process."""
-    for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(number) != signal.SIG_IGN:
-            signal.signal(number, _raise_signalled)
+    signals.install_handlers()
     logging.getLogger().addHandler(logging.NullHandler())
     logging.getLogger("sharedlogkv").setLevel(logging.DEBUG)
     logging.getLogger("sharedlogkv").addHandler(streams.NoteHandler())
     try:
         sys.exit(run(sys.argv[1:], os.environ, is_plugin=is_plugin))
     except Signalled as signalled:
-        _end_by_signal(signalled.number)
+        signals.end_by_signal(signalled.number)
     except BrokenPipeError:
-        _end_by_signal(signal.SIGPIPE)
+        signals.end_by_signal(signal.SIGPIPE)
 
 
 def main_as_plugin() -> NoReturn:
@@ -64,17 +62,6 @@ def _check_kafka(words: Sequence[str], environ: Mapping[str, str]) -> int:
     with explain_missing_package("slkv"):
         from sharedlogkv_replica.kafka_check import command  # noqa: PLC0415 -- missing if only the client is installed
     return command.run(words, environ, program="slkv")
-
-
-def _raise_signalled(number: int, _frame: object) -> NoReturn:
-    raise Signalled(number)
-
-
-def _end_by_signal(number: int) -> NoReturn:
-    """End as if the signal had no handler. Only then does Ctrl-C also stop the shell's loop around the command."""
-    signal.signal(number, signal.SIG_DFL)
-    signal.raise_signal(number)
-    sys.exit(128 + number)  # Reached as PID 1 of a container, which ignores signals without a handler.
 
 
 if __name__ == "__main__":

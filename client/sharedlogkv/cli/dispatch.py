@@ -1,7 +1,6 @@
 """Reads the input of a command, connects to the store, and runs the command."""
 
 import argparse
-import asyncio
 import contextlib
 from collections.abc import Mapping
 
@@ -11,6 +10,7 @@ from sharedlogkv.cli.backup.restore import verify_backup
 from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.connection import parse_connection, translate_error
 from sharedlogkv.cli.endpoint_status import show_endpoints
+from sharedlogkv.cli.event_loop import run_until_signalled
 from sharedlogkv.cli.migration.command import migrate
 from sharedlogkv.cli.plugin.backup import request_backup
 from sharedlogkv.cli.plugin.console import serve_console
@@ -28,14 +28,14 @@ def run_command(arguments: argparse.Namespace, environ: Mapping[str, str], *, is
         CommandFailed: the exit status is not 0.
     """
     if is_plugin and arguments.store is None:
-        asyncio.run(show_stores(arguments))
+        run_until_signalled(show_stores(arguments))
         return
     if getattr(arguments, "verify", False):
         verify_backup(arguments)
         return
     _read_input(arguments)
     try:
-        asyncio.run(_run(arguments, environ, is_plugin=is_plugin))
+        run_until_signalled(_run(arguments, environ, is_plugin=is_plugin))
     except StoreError as error:
         raise translate_error(error) from error
 
