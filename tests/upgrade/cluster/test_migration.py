@@ -62,6 +62,7 @@ class Writer(ClientThreads):
                 return
 
 
+@pytest.mark.exclusive  # a read with an old token is linearizable, and has one second
 @pytest.mark.timeout(900)
 @each_release_without_revisions
 def test_a_store_keeps_its_data_its_settings_and_its_readers(release, cluster):
