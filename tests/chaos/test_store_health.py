@@ -95,6 +95,7 @@ async def restart_broker(testbed: str, broker: str, loads: Mapping[str, Load]) -
     await await_requests(loads)
 
 
+@pytest.mark.slow
 async def test_a_rolling_restart_of_kafka_changes_ready_and_available_only_if_clients_see_errors(
     environment: Environment, kafka_cluster: KafkaCluster, namespace: str, tmp_path: Path
 ) -> None:

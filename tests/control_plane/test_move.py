@@ -62,6 +62,7 @@ def move(cluster, fault, command, source, target):
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.slow
 def test_a_cluster_moves_to_a_store_outlasts_its_leader_and_moves_back(cluster, fault):
     cluster.kubectl("create", "namespace", NAMESPACE)
     cluster.kubectl("create", "deployment", "app", f"--image={PAUSE_IMAGE}", namespace=NAMESPACE)

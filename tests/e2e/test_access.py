@@ -206,6 +206,7 @@ def test_a_default_store_refuses_strangers_and_serves_the_example_applications(
     assert "shop-store" not in cluster.kubectl("get", "secrets", "--output=name", namespace=namespace)
 
 
+@pytest.mark.slow
 def test_changed_rules_revoked_tokens_and_a_new_ca_do_not_disturb_other_clients(
     make_store: Callable[[str], Store], cluster: Cluster, namespace: str
 ) -> None:
@@ -259,6 +260,7 @@ def test_changed_rules_revoked_tokens_and_a_new_ca_do_not_disturb_other_clients(
     assert statuses(store, store.credentials(), "PUT /v1/kv/key") == {204}
 
 
+@pytest.mark.slow
 def test_replaced_and_expired_certificates_do_not_disturb_other_clients(
     make_store: Callable[[str], Store], cluster: Cluster, namespace: str, tmp_path: Path
 ) -> None:

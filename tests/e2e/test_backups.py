@@ -90,6 +90,7 @@ def test_a_backup_and_a_clone_have_the_keys_of_their_store(make_store, s3):
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.slow
 def test_scheduled_backups_bring_a_store_back_on_another_kafka(make_store, cluster, kafka, namespace, s3):
     store, folder = make_store("settings"), describe_folder(s3, "settings")
     spec = {"replicas": 2, "backup": {"schedule": "* * * * *", "destination": folder, "retention": {"count": 2}}}
@@ -149,6 +150,7 @@ def test_scheduled_backups_bring_a_store_back_on_another_kafka(make_store, clust
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.slow
 def test_a_clone_needs_a_reader_of_all_keys_and_a_moment_in_the_history(make_store, cluster):
     source, clone = make_store("settings"), make_store("clone")
     users = [

@@ -61,6 +61,7 @@ def test_a_kafka_crash_under_load_loses_no_acknowledged_write_and_fails_no_read(
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_a_replaced_topic_is_not_served_until_a_user_accepts_the_loss(
     store: Store, cluster: Cluster, kafka: AdminClient
 ) -> None:

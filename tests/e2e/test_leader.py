@@ -132,6 +132,7 @@ def test_losing_the_leader_node_pauses_writes_and_fails_no_read_on_other_replica
 
 @pytest.mark.faults
 @pytest.mark.timeout(400)
+@pytest.mark.slow
 def test_without_an_api_server_writes_go_on_and_another_replica_takes_over(
     store: Store, cluster: Cluster, fault: Fault
 ) -> None:

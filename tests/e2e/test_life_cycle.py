@@ -37,6 +37,7 @@ def assert_nothing_lost(store: Store, load: Load) -> None:
 
 @pytest.mark.faults
 @pytest.mark.timeout(600)
+@pytest.mark.slow
 def test_draining_each_node_in_turn_under_load_fails_no_read_twice_and_loses_no_write(
     store: Store, cluster: Cluster, nodes: list[str]
 ) -> None:
@@ -58,6 +59,7 @@ def test_draining_each_node_in_turn_under_load_fails_no_read_twice_and_loses_no_
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.slow
 def test_a_requested_leader_transfer_loses_no_write(store: Store) -> None:
     former = leader_of(store)
     standby = next(pod.name for pod in store.await_pods(3) if pod.name != former)
@@ -110,6 +112,7 @@ def test_a_rollout_replaces_the_leader_last_and_keeps_enough_replicas_ready(stor
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.slow
 def test_a_suspended_store_runs_no_pod_and_wakes_with_its_data(store: Store) -> None:
     topic_id = store.get()["status"]["topic"]["id"]
     with store.clients(store.await_pods(3)[:1]) as (client,):
@@ -128,6 +131,7 @@ def test_a_suspended_store_runs_no_pod_and_wakes_with_its_data(store: Store) -> 
 
 
 @pytest.mark.timeout(500)
+@pytest.mark.slow
 def test_changing_the_write_mode_keeps_reads_working_and_loses_no_write(
     make_store: Callable[[str], Store],
 ) -> None:

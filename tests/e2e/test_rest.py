@@ -45,6 +45,7 @@ def describe_changes(before: dict[str, Manifest], after: dict[str, Manifest]) ->
 
 
 @pytest.mark.timeout(QUIET_SECONDS + 400)
+@pytest.mark.slow
 def test_unchanged_stores_under_light_load_cause_no_writes(
     make_store: Callable[[str], Store], cluster: Cluster
 ) -> None:

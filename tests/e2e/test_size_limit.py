@@ -3,6 +3,8 @@
 import json
 from collections.abc import Callable
 
+import pytest
+
 from tests.support.cluster.kubectl import condition_of
 from tests.support.cluster.store import Store
 from tests.support.waiting import wait_until
@@ -25,6 +27,7 @@ def warnings(store: Store) -> set[str]:
     return {event["reason"] for event in events}
 
 
+@pytest.mark.slow
 def test_a_full_store_warns_and_refuses_new_keys_until_others_are_deleted(make_store: Callable[[str], Store]) -> None:
     store = make_store("full")
     history = {"name": "SLKV_REPLICA_HISTORY_BYTES", "value": "256Ki"}  # the advice of docs/sizing.md

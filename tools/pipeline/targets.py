@@ -26,20 +26,10 @@ VERSION_TESTS: Final = (
 WAITING_SYSTEM_TESTS: Final = tuple(
     f"tests/system/operator/test_{name}.py" for name in ("move", "namespaces", "outages", "process")
 )
-"""The system tests that wait longest, for leases, silent watches and deadlines. They take half of the suite's time."""
+"""The system tests that mostly wait, for leases and deadlines. They run beside the end-to-end tests."""
 
 REPLICA_SYSTEM_TESTS: Final = ("tests/system/kafka", "tests/system/replica")
 """The system tests without an operator. They fill the lane that would otherwise end first."""
-
-LONG_E2E_TESTS: Final = (
-    "tests/e2e/test_autoscaling.py::test_the_count_follows_the_reads_without_failed_requests_despite_an_operator_crash",
-    "tests/e2e/test_autoscaling.py::test_a_throttled_replica_is_replaced_and_a_frozen_replica_is_restarted",
-    "tests/e2e/test_autoscaling.py::test_the_count_holds_while_the_replicas_are_unreachable",
-    "tests/e2e/test_autoscaling_by_others.py::test_the_example_hpa_scales_a_store_by_its_request_rate",
-    "tests/e2e/test_backups.py::test_scheduled_backups_bring_a_store_back_on_another_kafka",
-    "tests/e2e/test_rest.py::test_unchanged_stores_under_light_load_cause_no_writes",
-)
-"""The end-to-end tests that only `make test-long` and `make e2e` run. Each waits for a minute or more."""
 
 COMPILED_TESTS: Final = tuple(
     f"tests/unit/{name}" for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "peers", "replication")
@@ -140,10 +130,22 @@ def _getting_started(options: Options) -> list[Stage]:
     return testbed.around(options.pytest("getting started", 240, "tests/getting_started"))
 
 
-def _upgrade(options: Options) -> list[Stage]:
+def _begin_upgrade(options: Options) -> list[Stage]:
+    """Return the upgrade tests that may run beside other suites. They leave their testbed to `_finish_upgrade`."""
     processes = _with_broker(options.pytest("upgrade processes", 180, "tests/upgrade/processes", "-n", "2"))
-    cluster = options.pytest("upgrade cluster", 420, "tests/upgrade/cluster")
-    return [processes, *options.testbed("upgrade", nodes=1).around(cluster)]
+    cluster = options.pytest("upgrade cluster", 300, "tests/upgrade/cluster", "-m", "not exclusive")
+    testbed = options.testbed("upgrade", nodes=1)
+    return [processes, *testbed.start(), testbed.inside(cluster)]
+
+
+def _finish_upgrade(options: Options) -> list[Stage]:
+    exclusive = options.pytest("upgrade exclusive", 120, "tests/upgrade/cluster", "-m", "exclusive")
+    testbed = options.testbed("upgrade", nodes=1)
+    return [testbed.inside(exclusive), *testbed.stop()]
+
+
+def _test_upgrade(options: Options) -> Pipeline:
+    return [_VENV, *_build_with_image(options), _RELEASE_IMAGES, *_begin_upgrade(options), *_finish_upgrade(options)]
 
 
 def _chaos(options: Options, *stages: Stage) -> list[Stage]:
@@ -177,11 +179,13 @@ def _control_plane_long(options: Options) -> Pipeline:
         )
         for storage in ("etcd", "store")
     ]
+    move = options.pytest("control plane move", 180, "tests/control_plane/test_move.py")
     faults = options.pytest("control plane faults", 1500, "tests/control_plane/test_faults.py", "--capture=no")
     disaster = options.pytest("control plane disaster", 300, "tests/control_plane/test_disaster.py")
     e2e = options.pytest("e2e on store", 1800, "tests/e2e")
     return [
         _python("conformance program", 900, "tests.control_plane.programs", "conformance"),
+        *options.testbed("move", nodes=1, brokers=3).around(move),
         SideBySide(conformance),
         *options.testbed("faults", nodes=1, storage="store").around(faults),
         *options.testbed("disaster", nodes=1).around(disaster),
@@ -219,23 +223,21 @@ def _test_rest(options: Options) -> Pipeline:
     its faults reach no other suite. Tests that measure time (the marker `exclusive`), Kubernetes' storage tests, the
     control plane on a store and the chaos run have the machine to themselves.
     """
-    not_exclusive = ("-m", "not exclusive")
+    shared = ("-m", "not slow and not exclusive")
     e2e_testbed = options.testbed("test", nodes=3)
-    e2e_tests = ("tests/e2e", *(f"--deselect={test}" for test in LONG_E2E_TESTS))
-    e2e = e2e_testbed.inside(options.pytest("e2e", 1200, *e2e_tests, *not_exclusive))
+    e2e = e2e_testbed.inside(options.pytest("e2e", 600, "tests/e2e", *shared))
     # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
-    e2e_exclusive = e2e_testbed.inside(options.pytest("e2e exclusive", 360, *e2e_tests, "-m", "exclusive or last"))
-    waiting = options.pytest("system waiting", 1000, *WAITING_SYSTEM_TESTS, *not_exclusive)
+    e2e_alone = ("-m", "not slow and (exclusive or last)")
+    e2e_exclusive = e2e_testbed.inside(options.pytest("e2e exclusive", 120, "tests/e2e", *e2e_alone))
+    waiting = options.pytest("system waiting", 360, *WAITING_SYSTEM_TESTS, *shared)
     beside_e2e = [*options.testbed("waiting").around(waiting), _etcd_clients(options)]
 
     system_testbed = options.testbed("system")
     elsewhere = (f"--ignore={path}" for path in (*WAITING_SYSTEM_TESTS, *REPLICA_SYSTEM_TESTS))
-    system = system_testbed.inside(options.pytest("system", 1200, "tests/system", *elsewhere, *not_exclusive))
+    system = system_testbed.inside(options.pytest("system", 600, "tests/system", *elsewhere, *shared))
     system_exclusive = system_testbed.inside(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive"))
-    replica = options.testbed("replica").around(
-        options.pytest("system replica", 420, *REPLICA_SYSTEM_TESTS, *not_exclusive)
-    )
-    beside_system = [*replica, *_upgrade(options), *_getting_started(options)]
+    replica = options.testbed("replica").around(options.pytest("system replica", 420, *REPLICA_SYSTEM_TESTS, *shared))
+    beside_system = [*replica, *_getting_started(options), *_begin_upgrade(options)]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
@@ -246,6 +248,7 @@ def _test_rest(options: Options) -> Pipeline:
         SideBySide([[*system_testbed.start(), system], beside_system]),
         system_exclusive,
         *system_testbed.stop(),
+        *_finish_upgrade(options),
         *_control_plane_smoke(options),
         *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
     ]
@@ -261,10 +264,12 @@ def _test_long(options: Options) -> Pipeline:
         _ETCD_SUITES,
         *_CONTROL_PLANE_PROGRAMS,
         _S3_SERVER,
+        *_SYSTEM_PROGRAMS,
         _make("models", 180),
         _compiled(_with_broker(options.pytest("all compiled", 600, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile"))),
         options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow"),
-        *options.testbed("test", nodes=3).around(options.pytest("e2e long", 1200, *LONG_E2E_TESTS)),
+        *options.testbed("test", nodes=3).around(options.pytest("e2e slow", 1800, "tests/e2e", "-m", "slow or last")),
+        *options.testbed("system").around(options.pytest("system slow", 900, "tests/system", "-m", "slow")),
         *_control_plane_long(options),
         _make("demo", 180),
         _make("demo-undo", 60),
@@ -272,7 +277,7 @@ def _test_long(options: Options) -> Pipeline:
         replace(_make("demo-down", 30), cleans_up="demo"),
         _make("verify-testbed", 1200),
         _make("test-versions", 2400),
-        *_chaos(options, options.pytest("chaos checkers", 300, "tests/chaos", "-m", "slow"), _chaos_run(())),
+        *_chaos(options, options.pytest("chaos slow", 300, "tests/chaos", "-m", "slow"), _chaos_run(())),
         _make("fuzz", 2000),
     ]
 
@@ -298,7 +303,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "test-long": _test_long,
     "test-etcd": _test_etcd,
     "test-kubernetes": _test_kubernetes,
-    "test-upgrade": lambda options: [_VENV, *_build_with_image(options), _RELEASE_IMAGES, *_upgrade(options)],
+    "test-upgrade": _test_upgrade,
     "system": lambda options: [
         _VENV,
         *_SYSTEM_PROGRAMS,

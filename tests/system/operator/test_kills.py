@@ -114,6 +114,7 @@ async def operators(api_server: ApiServer, admin: ConfluentAdmin) -> AsyncIterat
     await replica_client.close()
 
 
+@pytest.mark.slow
 async def test_the_next_operator_finishes_a_creation_after_a_crash_at_any_step(
     cluster: Cluster,
     environment: Environment,
@@ -146,6 +147,7 @@ async def test_the_next_operator_finishes_a_creation_after_a_crash_at_any_step(
     assert step > 20, "too few steps were counted"
 
 
+@pytest.mark.slow
 async def test_the_next_operator_finishes_a_deletion_after_a_crash_at_any_step(
     cluster: Cluster,
     environment: Environment,

@@ -47,6 +47,7 @@ async def names(environment: Environment, namespace: str) -> AsyncIterator[list[
             await asyncio.to_thread(deleted.result, 90)
 
 
+@pytest.mark.slow
 async def test_many_stores_stay_within_the_limits_of_memory_latency_and_requests(
     cluster: Cluster,
     environment: Environment,

@@ -242,6 +242,7 @@ async def test_a_store_moves_to_another_kafka_with_all_versions_and_leaves_the_o
     assert await asyncio.to_thread(kafka_cluster.read, topic) == original
 
 
+@pytest.mark.slow
 async def test_a_restored_store_has_the_versions_of_the_back_up_and_no_later_write(
     stores: Stores, topic: str, kafka_cluster: KafkaCluster, new_kafka: KafkaCluster
 ) -> None:
@@ -261,6 +262,7 @@ async def test_a_restored_store_has_the_versions_of_the_back_up_and_no_later_wri
         await stores.check_taken_over("store", items)
 
 
+@pytest.mark.slow
 async def test_a_clone_has_all_versions_and_is_independent_of_the_running_original(
     stores: Stores, topic: str, kafka_cluster: KafkaCluster, new_kafka: KafkaCluster
 ) -> None:
@@ -278,6 +280,7 @@ async def test_a_clone_has_all_versions_and_is_independent_of_the_running_origin
 
 
 @pytest.mark.faults  # needs the testbed's programs
+@pytest.mark.slow
 async def test_the_same_manifest_in_a_second_cluster_is_refused_until_it_takes_the_topic_over(
     stores: Stores, second: Stores, topic: str, kafka_cluster: KafkaCluster
 ) -> None:

@@ -105,6 +105,7 @@ async def test_a_cluster_wide_operator_releases_the_store_and_keeps_a_topic_with
     assert not await is_absent(admin, topic)
 
 
+@pytest.mark.slow
 async def test_a_namespaced_operator_releases_the_store_if_its_rights_outlive_the_namespace(
     cluster: Cluster, api: KubeApi, log_in: LogIn, create: Create, doomed: str, topic: str, admin: ConfluentAdmin
 ) -> None:

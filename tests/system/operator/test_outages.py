@@ -120,6 +120,7 @@ async def proxied(environment: Environment, tmp_path: Path) -> AsyncIterator[tup
         yield file, proxy
 
 
+@pytest.mark.slow
 async def test_a_silent_watch_reconnects_within_90_seconds(proxied: tuple[Path, TcpProxy], stores: Stores) -> None:
     kubeconfig, proxy = proxied
     async with running(kubeconfig, namespaces=stores.namespace) as operator:
@@ -133,6 +134,7 @@ async def test_a_silent_watch_reconnects_within_90_seconds(proxied: tuple[Path, 
 
 
 @pytest.mark.faults
+@pytest.mark.slow
 async def test_the_operator_survives_an_outage_of_the_api_server(environment: Environment, stores: Stores) -> None:
     assert environment.testbed, "this stops the API server: deselect it on a cluster of yours by -m 'not faults'"
     async with running(environment.kubeconfig, namespaces=stores.namespace, resync_seconds=5) as operator:
@@ -154,6 +156,7 @@ async def test_the_operator_survives_an_outage_of_the_api_server(environment: En
         assert operator.process.returncode is None
 
 
+@pytest.mark.slow
 async def test_the_operator_reads_a_new_token_after_a_refusal(
     environment: Environment, api: KubeApi, stores: Stores, cluster: Cluster, tmp_path: Path
 ) -> None:

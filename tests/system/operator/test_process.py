@@ -113,6 +113,7 @@ async def test_the_role_of_an_earlier_release_is_enough_for_a_store_without_back
         assert await operator.stop() == 0
 
 
+@pytest.mark.slow
 async def test_the_topic_of_a_running_store_is_deleted_with_it(
     environment: Environment,
     api: KubeApi,
@@ -181,6 +182,7 @@ async def test_changes_are_seen_at_once(
         assert "annotations" not in body["metadata"]
 
 
+@pytest.mark.slow
 async def test_passes_and_the_autoscaler_make_no_request_for_an_idle_store(
     environment: Environment, api: KubeApi, kubeconfig: Path, namespace: str, topic: str, tmp_path: Path
 ) -> None:

@@ -50,9 +50,13 @@ def test_each_suite_is_in_a_target_of_the_pipeline():
 
 def test_the_long_tests_have_what_the_rest_leaves_out():
     rest, long = commands_of(plan("test-rest")), commands_of(plan("test-long"))
-    deselected = {word.partition("=")[2] for command in rest.values() for word in command if "--deselect=" in word}
-    assert deselected == {word for word in long["e2e long"] if "::" in word}
-    assert ("not slow" in rest["etcd clients"], "slow" in long["etcd slow"]) == (True, True)
+    suites = {"e2e": "e2e slow", "system": "system slow", "etcd clients": "etcd slow", "chaos": "chaos slow"}
+    for quick, slow in suites.items():
+        assert rest[quick][-2].startswith("not slow")
+        assert long[slow][-2].startswith("slow")
+    for path in REPOSITORY.glob("tests/control_plane/test_*.py"):
+        is_named = any(str(path.relative_to(REPOSITORY)) in command for command in long.values())
+        assert is_named == ("mark.slow" in path.read_text()), path
     assert "models" in long
 
 
@@ -82,7 +86,7 @@ def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"chaos", "e2e exclusive", "etcd kubernetes", "system exclusive"} <= alone
+    assert {"chaos", "e2e exclusive", "etcd kubernetes", "system exclusive", "upgrade exclusive"} <= alone
 
 
 def test_lanes_run_at_the_same_time():
@@ -149,8 +153,6 @@ def test_the_selected_tests_exist():
         for path in (*targets.VERSION_TESTS, *targets.WAITING_SYSTEM_TESTS, *targets.COMPILED_TESTS)
         if not (REPOSITORY / path).exists()
     ] == []
-    for path, name in (test.split("::") for test in targets.LONG_E2E_TESTS):
-        assert f"def {name}(" in (REPOSITORY / path).read_text()
 
 
 def test_a_testbed_is_not_taken_down_while_another_run_works_on_it(tmp_path: Path) -> None:
