@@ -100,6 +100,7 @@ def test_the_start_fits(subject: Subject) -> None:
     assert subject.metric("memory_shortage") == 0
 
 
+@pytest.mark.slow
 def test_slow_watchers_of_large_transactions(subject: Subject) -> None:
     offenders, deliveries = subject.count_offenders(), subject.metric("watch_deliveries_total")
     watches = (request("GET", f"/v1/watch?start=big/&end=big0{number % 300}&previous=true") for number in range(800))
