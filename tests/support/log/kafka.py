@@ -44,6 +44,8 @@ COMPACTED: Final = {
 }
 ANSWER_SECONDS: Final = 30.0
 _METADATA_SECONDS: Final = 2.0
+_PATIENT: Final = {"request_timeout": ANSWER_SECONDS, "operation_timeout": ANSWER_SECONDS}
+"""By default, a whole call has only the timeout of one socket. That is too short for a broker that has just started."""
 
 
 class KafkaCluster:
@@ -65,7 +67,7 @@ class KafkaCluster:
     ) -> str:
         """Create a topic, wait until the brokers know it, and return its id."""
         new = NewTopic(topic, partitions, replication_factor, config=dict(config))
-        self._answer(self._admin.create_topics([new])[topic])
+        self._answer(self._admin.create_topics([new], **_PATIENT)[topic])
         # The next broker that is asked may not know the topic yet.
         return wait_until(lambda: self.topic_id(topic), what=f"the new topic {topic}", timeout_seconds=ANSWER_SECONDS)
 
@@ -80,13 +82,14 @@ class KafkaCluster:
     def delete_topic(self, topic: str) -> None:
         """Delete a topic if it exists, and wait until it is gone."""
         if self.topic_id(topic) is not None:
-            self._answer(self._admin.delete_topics([topic])[topic])
+            self._answer(self._admin.delete_topics([topic], **_PATIENT)[topic])
             self._wait(lambda: self.topic_id(topic) is None, f"the end of the topic {topic}")
 
     def topic_id(self, topic: str) -> str | None:
         """Return the id of the topic that has this name now; None if there is none."""
         try:
-            described = self._answer(self._admin.describe_topics(TopicCollection([topic]))[topic])
+            futures = self._admin.describe_topics(TopicCollection([topic]), request_timeout=ANSWER_SECONDS)
+            described = self._answer(futures[topic])
         except KafkaException as error:
             if error.args[0].code() == KafkaError.UNKNOWN_TOPIC_OR_PART:
                 return None
