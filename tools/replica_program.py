@@ -52,7 +52,7 @@ def require_compiled(folder: Path = COMPILED) -> None:
 
 
 def compile_replica() -> None:
-    """Builds `build/compiled/` anew when it is not that of the sources.
+    """Compile the replica into `build/compiled/`, unless that build is up to date.
 
     Raises:
         subprocess.CalledProcessError: What the compilation needs is missing, or mypyc refuses the sources.

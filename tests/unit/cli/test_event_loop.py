@@ -79,7 +79,7 @@ def test_a_blocked_call_is_interrupted() -> None:
 
 
 def test_a_signal_wakes_the_loop_without_interrupting_its_wait() -> None:
-    """A signal for another thread acts like one that arrives just before the loop begins to wait."""
+    """Another thread gets the signal, so the wait is not interrupted. The same happens just before a wait begins."""
 
     async def wait() -> None:
         threading.Timer(0.05, signal.raise_signal, (signal.SIGTERM,)).start()

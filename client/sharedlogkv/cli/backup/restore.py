@@ -72,7 +72,7 @@ def _verify(file: IO[bytes], location: str) -> tuple[Summary, str]:
 
 
 def _join_pages(reader: BackupReader) -> Iterator[tuple[str, list[Json]]]:
-    """Yield the pages of a backup, joined into larger ones. This saves requests, each of which waits for a commit."""
+    """Yield the pages of a backup, joined into larger ones. Each page costs one request and one commit."""
     joined_kind, joined, first_byte = "", list[Json](), 0
     for kind, page in reader.read_pages():
         is_full = len(joined) + len(page) > PAGE_ITEMS or reader.read_bytes - first_byte > PART_BYTES // 2
