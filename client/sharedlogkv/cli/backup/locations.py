@@ -40,7 +40,7 @@ class Location:
         """Return the location of the newest backup in a folder, or else this location."""
         if not self.is_folder:
             return self.text
-        names = sort_backups(self.storage.list_names(self.text))
+        names = sort_backups(file.name for file in self.storage.list_files(self.text))
         if not names:
             raise CommandFailed(f"the folder {self.text} has no backup; name another folder, or a file")
         return self.text + names[0]

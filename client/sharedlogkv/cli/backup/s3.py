@@ -10,7 +10,7 @@ from boto3.exceptions import Boto3Error
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError, NoCredentialsError
 
-from sharedlogkv.cli.backup.storage import Write
+from sharedlogkv.cli.backup.storage import StoredFile, Write
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.progress_bar import show_phase
 
@@ -62,12 +62,32 @@ class S3Storage:
                         advance(copy.write(chunk))
             yield copy
 
-    def list_names(self, folder: str) -> list[str]:
+    def read_head(self, location: str, limit_bytes: int) -> bytes | None:
+        """See `Storage`."""
+        bucket, key = _split_url(location)
+        with _explain_errors("read", location):
+            try:
+                found = self._client.get_object(Bucket=bucket, Key=key, Range=f"bytes=0-{limit_bytes - 1}")
+            except ClientError as error:
+                if error.response["Error"].get("Code") == "NoSuchKey":
+                    return None
+                if error.response["Error"].get("Code") == "InvalidRange":
+                    return b""
+                raise
+            with contextlib.closing(found["Body"]) as body:
+                return body.read(limit_bytes)
+
+    def list_files(self, folder: str) -> list[StoredFile]:
         """See `Storage`."""
         bucket, prefix = _split_url(folder)
         with _explain_errors("list", folder):
             pages = self._client.get_paginator("list_objects_v2").paginate(Bucket=bucket, Prefix=prefix, Delimiter="/")
-            return [each["Key"].removeprefix(prefix) for page in pages for each in page.get("Contents", ())]
+            return [
+                StoredFile(each["Key"].removeprefix(prefix), each["Size"], each.get("LastModified"))
+                for page in pages
+                for each in page.get("Contents", ())
+                if not each["Key"].endswith("/")
+            ]
 
     def delete(self, location: str) -> None:
         """See `Storage`."""

@@ -53,9 +53,9 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
 def _list_folder(folder: Location) -> list[str]:
     """Return the names in a folder; none if the credentials may only write."""
     try:
-        return folder.storage.list_names(folder.text)
+        return [file.name for file in folder.storage.list_files(folder.text)]
     except CommandFailed as error:
-        if error.status is not ExitStatus.ACCESS_DENIED:
+        if error.status not in (ExitStatus.ACCESS_DENIED, ExitStatus.NOT_FOUND):
             raise
         return []
 
@@ -79,7 +79,8 @@ async def _write(
 def _delete_expired(folder: Location, new: Summary, arguments: Namespace, now: datetime) -> None:
     keep_seconds = arguments.keep_seconds
     keep_since = None if keep_seconds is None else now - timedelta(seconds=min(keep_seconds, now.timestamp()))
-    names, new_name = folder.storage.list_names(folder.text), new.location.removeprefix(folder.text)
+    names = [file.name for file in folder.storage.list_files(folder.text)]
+    new_name = new.location.removeprefix(folder.text)
     for name in select_expired(names, new_name=new_name, keep_count=arguments.keep_count, keep_since=keep_since):
         folder.storage.delete(folder.text + name)
         streams.note(f"deleted the expired backup {name}")

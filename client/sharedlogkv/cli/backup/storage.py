@@ -1,12 +1,15 @@
 """The places where backups are kept: files and pipes here, and object storage in `s3.py`."""
 
 import contextlib
+import errno
 import os
 import shutil
 import stat
 import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
+from dataclasses import dataclass
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import IO, Final, Protocol, TypeAlias
 
@@ -19,20 +22,42 @@ STANDARD_STREAM: Final = "-"
 Write: TypeAlias = Callable[[bytes], object]
 
 
+@dataclass(frozen=True, slots=True)
+class StoredFile:
+    """A file in a folder."""
+
+    name: str
+    size_bytes: int
+    modified: datetime | None
+    """By the storage's clock; None if the storage does not say."""
+
+
 class Storage(Protocol):
-    """A kind of storage. A location is a path or a URL. A folder's location ends with `/`."""
+    """A kind of storage. A location is a path or a URL. A folder's location ends with `/`.
+
+    All methods raise CommandFailed, with `ExitStatus.ACCESS_DENIED` if a right is missing.
+    """
 
     def create(self, location: str) -> AbstractContextManager[Write]:
-        """Yield a function that writes the content. It appears at `location` only if the block ends normally."""
+        """Yield a function that writes the content. It appears at `location` only if the block ends normally.
+
+        Missing folders are created.
+        """
 
     def open(self, location: str) -> AbstractContextManager[IO[bytes]]:
         """Yield the content as a file that can be read more than once."""
 
-    def list_names(self, folder: str) -> list[str]:
-        """Return the names of the files in a folder."""
+    def read_head(self, location: str, limit_bytes: int) -> bytes | None:
+        """Return the first bytes of a file; None if no regular file is there. Threads may call it at once."""
+
+    def list_files(self, folder: str) -> list[StoredFile]:
+        """Return the regular files of a folder, without those of its subfolders.
+
+        A missing bucket is an error. So is a missing local folder, with `ExitStatus.NOT_FOUND`.
+        """
 
     def delete(self, location: str) -> None:
-        """Delete a file."""
+        """Delete a file, unless it is gone already."""
 
 
 class LocalStorage:
@@ -69,10 +94,25 @@ class LocalStorage:
                 shutil.copyfileobj(file, copy)
                 yield copy
 
-    def list_names(self, folder: str) -> list[str]:
+    def read_head(self, location: str, limit_bytes: int) -> bytes | None:
+        """See `Storage`. A pipe is not opened, because that would wait for a writer, or take its content."""
+        if location == STANDARD_STREAM:
+            return None
+        path = parse_path(location)
+        with _explain_errors("read", location), contextlib.suppress(FileNotFoundError):
+            if path.is_file():
+                with path.open("rb") as file:
+                    return file.read(limit_bytes)
+        return None
+
+    def list_files(self, folder: str) -> list[StoredFile]:
         """See `Storage`."""
         with _explain_errors("list", folder):
-            return [path.name for path in parse_path(folder).iterdir()]
+            try:
+                entries = list(os.scandir(parse_path(folder)))
+            except FileNotFoundError as error:
+                raise CommandFailed(f"the folder {folder} does not exist", ExitStatus.NOT_FOUND) from error
+            return [file for entry in entries if (file := _describe_file(entry))]
 
     def delete(self, location: str) -> None:
         """See `Storage`."""
@@ -80,9 +120,26 @@ class LocalStorage:
             parse_path(location).unlink(missing_ok=True)
 
 
+def _describe_file(entry: os.DirEntry[str]) -> StoredFile | None:
+    """Return None if the entry is gone, or is neither a regular file nor a link to one."""
+    try:
+        found = entry.stat()
+    except OSError as error:
+        if error.errno in (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.ESTALE):
+            return None
+        raise
+    if not stat.S_ISREG(found.st_mode):
+        return None
+    try:
+        return StoredFile(entry.name, found.st_size, datetime.fromtimestamp(found.st_mtime, UTC))
+    except (OverflowError, ValueError):
+        return StoredFile(entry.name, found.st_size, None)
+
+
 @contextlib.contextmanager
 def _replace_file(path: Path) -> Iterator[IO[bytes]]:
     """Yield a new file that replaces `path` once the disk has it."""
+    path.parent.mkdir(parents=True, exist_ok=True)
     descriptor, partial = tempfile.mkstemp(prefix=f".{path.name}.", suffix=".partial", dir=path.parent)
     try:
         with os.fdopen(descriptor, "wb") as file:
@@ -106,4 +163,5 @@ def _explain_errors(verb: str, location: str) -> Iterator[None]:
     except BrokenPipeError:
         raise
     except OSError as error:
-        raise CommandFailed(f"can't {verb} {location}: {error.strerror or error}") from error
+        status = ExitStatus.ACCESS_DENIED if isinstance(error, PermissionError) else ExitStatus.FAILED
+        raise CommandFailed(f"can't {verb} {location}: {error.strerror or error}", status) from error
