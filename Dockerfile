@@ -56,6 +56,9 @@ FROM ${BASE_IMAGE}
 COPY --from=build /app /app
 COPY --from=build /build/compiled /app
 COPY --from=build /build/own /app
+# The commit that `--version` names. The context has no .git, and an earlier ARG would invalidate the compiled layer.
+ARG COMMIT=""
+RUN printf %s "$COMMIT" > "$(echo /app/lib/python3*/site-packages/sharedlogkv)/COMMIT"
 # Python writes no bytecode, because it is precompiled and the root file system may be read-only. The variable USER gives
 # libraries a user name, because the user id has no entry in /etc/passwd.
 ENV PATH=/app/bin:$PATH PYTHONDONTWRITEBYTECODE=1 PYTHONUNBUFFERED=1 USER=sharedlogkv
@@ -63,8 +66,9 @@ USER 65532:65532
 EXPOSE 2379 8080 8081 9090
 # The default command runs a replica without Kafka or Kubernetes. Pods set their own command.
 CMD ["sharedlogkv-replica", "--log", "memory:"]
-ARG VERSION=0.2.0
+ARG VERSION=0.3.0
 LABEL org.opencontainers.image.title="SharedLogKV" \
       org.opencontainers.image.description="A key-value store on a shared log, and the Kubernetes operator that runs it" \
       org.opencontainers.image.version="${VERSION}" \
+      org.opencontainers.image.revision="${COMMIT}" \
       org.opencontainers.image.licenses="Apache-2.0"

@@ -15,7 +15,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -34,7 +34,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -44,7 +44,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/name: sharedlogkv-operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: 0.2.0
+    app.kubernetes.io/version: 0.3.0
   name: sharedlogkvs.sharedlog.dev
 spec:
   group: sharedlog.dev
@@ -3115,7 +3115,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -3133,7 +3133,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -3153,7 +3153,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   # Lets administrators correct a status by hand when no operator runs.
@@ -3170,7 +3170,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 rules:
   - apiGroups: [sharedlog.dev]
     resources: [sharedlogkvs]
@@ -3221,7 +3221,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -3242,7 +3242,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 rules:
   - apiGroups: [""]
     resources: [namespaces]
@@ -3260,7 +3260,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -3284,7 +3284,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -3304,7 +3304,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -3324,7 +3324,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.2.0"
+    app.kubernetes.io/version: "0.3.0"
 spec:
   # One replica holds the Lease and works. The others wait to take over.
   replicas: 2
@@ -3339,7 +3339,7 @@ spec:
         app.kubernetes.io/instance: sharedlogkv
         app.kubernetes.io/component: operator
         app.kubernetes.io/part-of: sharedlogkv
-        app.kubernetes.io/version: "0.2.0"
+        app.kubernetes.io/version: "0.3.0"
     spec:
       serviceAccountName: sharedlogkv
       # Service links would set variables that look like the operator's settings if a Service is named slkv-operator.
@@ -3351,12 +3351,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/sharedlogkv:0.2.0
+          image: localhost/sharedlogkv:0.3.0
           imagePullPolicy: IfNotPresent
           command: [sharedlogkv-operator]
           env:
             - name: SLKV_OPERATOR_REPLICA_IMAGE
-              value: "localhost/sharedlogkv:0.2.0"
+              value: "localhost/sharedlogkv:0.3.0"
             - name: SLKV_OPERATOR_NAMESPACES
               value: ""
             - name: SLKV_OPERATOR_TOPIC_PREFIXES

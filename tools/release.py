@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 from urllib.parse import quote
 
-from tools.project import VERSION
+from tools.project import VERSION, find_commit
 from tools.testbed import build, images, layout, steps
 from tools.testbed.errors import TestbedError
 from tools.testbed.processes import is_contained, lock, run, run_contained
@@ -86,7 +86,8 @@ def _build_image(architecture: str) -> str:
     print(f"Building the image for {architecture}", flush=True)
     name = f"{_LOCAL_REPOSITORY}:{architecture}"
     with images.pip_options() as options:
-        _build(name, architecture, *options, f"--build-arg=BASE_IMAGE={_BASE_IMAGE}", str(layout.REPOSITORY))
+        arguments = (f"--build-arg=BASE_IMAGE={_BASE_IMAGE}", f"--build-arg=COMMIT={find_commit()}")
+        _build(name, architecture, *options, *arguments, str(layout.REPOSITORY))
     container = _buildah("from", "--pull-never", name)
     try:
         # Python ignores compiled modules of another architecture, and silently runs their sources instead.

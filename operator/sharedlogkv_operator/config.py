@@ -10,6 +10,7 @@ from typing import Final, NamedTuple, NoReturn, TypeVar
 import msgspec
 
 from sharedlogkv import __version__
+from sharedlogkv.commit import add_version_option
 from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv.inputs.typed import parse_integer, parse_seconds, parse_word
 from sharedlogkv_operator.core.errors import ConfigError
@@ -238,7 +239,7 @@ def _parse_arguments(arguments: Sequence[str]) -> dict[str, str]:
         epilog=f"Each flag may be given as an environment variable: {PREFIX}REPLICA_IMAGE for --replica-image.",
         allow_abbrev=False,
     )
-    parser.add_argument("--version", action="version", version=f"%(prog)s {__version__}")
+    add_version_option(parser, f"{parser.prog} {__version__}")
     for name, variable in VARIABLES.items():
         meaning = f"{variable.help} Default: {variable.default}"
         if name == "NAMESPACES":

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, TypeVar, cast
 
 from sharedlogkv import __version__
+from sharedlogkv.commit import add_version_option
 from sharedlogkv.inputs.addresses import add_scheme
 from sharedlogkv.inputs.typed import (
     parse_boolean,
@@ -377,7 +378,7 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
         epilog=f"Every option can be set in the environment as {PREFIX}<NAME>; the option wins. "
         "Durations may have units (500ms, 1h30m), and so may sizes (64MB, 1Gi).",
     )
-    parser.add_argument("--version", action="version", version=f"%(prog)s {__version__}")
+    add_version_option(parser, f"{parser.prog} {__version__}")
     for setting in SETTINGS:
         shown = "" if setting.default in (None, "") else f" (default: {setting.default})"
         parser.add_argument(setting.flag, dest=setting.field, help=setting.help + shown)

@@ -23,7 +23,9 @@ PAGE = REPOSITORY / "docs/getting-started.md"
 
 REPLACEMENTS = {
     # The testbed has no Docker. `make image` has built the image.
-    f"docker build --tag {DEFAULT_IMAGE} .": f"$TESTBED load {DEFAULT_IMAGE}",
+    f"docker build --build-arg COMMIT=$(git describe --always --dirty) --tag {DEFAULT_IMAGE} .": (
+        f"$TESTBED load {DEFAULT_IMAGE}"
+    ),
     # A person waits until kubectl prints "Forwarding from 127.0.0.1:8080".
     "kubectl port-forward service/first-store 8080:443 &": """\
 kubectl port-forward service/first-store 8080:443 &

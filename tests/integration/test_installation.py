@@ -80,6 +80,14 @@ def install_git_url(repository, folder, environ):
     return folder / "bin"
 
 
+def read_version(program, environ):
+    return run(str(program), "--version", environ=environ).strip().split(maxsplit=1)[1]
+
+
+def name_version(repository):
+    return f"{VERSION} (commit {run('git', '-C', str(repository), 'rev-parse', 'HEAD')[:8]})"
+
+
 @contextmanager
 def started(command, folder, environ):
     """Yield the first line of a program's output."""
@@ -97,7 +105,7 @@ def started(command, folder, environ):
 @pytest.mark.parametrize("install", [install_wheel, install_git_url])
 def test_one_installation_stores_a_key_and_starts_the_operator(repository, tmp_path, environ, install):
     programs = install(repository, tmp_path, environ)
-    assert {run(str(programs / name), "--version", environ=environ).split()[1] for name in PROGRAMS} == {VERSION}
+    assert {read_version(programs / name, environ) for name in PROGRAMS} == {name_version(repository)}
     with started([programs / "slkv", "serve", "--port=0", "--etcd-port=0"], tmp_path, environ) as line:
         url = re.search(r"http://[\d.:]+", line)[0]
         run(str(programs / "slkv"), "--url", url, "put", "greeting", "hello", environ=environ)
@@ -117,6 +125,7 @@ def test_one_installation_stores_a_key_and_starts_the_operator(repository, tmp_p
 @pytest.mark.timeout(600)
 def test_the_client_can_be_installed_alone(repository, tmp_path, environ):
     programs = install_in_venv(tmp_path, f"git+{repository.as_uri()}#subdirectory=client", environ)
+    assert read_version(programs / "slkv", environ) == name_version(repository)
     installed = run(UV, "pip", "freeze", f"--python={programs}/python", environ=environ)
     assert ("aiohttp" in installed, "kafka" in installed, "kubernetes" in installed) == (True, False, False)
     slkv = str(Path(sys.executable).with_name("slkv"))

@@ -14,6 +14,8 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from tools.project import find_commit
+
 from . import layout
 from .build import Step, file_name, log_of
 from .errors import TestbedError
@@ -67,6 +69,9 @@ def step(context: Path, tag: str, *, base: Step, arguments: Sequence[str] = ()) 
     machine trusts. Inside the build, pip uses the same package index as on this machine. `arguments` are further
     build arguments, as NAME=VALUE.
 
+    The product's image also gets COMMIT, which is no input of the step. So an image stays while its files are the same,
+    and names the commit at which it was built.
+
     Raises:
         TestbedError: There is no Dockerfile.
     """
@@ -77,7 +82,8 @@ def step(context: Path, tag: str, *, base: Step, arguments: Sequence[str] = ()) 
     def make(archive: Path) -> None:
         buildah("rm", "--all")  # builds that were killed have left containers
         with pip_options() as options:
-            values = [f"--build-arg={argument}" for argument in (f"BASE_IMAGE={BASE_IMAGE}", *arguments)]
+            commit = [f"COMMIT={find_commit()}"] if context.resolve() == layout.REPOSITORY.resolve() else []
+            values = [f"--build-arg={argument}" for argument in (f"BASE_IMAGE={BASE_IMAGE}", *commit, *arguments)]
             buildah("build", "--layers", *options, *values, "-t", tag, str(context), log=log_of(name))
         _push(tag, archive)
 

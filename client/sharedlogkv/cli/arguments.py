@@ -10,6 +10,7 @@ from sharedlogkv import __version__
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli import completion, serve
 from sharedlogkv.cli.text import escape_text, unescape_bytes
+from sharedlogkv.commit import add_version_option
 
 DEFAULT_TIMEOUT_SECONDS: Final = 20.0
 """One attempt gets a third of this. A replica's write timeout is shorter, so the replica's error arrives in time."""
@@ -127,7 +128,7 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
         epilog=_EXIT_STATUSES,
         parents=[common],
     )
-    parser.add_argument("--version", action="version", version=f"slkv {__version__}")
+    add_version_option(parser, f"slkv {__version__}")
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True, prog=parser.prog)
 
     def add(group: Any, name: str, summary: str, *add_arguments: Callable[[argparse.ArgumentParser], None]) -> None:
