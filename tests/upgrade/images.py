@@ -25,6 +25,6 @@ if __name__ == "__main__":
     for release in (each for each in RELEASES if each.is_in_history):
         with tempfile.TemporaryDirectory() as folder:
             Path(folder, "Dockerfile").write_text(DOCKERFILE)
-            for part in ("operator", "replica"):
-                shutil.copytree(release.unpack() / part, Path(folder, "release"), dirs_exist_ok=True)
+            for package in release.unpack().glob("*/sharedlogkv*/__init__.py"):
+                shutil.copytree(package.parent, Path(folder, "release", package.parent.name))
             subprocess.run([layout.PROGRAM, "image", "--tag", release.image, folder], check=True)

@@ -21,10 +21,12 @@ class Release:
         commit: The commit.
         has_revisions: False for the release without revisions, leases, access control and a Python client. Its replicas
             can't serve a store together with later ones.
+        has_etcd_api: False for the releases before etcd's API.
     """
 
     commit: str
     has_revisions: bool = True
+    has_etcd_api: bool = True
 
     def __str__(self):
         return self.commit
@@ -50,7 +52,8 @@ class Release:
 
     def replica_program(self):
         """Return the words that start the release's replica, with today's dependencies."""
-        return ("env", f"PYTHONPATH={self.unpack() / 'replica'}", sys.executable, "-m", "sharedlogkv_replica")
+        folder = self.unpack()
+        return ("env", f"PYTHONPATH={folder}/replica:{folder}/client", sys.executable, "-m", "sharedlogkv_replica")
 
     @property
     def image(self):
@@ -59,26 +62,37 @@ class Release:
 
 
 RELEASES = (
-    Release("b693092", has_revisions=False),
-    Release("a98a1b3"),
+    Release("b693092", has_revisions=False, has_etcd_api=False),
+    Release("a98a1b3", has_etcd_api=False),
+    Release("563ddf4"),
 )
-SAME_FORMAT_RELEASES = (Release("45c029e"),)
-"""Releases that store data in the format of the last one in `RELEASES`. Only their replicas are tested."""
+LAST_RELEASE = RELEASES[-1]
+EARLY_STATES = (Release("45c029e", has_etcd_api=False),)
+"""Commits between two releases that already had the version and the formats of the later one. Only their replicas are
+tested."""
 
 
-def for_each(releases):
+def for_each(releases, *, slow=()):
     """Return a decorator that runs a test for each release, as its argument `release`.
 
     A release whose commit is missing can't be run, so its cases are skipped. Its stored samples are still tested.
+    The cases of the releases in `slow` get the marker `slow`, so CI leaves them to the nightly run.
     """
     reason = "the history lacks this release: run `git fetch --unshallow`. Only its stored samples are tested"
-    cases = [pytest.param(each, marks=pytest.mark.skipif(not each.is_in_history, reason=reason)) for each in releases]
-    return pytest.mark.parametrize("release", cases, ids=str)
 
+    def build_case(release):
+        is_missing = pytest.mark.skipif(not release.is_in_history, reason=reason)
+        return pytest.param(release, marks=[is_missing, pytest.mark.slow] if release in slow else [is_missing])
+
+    return pytest.mark.parametrize("release", [build_case(release) for release in releases], ids=str)
+
+
+_WITH_REVISIONS = [release for release in RELEASES if release.has_revisions]
+_JOINING = [*_WITH_REVISIONS, *EARLY_STATES]
 
 each_release = for_each(RELEASES)
-each_release_with_revisions = for_each([release for release in RELEASES if release.has_revisions])
+each_release_with_revisions = for_each(_WITH_REVISIONS)
 each_release_without_revisions = for_each([release for release in RELEASES if not release.has_revisions])
-each_release_that_joins_a_store = for_each(
-    [release for release in (*RELEASES, *SAME_FORMAT_RELEASES) if release.has_revisions]
-)
+each_release_that_rolls_out = for_each(_WITH_REVISIONS, slow=RELEASES[:-1])
+each_release_that_joins_a_store = for_each(_JOINING, slow=EARLY_STATES)
+each_release_without_etcd_api = for_each([each for each in _JOINING if not each.has_etcd_api], slow=EARLY_STATES)

@@ -37,12 +37,12 @@ VALUES = {
 
 
 @contextmanager
-def serving(log, mode, program=None):
+def serving(log, mode, program=None, *, options=()):
     """Yield a client of one replica on the log, as soon as it takes writes. The default is today's replica."""
     # The log lines of the releases differ, so they can't tell the ports. The replica gets an address of its own.
     host = "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
-    options = ("--log", log, "--host", host, "--write-mode", mode, "--lease-seconds", "1", "--name", "replica")
-    command = ["setpriv", "--pdeathsig", "KILL", *(program or replica_program()), *options]
+    common = ("--log", log, "--host", host, "--write-mode", mode, "--lease-seconds", "1", "--name", "replica")
+    command = ["setpriv", "--pdeathsig", "KILL", *(program or replica_program()), *common, *options]
 
     def takes_writes():
         if process.poll() is not None:

@@ -130,12 +130,13 @@ def _getting_started(options: Options) -> list[Stage]:
     return testbed.around(options.pytest("getting started", 240, "tests/getting_started"))
 
 
-def _begin_upgrade(options: Options) -> list[Stage]:
+def _begin_upgrade(options: Options, *, with_slow: bool) -> list[Stage]:
     """Return the upgrade tests that may run beside other suites. They leave their testbed to `_finish_upgrade`."""
-    processes = _with_broker(options.pytest("upgrade processes", 180, "tests/upgrade/processes", "-n", "2"))
-    cluster = options.pytest("upgrade cluster", 300, "tests/upgrade/cluster", "-m", "not exclusive")
+    shared = ("-m", "not exclusive" if with_slow else "not slow and not exclusive")
+    processes = options.pytest("upgrade processes", 240, "tests/upgrade/processes", "-n", "2", *shared)
+    cluster = options.pytest("upgrade cluster", 600 if with_slow else 300, "tests/upgrade/cluster", *shared)
     testbed = options.testbed("upgrade", nodes=1)
-    return [processes, *testbed.start(), testbed.inside(cluster)]
+    return [_with_broker(processes), *testbed.start(), testbed.inside(cluster)]
 
 
 def _finish_upgrade(options: Options) -> list[Stage]:
@@ -145,7 +146,8 @@ def _finish_upgrade(options: Options) -> list[Stage]:
 
 
 def _test_upgrade(options: Options) -> Pipeline:
-    return [_VENV, *_build_with_image(options), _RELEASE_IMAGES, *_begin_upgrade(options), *_finish_upgrade(options)]
+    builds = (_VENV, *_build_with_image(options), _RELEASE_IMAGES)
+    return [*builds, *_begin_upgrade(options, with_slow=True), *_finish_upgrade(options)]
 
 
 def _chaos(options: Options, *stages: Stage) -> list[Stage]:
@@ -237,7 +239,7 @@ def _test_rest(options: Options) -> Pipeline:
     system = system_testbed.inside(options.pytest("system", 600, "tests/system", *elsewhere, *shared))
     system_exclusive = system_testbed.inside(options.pytest("system exclusive", 120, "tests/system", "-m", "exclusive"))
     replica = options.testbed("replica").around(options.pytest("system replica", 420, *REPLICA_SYSTEM_TESTS, *shared))
-    beside_system = [*replica, *_getting_started(options), *_begin_upgrade(options)]
+    beside_system = [*replica, *_getting_started(options), *_begin_upgrade(options, with_slow=False)]
     return [
         *_prepare(options),
         *_stages_without_cluster(options),
@@ -270,6 +272,7 @@ def _test_long(options: Options) -> Pipeline:
         options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow"),
         *options.testbed("test", nodes=3).around(options.pytest("e2e slow", 1800, "tests/e2e", "-m", "slow or last")),
         *options.testbed("system").around(options.pytest("system slow", 900, "tests/system", "-m", "slow")),
+        _make("test-upgrade", 1200),
         *_control_plane_long(options),
         _make("demo", 180),
         _make("demo-undo", 60),

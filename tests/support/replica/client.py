@@ -59,6 +59,7 @@ class ReplicaClient:
         self, host: str, port: int, credentials: Credentials = ANONYMOUS, *, timeout_seconds: float = 15.0
     ) -> None:
         self.credentials = credentials
+        self.host = host
         self._connection = _Connection(host, port, credentials, timeout_seconds)
         self._authorization = {} if credentials.token is None else {"Authorization": f"Bearer {credentials.token}"}
 

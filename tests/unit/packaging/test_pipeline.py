@@ -67,8 +67,11 @@ def test_etcdctl_is_built_before_the_end_to_end_tests(table, target):
     assert names.index("etcdctl") < names.index("e2e")
 
 
-def test_the_rest_includes_the_upgrade_tests():
-    assert commands_of(plan("test-upgrade")).items() <= commands_of(plan("test-rest")).items()
+def test_the_rest_includes_the_upgrade_tests_and_the_long_run_also_the_slow_ones():
+    upgrade, rest = commands_of(plan("test-upgrade")), commands_of(plan("test-rest"))
+    for name, command in upgrade.items():
+        assert tuple(word.removeprefix("not slow and ") for word in rest[name]) == command
+    assert "test-upgrade" in commands_of(plan("test-long"))
 
 
 @pytest.mark.parametrize("target", TARGETS)

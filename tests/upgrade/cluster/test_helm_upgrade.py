@@ -6,14 +6,14 @@ from tests.support.cluster.kubectl import image_settings
 from tests.support.cluster.load import Load
 from tests.support.cluster.store import Store
 from tests.upgrade.cluster.installation import NAMESPACE, await_image, run_helm
-from tests.upgrade.releases import each_release_with_revisions
+from tests.upgrade.releases import each_release_that_rolls_out
 from tools.project import CHART
 
 REPLICAS = 2
 
 
 @pytest.mark.timeout(900)
-@each_release_with_revisions
+@each_release_that_rolls_out
 def test_no_request_of_a_client_with_retries_fails_during_upgrades_and_a_rollback(release, cluster):
     store, today = Store(cluster, NAMESPACE, f"from-{release}", brokers=1), cluster.environment.image
     store.apply(replicas=REPLICAS)

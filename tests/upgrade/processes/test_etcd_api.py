@@ -11,7 +11,7 @@ from tests.support.replica.client import ReplicaClient
 from tests.support.replica.led_store import LedStore
 from tests.support.waiting import wait_until
 from tests.upgrade.leadership import transfer_leadership
-from tests.upgrade.releases import each_release_that_joins_a_store
+from tests.upgrade.releases import each_release_without_etcd_api
 
 ETCD_PORT = 2379
 LARGE = bytes(1500 << 10)
@@ -104,7 +104,7 @@ def check_compacted(replica, revision):
 
 
 @pytest.mark.timeout(300)
-@each_release_that_joins_a_store
+@each_release_without_etcd_api
 def test_the_new_operations_wait_for_a_new_leader_and_their_data_survives_a_rollback(release, store):
     old, patient, impatient = store.replicas
     check_old_leader_gets_only_what_it_knows(store)
