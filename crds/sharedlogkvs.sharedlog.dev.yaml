@@ -47,6 +47,10 @@ spec:
           type: integer
           description: Seconds by which the slowest ready replica is behind the topic.
           jsonPath: .status.lagSeconds
+        - name: Backup
+          type: date
+          description: Age of the last good backup.
+          jsonPath: .status.backup.lastSuccess.completionTime
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
@@ -55,6 +59,11 @@ spec:
           priority: 1
           description: True if clients can read and write.
           jsonPath: .status.conditions[?(@.type=="Available")].status
+        - name: BackedUp
+          type: string
+          priority: 1
+          description: False if backups fail or are overdue.
+          jsonPath: .status.conditions[?(@.type=="BackedUp")].status
         - name: Mode
           type: string
           priority: 1
@@ -1436,6 +1445,11 @@ spec:
                           message: >-
                             backup.schedule must have five fields (minute, hour, day, month, weekday), as in "0 3 * * *",
                             or be a macro such as @hourly or @daily
+                        - rule: >-
+                            self.matches('(?i)^(@[a-z]+|([^a-z]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec|sun|mon|tue|wed|thu|fri|sat)*)$')
+                          message: backup.schedule may have names such as JAN and MON, but Kubernetes knows no L or W
+                        - rule: "!self.matches(' ([^ ]*[-,])?7([-,/][^ ]*)? *$')"
+                          message: backup.schedule must name Sunday as 0 or SUN, because Kubernetes knows no weekday 7
                     timeZone:
                       type: string
                       description: Time zone of the schedule, such as Europe/Berlin.
@@ -1458,7 +1472,7 @@ spec:
                           message: backup.timeoutSeconds must be from 10s to 24h
                     destination:
                       type: object
-                      description: The folder that receives the backups. Give each store a folder of its own.
+                      description: The folder that receives the backups.
                       required: [url]
                       x-kubernetes-validations: &oneStorageLogin
                         - rule: has(self.secretRef) != has(self.serviceAccountName)
@@ -1506,6 +1520,30 @@ spec:
                           description: Service account whose workload identity may use the bucket, instead of secretRef.
                           maxLength: 253
                           pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        addressingStyle: &storageAddressing
+                          type: string
+                          description: Puts the bucket's name into the path or the host name. Defaults to Auto.
+                          maxLength: 16
+                          enum: [Auto, Path, VirtualHosted, auto, path, virtualHosted, virtualhosted, AUTO, PATH,
+                            VIRTUALHOSTED]
+                        serverSideEncryption: &storageEncryption
+                          type: object
+                          description: Encryption of uploads. Defaults to the bucket's setting.
+                          required: [algorithm]
+                          x-kubernetes-validations:
+                            - rule: "!has(self.kmsKeyId) || self.algorithm.lowerAscii() != 'aes256'"
+                              message: kmsKeyId needs the algorithm aws:kms or aws:kms:dsse
+                          properties:
+                            algorithm:
+                              type: string
+                              description: S3's name of the encryption.
+                              maxLength: 16
+                              enum: [AES256, "aws:kms", "aws:kms:dsse", aes256, "AWS:KMS", "AWS:KMS:DSSE"]
+                            kmsKeyId:
+                              type: string
+                              description: Id, alias or ARN of the KMS key.
+                              maxLength: 2048
+                              pattern: ^[-A-Za-z0-9_:/.]+$
                     retention:
                       type: object
                       description: >-
@@ -1519,7 +1557,7 @@ spec:
                           minimum: 1
                         maxAgeSeconds:
                           x-kubernetes-int-or-string: true
-                          description: Age up to which backups stay, such as 48h or 30d.
+                          description: Age up to which backups stay, such as 48h or 30d. 7m may mean months, and deletes nothing.
                           minimum: 60
                           maximum: 999999999
                           maxLength: 32
@@ -1546,16 +1584,30 @@ spec:
                       properties:
                         url:
                           type: string
-                          description: URL of a backup, or of a folder for its newest backup. The URL of a folder ends with "/".
+                          description: URL of a backup, or of a folder for its newest backup.
                           maxLength: 1024
                           x-kubernetes-validations:
-                            - rule: self.matches('^s3://[-A-Za-z0-9._]+/[^$[:cntrl:]]*$')
+                            - rule: self.matches('^s3://[-A-Za-z0-9._]+(/[^$[:cntrl:]]*)?$')
                               message: url must have the form s3://bucket/folder/ or s3://bucket/folder/file, without the character $
                         endpoint: *storageEndpoint
                         region: *storageRegion
                         caSecretRef: *storageCA
                         secretRef: *storageSecret
                         serviceAccountName: *storageAccount
+                        addressingStyle: *storageAddressing
+                        serverSideEncryption: *storageEncryption
+                        allowEmpty:
+                          type: boolean
+                          description: Start empty if the folder has no backup. A folder that can't be read is still an error.
+                        store:
+                          type: string
+                          description: Id or name of the store to restore, if the folder has backups of several.
+                          maxLength: 512
+                          pattern: ^[^$[:cntrl:]]+$
+                        time:
+                          type: string
+                          format: date-time
+                          description: Restore the last backup before this moment, such as 2026-03-01T14:05:00Z.
                     store:
                       type: object
                       description: Another store, at a time, at a revision, or by default at present. It is only read.
@@ -1718,7 +1770,7 @@ spec:
                         completionTime:
                           type: string
                           format: date-time
-                          description: Time at which the Job ended.
+                          description: Time at which the backup ended.
                         location:
                           type: string
                           description: URL of the backup.
@@ -1738,6 +1790,15 @@ spec:
                           type: integer
                           format: int64
                           description: Size of the compressed backup.
+                        warnings:
+                          type: array
+                          description: Problems that did not prevent the backup, such as a retention that deleted nothing.
+                          x-kubernetes-list-type: atomic
+                          items:
+                            type: string
+                        destinationDigest:
+                          type: string
+                          description: Digest of the destination's URL, endpoint and region.
                     lastFailure:
                       type: object
                       description: The last failure. Unset if a good backup has followed it.
@@ -1757,6 +1818,16 @@ spec:
                       type: string
                       format: date-time
                       description: First scheduled time after the last good backup.
+                    topicId:
+                      type: string
+                      description: The topic that these fields describe.
+                    storeId:
+                      type: string
+                      description: The store that these fields describe.
+                    since:
+                      type: string
+                      format: date-time
+                      description: Earlier Jobs have backed up a former store, and do not count.
                 restore:
                   type: object
                   description: State of the restore. Unset if the store has neither spec.bootstrap nor restored data.
@@ -1775,6 +1846,12 @@ spec:
                     location:
                       type: string
                       description: URL of the backup that spec.bootstrap.backup has restored.
+                    empty:
+                      type: boolean
+                      description: True if the store has started without a backup.
+                    manual:
+                      type: boolean
+                      description: True while a user's restore runs instead of spec.bootstrap.
                 plan:
                   type: array
                   description: Pending changes, listed while the annotation sharedlog.dev/plan pauses the store.

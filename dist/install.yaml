@@ -76,12 +76,21 @@ spec:
       jsonPath: .status.lagSeconds
       name: Lag
       type: integer
+    - description: Age of the last good backup.
+      jsonPath: .status.backup.lastSuccess.completionTime
+      name: Backup
+      type: date
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
     - description: True if clients can read and write.
       jsonPath: .status.conditions[?(@.type=="Available")].status
       name: Available
+      priority: 1
+      type: string
+    - description: False if backups fail or are overdue.
+      jsonPath: .status.conditions[?(@.type=="BackedUp")].status
+      name: BackedUp
       priority: 1
       type: string
     - description: The write mode.
@@ -487,9 +496,24 @@ spec:
                   Removing the field deletes no backup.
                 properties:
                   destination:
-                    description: The folder that receives the backups. Give each store
-                      a folder of its own.
+                    description: The folder that receives the backups.
                     properties:
+                      addressingStyle:
+                        description: Puts the bucket's name into the path or the host
+                          name. Defaults to Auto.
+                        enum:
+                        - Auto
+                        - Path
+                        - VirtualHosted
+                        - auto
+                        - path
+                        - virtualHosted
+                        - virtualhosted
+                        - AUTO
+                        - PATH
+                        - VIRTUALHOSTED
+                        maxLength: 16
+                        type: string
                       caSecretRef:
                         description: Secret with the CA certificates that verify the
                           endpoint. Defaults to the public CAs.
@@ -534,6 +558,33 @@ spec:
                         required:
                         - name
                         type: object
+                      serverSideEncryption:
+                        description: Encryption of uploads. Defaults to the bucket's
+                          setting.
+                        properties:
+                          algorithm:
+                            description: S3's name of the encryption.
+                            enum:
+                            - AES256
+                            - aws:kms
+                            - aws:kms:dsse
+                            - aes256
+                            - AWS:KMS
+                            - AWS:KMS:DSSE
+                            maxLength: 16
+                            type: string
+                          kmsKeyId:
+                            description: Id, alias or ARN of the KMS key.
+                            maxLength: 2048
+                            pattern: ^[-A-Za-z0-9_:/.]+$
+                            type: string
+                        required:
+                        - algorithm
+                        type: object
+                        x-kubernetes-validations:
+                        - message: kmsKeyId needs the algorithm aws:kms or aws:kms:dsse
+                          rule: '!has(self.kmsKeyId) || self.algorithm.lowerAscii()
+                            != ''aes256'''
                       serviceAccountName:
                         description: Service account whose workload identity may use
                           the bucket, instead of secretRef.
@@ -567,7 +618,7 @@ spec:
                         type: integer
                       maxAgeSeconds:
                         description: Age up to which backups stay, such as 48h or
-                          30d.
+                          30d. 7m may mean months, and deletes nothing.
                         maxLength: 32
                         maximum: 999999999
                         minimum: 60
@@ -590,6 +641,12 @@ spec:
                         as @hourly or @daily
                       rule: self.matches('^(@(yearly|annually|monthly|weekly|daily|midnight|hourly)|
                         *[-0-9*,/]+ +[-0-9*,/]+( +[-0-9A-Za-z*?,/]+){3} *)$')
+                    - message: backup.schedule may have names such as JAN and MON,
+                        but Kubernetes knows no L or W
+                      rule: self.matches('(?i)^(@[a-z]+|([^a-z]|jan|feb|mar|apr|may|jun|jul|aug|sep|oct|nov|dec|sun|mon|tue|wed|thu|fri|sat)*)$')
+                    - message: backup.schedule must name Sunday as 0 or SUN, because
+                        Kubernetes knows no weekday 7
+                      rule: '!self.matches('' ([^ ]*[-,])?7([-,/][^ ]*)? *$'')'
                   timeZone:
                     default: Etc/UTC
                     description: Time zone of the schedule, such as Europe/Berlin.
@@ -623,6 +680,26 @@ spec:
                   backup:
                     description: A backup in object storage.
                     properties:
+                      addressingStyle:
+                        description: Puts the bucket's name into the path or the host
+                          name. Defaults to Auto.
+                        enum:
+                        - Auto
+                        - Path
+                        - VirtualHosted
+                        - auto
+                        - path
+                        - virtualHosted
+                        - virtualhosted
+                        - AUTO
+                        - PATH
+                        - VIRTUALHOSTED
+                        maxLength: 16
+                        type: string
+                      allowEmpty:
+                        description: Start empty if the folder has no backup. A folder
+                          that can't be read is still an error.
+                        type: boolean
                       caSecretRef:
                         description: Secret with the CA certificates that verify the
                           endpoint. Defaults to the public CAs.
@@ -667,21 +744,59 @@ spec:
                         required:
                         - name
                         type: object
+                      serverSideEncryption:
+                        description: Encryption of uploads. Defaults to the bucket's
+                          setting.
+                        properties:
+                          algorithm:
+                            description: S3's name of the encryption.
+                            enum:
+                            - AES256
+                            - aws:kms
+                            - aws:kms:dsse
+                            - aes256
+                            - AWS:KMS
+                            - AWS:KMS:DSSE
+                            maxLength: 16
+                            type: string
+                          kmsKeyId:
+                            description: Id, alias or ARN of the KMS key.
+                            maxLength: 2048
+                            pattern: ^[-A-Za-z0-9_:/.]+$
+                            type: string
+                        required:
+                        - algorithm
+                        type: object
+                        x-kubernetes-validations:
+                        - message: kmsKeyId needs the algorithm aws:kms or aws:kms:dsse
+                          rule: '!has(self.kmsKeyId) || self.algorithm.lowerAscii()
+                            != ''aes256'''
                       serviceAccountName:
                         description: Service account whose workload identity may use
                           the bucket, instead of secretRef.
                         maxLength: 253
                         pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
                         type: string
+                      store:
+                        description: Id or name of the store to restore, if the folder
+                          has backups of several.
+                        maxLength: 512
+                        pattern: ^[^$[:cntrl:]]+$
+                        type: string
+                      time:
+                        description: Restore the last backup before this moment, such
+                          as 2026-03-01T14:05:00Z.
+                        format: date-time
+                        type: string
                       url:
                         description: URL of a backup, or of a folder for its newest
-                          backup. The URL of a folder ends with "/".
+                          backup.
                         maxLength: 1024
                         type: string
                         x-kubernetes-validations:
                         - message: url must have the form s3://bucket/folder/ or s3://bucket/folder/file,
                             without the character $
-                          rule: self.matches('^s3://[-A-Za-z0-9._]+/[^$[:cntrl:]]*$')
+                          rule: self.matches('^s3://[-A-Za-z0-9._]+(/[^$[:cntrl:]]*)?$')
                     required:
                     - url
                     type: object
@@ -2838,8 +2953,12 @@ spec:
                       if the Job's pod was deleted before the operator read it.
                     properties:
                       completionTime:
-                        description: Time at which the Job ended.
+                        description: Time at which the backup ended.
                         format: date-time
+                        type: string
+                      destinationDigest:
+                        description: Digest of the destination's URL, endpoint and
+                          region.
                         type: string
                       job:
                         description: Name of the Job, which may be gone.
@@ -2863,10 +2982,28 @@ spec:
                         description: The moment whose data the backup has.
                         format: date-time
                         type: string
+                      warnings:
+                        description: Problems that did not prevent the backup, such
+                          as a retention that deleted nothing.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
                     required:
                     - job
                     - completionTime
                     type: object
+                  since:
+                    description: Earlier Jobs have backed up a former store, and do
+                      not count.
+                    format: date-time
+                    type: string
+                  storeId:
+                    description: The store that these fields describe.
+                    type: string
+                  topicId:
+                    description: The topic that these fields describe.
+                    type: string
                 type: object
               conditions:
                 description: Available says whether clients can read and write. Ready
@@ -2978,10 +3115,16 @@ spec:
                       store.
                     format: int64
                     type: integer
+                  empty:
+                    description: True if the store has started without a backup.
+                    type: boolean
                   location:
                     description: URL of the backup that spec.bootstrap.backup has
                       restored.
                     type: string
+                  manual:
+                    description: True while a user's restore runs instead of spec.bootstrap.
+                    type: boolean
                   state:
                     description: With "Awaited" and "Running", the store refuses clients.
                       "None" means that the topic was already in use, so nothing was

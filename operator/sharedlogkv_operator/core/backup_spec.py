@@ -6,8 +6,15 @@ from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject
 from sharedlogkv_operator.core.kafka_login import SecretKey, SecretName
 
 
+class ServerSideEncryption(ApiStruct, frozen=True):
+    """`serverSideEncryption` of an object storage."""
+
+    algorithm: str
+    kms_key_id: str | None = None
+
+
 class ObjectStorage(ApiStruct, frozen=True):
-    """`spec.backup.destination` or `spec.bootstrap.backup`. It has either a Secret or a service account."""
+    """`spec.backup.destination`. It has either a Secret or a service account."""
 
     url: str
     endpoint: str | None = None
@@ -15,13 +22,23 @@ class ObjectStorage(ApiStruct, frozen=True):
     ca_secret_ref: SecretKey | None = None
     secret_ref: SecretName | None = None
     service_account_name: str | None = None
+    addressing_style: str | None = None
+    server_side_encryption: ServerSideEncryption | None = None
+
+
+class SourceBackup(ObjectStorage, frozen=True):
+    """`spec.bootstrap.backup`."""
+
+    allow_empty: bool = False
+    store: str | None = None
+    time: str | None = None
 
 
 class Retention(ApiStruct, frozen=True):
     """`spec.backup.retention`. A backup stays if either field keeps it. Without both, all backups stay."""
 
     count: int | None = None
-    max_age_seconds: float | None = None
+    max_age_seconds: float | str | None = None  # text if its unit is ambiguous
 
 
 class BackupSpec(ApiStruct, frozen=True):
@@ -46,7 +63,7 @@ class SourceStore(ApiStruct, frozen=True):
 class BootstrapSpec(ApiStruct, frozen=True):
     """`spec.bootstrap`. It has exactly one of its fields."""
 
-    backup: ObjectStorage | None = None
+    backup: SourceBackup | None = None
     store: SourceStore | None = None
 
 

@@ -1,16 +1,16 @@
 """Derives `status.backup` from the Jobs of a store's CronJob, and the condition `BackedUp` from that status."""
 
 from collections.abc import Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from typing import Final
 from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 
-from croniter import croniter
 from msgspec import structs
 
 from sharedlogkv_operator.core.backup_spec import BackupSpec
 from sharedlogkv_operator.core.backup_status import Backup, BackupFailure, BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.conditions import Condition, ConditionStatus, Finding, format_time
+from sharedlogkv_operator.core.cron import find_next_start
 from sharedlogkv_operator.core.jobs import JobView
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Spec
@@ -46,9 +46,7 @@ def update_backup_status(
 def find_next_time(backup: BackupSpec, *, after: datetime) -> datetime | None:
     """Return the first scheduled time after a moment, or None if the schedule is invalid or has no such time."""
     try:
-        return (
-            croniter(backup.schedule, after.astimezone(ZoneInfo(backup.time_zone))).get_next(datetime).astimezone(UTC)
-        )
+        return find_next_start(backup.schedule, ZoneInfo(backup.time_zone), after=after)
     except (ValueError, ZoneInfoNotFoundError, OSError):
         return None
 

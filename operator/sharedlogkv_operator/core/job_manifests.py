@@ -4,11 +4,12 @@ The pods run `slkv` from the store's image, as ordinary clients. The kubelet giv
 of the store's namespace. So a store can copy only what a pod of its namespace could read.
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.backup_spec import BackupSpec, BootstrapSpec, ObjectStorage, SourceStore
+from sharedlogkv_operator.core.backup_spec import BackupSpec, BootstrapSpec, ObjectStorage, SourceBackup, SourceStore
 from sharedlogkv_operator.core.inherited_metadata import inherit
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import (
@@ -36,6 +37,8 @@ CA_VOLUME: Final = "storage-ca"
 BACKUP_RETRIES: Final = 2
 UNLIMITED_RETRIES: Final = 2**31 - 1
 DEFAULT_RESOURCES: Final = {"requests": {"cpu": "100m", "memory": "128Mi"}}
+ADDRESSING_STYLES: Final = {"Auto": "auto", "Path": "path", "VirtualHosted": "virtual"}
+AMAZON_ENDPOINT: Final = re.compile(r"https?://[^/]*\.(amazonaws\.com(\.cn)?|api\.aws)\.?([:/].*)?", re.IGNORECASE)
 
 
 def build_cron_job(resource: Resource, backup: BackupSpec, *, default_image: str, is_suspended: bool) -> Manifest:
@@ -44,8 +47,8 @@ def build_cron_job(resource: Resource, backup: BackupSpec, *, default_image: str
     arguments = [backup.destination.url, RESULT_OPTION]
     if retention.count is not None:
         arguments.append(f"--keep={retention.count}")
-    if retention.max_age_seconds is not None:
-        arguments.append(f"--keep-for={round(retention.max_age_seconds)}s")
+    if (age := retention.max_age_seconds) is not None:
+        arguments.append(f"--keep-for={age}" if isinstance(age, str) else f"--keep-for={round(age)}s")
     login = _build_admin_login(identity.name)
     container = _build_container(resource, BACKUP, arguments, login, backup.destination, default_image=default_image)
     labels = _build_job_labels(identity, BACKUP)
@@ -79,7 +82,7 @@ def build_restore_job(resource: Resource, bootstrap: BootstrapSpec, *, default_i
             _build_container(resource, BACKUP, arguments, login, None, default_image=default_image)
         ]
         labels |= {} if source.name is None else {constants.SOURCE_LABEL: source.name}
-    arguments = [CLONE_FILE if storage is None else storage.url, RESULT_OPTION]
+    arguments = [CLONE_FILE, RESULT_OPTION] if storage is None else _build_restore_arguments(storage)
     login = _build_admin_login(identity.name)
     fields["containers"] = [_build_container(resource, RESTORE, arguments, login, storage, default_image=default_image)]
     spec = {
@@ -123,6 +126,16 @@ def list_job_peers(resource: Resource, *, is_cloned: bool) -> list[Manifest]:
         (is_cloned, {COMPONENT_LABEL: RESTORE, constants.SOURCE_LABEL: name}),
     ]
     return [{"podSelector": {"matchLabels": labels}} for is_needed, labels in selectors if is_needed]
+
+
+def _build_restore_arguments(source: SourceBackup) -> list[str]:
+    """Return only the options that the spec sets, because an older `spec.image` does not know them."""
+    options = [
+        source.store and f"--store={source.store}",
+        source.time and f"--before={source.time}",
+        "--allow-empty" if source.allow_empty else None,
+    ]
+    return [source.url, RESULT_OPTION, *filter(None, options)]
 
 
 def _build_job_labels(identity: Identity, component: str) -> dict[str, str]:
@@ -195,16 +208,22 @@ def _build_source_login(source: SourceStore) -> list[Manifest]:
 
 
 def _build_storage_variables(storage: ObjectStorage | None) -> list[Manifest]:
-    """Return the variables that boto3 reads."""
+    """Return the variables that boto3 and the command read."""
     if storage is None:
         return []
+    # A workload identity logs in at STS. Amazon has it at another host; MinIO and Ceph have it at their S3 endpoint.
+    is_amazon = AMAZON_ENDPOINT.fullmatch(storage.endpoint or "")
+    encryption = storage.server_side_encryption
     values = {
-        "AWS_ENDPOINT_URL": storage.endpoint,
+        "AWS_ENDPOINT_URL_S3" if is_amazon else "AWS_ENDPOINT_URL": storage.endpoint,
         "AWS_REGION": storage.region,
         "AWS_DEFAULT_REGION": storage.region,
         "AWS_CA_BUNDLE": storage.ca_secret_ref and f"{MOUNT_ROOT}/{CA_VOLUME}/{constants.CA_ENTRY}",
         # With an empty entry in the Secret, boto3 would otherwise ask for the credentials of the node.
         "AWS_EC2_METADATA_DISABLED": storage.secret_ref and "true",
+        "SLKV_S3_ADDRESSING_STYLE": storage.addressing_style and ADDRESSING_STYLES[storage.addressing_style],
+        "SLKV_S3_SERVER_SIDE_ENCRYPTION": encryption and encryption.algorithm,
+        "SLKV_S3_KMS_KEY_ID": encryption and encryption.kms_key_id,
     }
     variables: list[Manifest] = [{"name": name, "value": value} for name, value in values.items() if value]
     if storage.secret_ref is not None:

@@ -4,6 +4,7 @@ So the rest of the operator knows only canonical values, and another spelling of
 The CRD accepts only text that these parsers can read.
 """
 
+import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
@@ -17,6 +18,17 @@ Parse = Callable[[str], object]
 def _one_of(*words: str) -> Parse:
     return lambda text: parse_word(text, words)
 
+
+def _parse_age(text: str) -> float | str:
+    """Return seconds, but keep text such as `7m`. It may mean months, so the command deletes nothing and warns."""
+    return text if re.fullmatch(r"[0-9.]+m", text) else parse_seconds(text)
+
+
+_STORAGE_FORMS: Final[Mapping[str, Parse]] = {
+    "endpoint": lambda text: add_scheme(text, "https"),
+    "addressingStyle": _one_of("Auto", "Path", "VirtualHosted"),
+    "serverSideEncryption.algorithm": _one_of("AES256", "aws:kms", "aws:kms:dsse"),
+}
 
 FORMS: Final[Mapping[str, Parse]] = {
     "kafka.bootstrapServers": lambda text: ",".join(map(str, parse_brokers(text))),
@@ -48,10 +60,10 @@ FORMS: Final[Mapping[str, Parse]] = {
     "tls.caOverlapSeconds": parse_seconds,
     "history.retentionSeconds": parse_seconds,
     "backup.timeoutSeconds": parse_seconds,
-    "backup.retention.maxAgeSeconds": parse_seconds,
+    "backup.retention.maxAgeSeconds": _parse_age,
     "backup.destination.url": lambda text: text.removesuffix("/") + "/",
-    "backup.destination.endpoint": lambda text: add_scheme(text, "https"),
-    "bootstrap.backup.endpoint": lambda text: add_scheme(text, "https"),
+    **{f"backup.destination.{path}": parse for path, parse in _STORAGE_FORMS.items()},
+    **{f"bootstrap.backup.{path}": parse for path, parse in _STORAGE_FORMS.items()},
 }
 """The parser of each field, by its path in the spec. A path through a list applies to each item."""
 

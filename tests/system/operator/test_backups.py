@@ -28,13 +28,16 @@ def with_history(retention):
 
 
 ACCEPTED = [
-    *(with_backup(schedule=text) for text in ("@hourly", "*/5 1-3,7 ? JAN mon-fri")),
+    *(with_backup(schedule=text) for text in ("@hourly", "*/5 1-3,7 ? JAN mon-fri", "7 7 7 7 */7")),
     with_backup(
         timeZone="America/Argentina/Salta", timeoutSeconds="2h", retention={"count": 1, "maxAgeSeconds": "30d"}
     ),
     with_backup(destination={"url": "s3://bucket", "serviceAccountName": "backups"}),
     with_destination(endpoint="minio.example:9000", region="eu-west-1", caSecretRef={"name": "ca"}),
     {"bootstrap": {"backup": STORAGE | {"url": "s3://bucket/a b/file.slkv.gz"}}},
+    with_destination(addressingStyle="Path", serverSideEncryption={"algorithm": "aws:kms", "kmsKeyId": "alias/a"}),
+    {"bootstrap": {"backup": STORAGE | {"url": "s3://bucket", "allowEmpty": True}}},
+    {"bootstrap": {"backup": STORAGE | {"store": "shop/invoices", "time": "2026-03-01T14:05:00Z"}}},
     with_source(name="other"),
     with_source(name="other", revision=7),
     with_source(secretRef={"name": "reader"}, time="2026-03-01T14:05:00+01:00"),
@@ -46,6 +49,10 @@ REFUSED = [
         (with_backup(schedule=text), "five fields")
         for text in ("daily", "0 0 3 * * *", "TZ=UTC 0 3 * * *", "@every 1h")
     ),
+    *((with_backup(schedule=text), "no weekday 7") for text in ("0 3 * * 7", "0 3 * * 5-7")),
+    (with_backup(schedule="0 3 L * *"), "no L or W"),
+    (with_destination(serverSideEncryption={"algorithm": "AES256", "kmsKeyId": "a"}), "kmsKeyId needs"),
+    ({"bootstrap": {"backup": STORAGE | {"store": "$(SLKV_TOKEN)"}}}, "should match"),
     (with_backup(timeoutSeconds="25h"), "from 10s to 24h"),
     (with_backup(retention={"count": 0}), "retention.count"),
     (with_backup(retention={"maxAgeSeconds": "30"}), "at least 1m"),

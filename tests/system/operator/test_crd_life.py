@@ -130,14 +130,16 @@ async def test_kubectl_get_shows_the_health(cluster: Cluster, environment: Envir
             "lagSeconds": 0,
             "topic": {"name": "t", "id": "i"},
             "leader": {"name": "store-1", "term": 7},
-            "conditions": [ready, {**ready, "type": "Available"}],
+            "backup": {"lastSuccess": {"job": "j", "completionTime": "2001-01-01T00:00:00Z"}},
+            "conditions": [ready, {**ready, "type": "Available"}, {**ready, "type": "BackedUp", "status": "False"}],
         }
         await api.patch("SharedLogKV", namespace, "store", {"status": status}, part="/status")
     header, row = cluster.kubectl("get", "slkv", namespace=namespace).splitlines()
-    assert header.split() == ["NAME", "READY", "STATUS", "LEADER", "LAG", "AGE"]
+    assert header.split() == ["NAME", "READY", "STATUS", "LEADER", "LAG", "BACKUP", "AGE"]
     assert row.split()[:5] == ["store", "3/3", "Serving", "store-1", "0"]
+    assert row.split()[5].endswith("y")
     header, row = cluster.kubectl("get", "slkv", "--output", "wide", namespace=namespace).splitlines()
-    assert header.split()[6:] == ["AVAILABLE", "MODE", "TOPIC", "SCALING"]
-    assert row.split()[6:] == ["True", "Leader", "t"]
+    assert header.split()[7:] == ["AVAILABLE", "BACKEDUP", "MODE", "TOPIC", "SCALING"]
+    assert row.split()[7:] == ["True", "False", "Leader", "t"]
     assert "sharedlogkv" not in cluster.kubectl("get", "all", "--output", "name", namespace=namespace)
     assert "store" in cluster.kubectl("get", "sharedlog", namespace=namespace)

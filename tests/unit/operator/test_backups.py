@@ -223,6 +223,16 @@ async def test_the_metrics_show_the_time_and_the_size_of_the_last_backup():
         ("@weekly", "Etc/UTC", "2026-07-05T00:00Z"),
         ("5/20 * ? * *", "Etc/UTC", "2026-07-01T00:05Z"),
         ("0 0 15 * fri", "Etc/UTC", "2026-07-03T00:00Z"),  # either field of the day is enough
+        ("0 3 */1 * 1", "Etc/UTC", "2026-07-06T03:00Z"),  # a step of 1 restricts nothing
+        ("0 3 */2 * 4", "Etc/UTC", "2026-07-01T03:00Z"),
+        ("0 3-3 * * *", "Etc/UTC", "2026-07-01T03:00Z"),
+        ("0 3 2-2 * *", "Etc/UTC", "2026-07-02T03:00Z"),
+        ("0 3 * * MON-MON", "Etc/UTC", "2026-07-06T03:00Z"),
+        ("0 0 ?/2 * *", "Etc/UTC", "2026-07-03T00:00Z"),
+        ("0 0 29 feb *", "Etc/UTC", "2028-02-29T00:00Z"),
+        ("30 2 28,29 3 *", "Europe/Berlin", "2027-03-29T00:30Z"),  # the clocks skip 02:30 on March 28
+        ("30 2 25 10 *", "Europe/Berlin", "2026-10-25T00:30Z"),  # the clocks show 02:30 twice
+        *((text, "Etc/UTC", None) for text in ("0 3 * * 7", "0 3 L * *", "0 22-2 * * *", "0 3 * * FRI-MON")),
         ("61 * * * *", "Etc/UTC", None),
         ("@daily", "Europe", None),
         ("@daily", "Mars/Olympus", None),

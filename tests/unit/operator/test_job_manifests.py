@@ -66,6 +66,52 @@ def test_workload_identity_selects_the_service_account_and_sets_no_credentials()
     assert not [name for name in read_variables(pod["containers"][0]) if name.startswith("AWS_")]
 
 
+@pytest.mark.parametrize(("age", "option"), [("7m", "7m"), ("1h30m", "5400s"), (420, "420s"), ("420", "420s")])
+def test_an_age_that_may_mean_months_reaches_the_command_as_it_was_written(age, option):
+    (container,) = build_backup_pod({"retention": {"maxAgeSeconds": age}})["spec"]["containers"]
+    assert container["command"][-1] == f"--keep-for={option}"
+
+
+@pytest.mark.parametrize(
+    ("endpoint", "variable"),
+    [
+        ("bucket.vpce-1.s3.eu-west-1.vpce.amazonaws.com", "AWS_ENDPOINT_URL_S3"),
+        ("https://s3.cn-north-1.amazonaws.com.cn:443/", "AWS_ENDPOINT_URL_S3"),
+        ("minio.example:9000", "AWS_ENDPOINT_URL"),
+    ],
+)
+def test_an_endpoint_of_amazon_does_not_get_the_login_of_a_workload_identity(endpoint, variable):
+    destination = {"url": "s3://b/", "serviceAccountName": "backups", "endpoint": endpoint}
+    (container,) = build_backup_pod({"destination": destination})["spec"]["containers"]
+    assert [name for name in read_variables(container) if name.startswith("AWS_")] == [variable]
+
+
+def test_the_addressing_style_and_the_encryption_become_variables():
+    encryption = {"algorithm": "AWS:KMS", "kmsKeyId": "alias/a"}
+    storage = STORAGE | {"addressingStyle": "virtualhosted", "serverSideEncryption": encryption}
+    for pod in (build_backup_pod({"destination": storage}), build_restore_pod(bootstrap={"backup": storage})):
+        variables = read_variables(pod["spec"]["containers"][0])
+        assert {name: value for name, value in variables.items() if name.startswith("SLKV_S3_")} == {
+            "SLKV_S3_ADDRESSING_STYLE": "virtual",
+            "SLKV_S3_SERVER_SIDE_ENCRYPTION": "aws:kms",
+            "SLKV_S3_KMS_KEY_ID": "alias/a",
+        }
+
+
+@pytest.mark.parametrize(
+    ("fields", "options"),
+    [
+        ({}, []),
+        ({"allowEmpty": False}, []),
+        ({"allowEmpty": True}, ["--allow-empty"]),
+        ({"store": "a/b", "time": "2026-01-01T14:05:00Z"}, ["--store=a/b", "--before=2026-01-01T14:05:00Z"]),
+    ],
+)
+def test_a_restore_gets_only_the_options_that_the_spec_sets(fields, options):
+    (container,) = build_restore_pod(bootstrap={"backup": STORAGE | fields})["spec"]["containers"]
+    assert container["command"] == ["slkv", "restore", STORAGE["url"], RESULT, *options]
+
+
 @pytest.mark.parametrize(
     ("source", "options", "secret"),
     [
