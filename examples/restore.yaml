@@ -1,5 +1,5 @@
 # A new store from the newest backup of backup.yaml. Its Kafka, cluster and namespace may all be new.
-# To bring back a lost store under its own name, add this `bootstrap` to its manifest instead.
+# It may run beside the original, as a drill. With `time`, it takes the last backup before that moment.
 apiVersion: sharedlog.dev/v1alpha1
 kind: SharedLogKV
 metadata:
@@ -10,6 +10,7 @@ spec:
   bootstrap:
     backup:
       url: s3://backups/invoices/
+      store: invoices
       region: eu-central-1
       secretRef:
         name: backup-storage

@@ -1,5 +1,6 @@
 """Backups to a real S3 server, restores by one manifest, and clones."""
 
+import json
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -65,6 +66,15 @@ def await_new_backup(store, *, after):
         return last if last.get("location", after) != after else None
 
     return wait_until(find, what="the status has a new backup", timeout_seconds=150, every_seconds=1)
+
+
+def await_no_job(store):
+    wait_until(
+        lambda: not store.cluster.kubectl("get", "jobs", "--output=name", namespace=store.namespace),
+        what="the operator has deleted the Jobs",
+        timeout_seconds=120,
+        every_seconds=1,
+    )
 
 
 @pytest.mark.timeout(300)
@@ -147,6 +157,103 @@ def test_scheduled_backups_bring_a_store_back_on_another_kafka(make_store, clust
         assert read_all(store) == expected, "the same manifest must not restore over the topic"
         await_new_backup(store, after=None)
         store.delete()
+
+
+@pytest.mark.timeout(900)
+@pytest.mark.slow
+def test_one_manifest_serves_the_first_day_a_drill_and_a_disaster(make_store, kafka, s3):
+    store, drill, folder = make_store("invoices"), make_store("drill"), describe_folder(s3, "invoices")
+    spec = {
+        "replicas": 1,
+        "backup": {"schedule": "@yearly", "destination": folder, "retention": {"count": 2}},
+        "bootstrap": {"backup": {**folder, "url": folder["url"].rstrip("/"), "allowEmpty": True}},
+    }
+
+    def start(each):
+        """Apply the manifest, wait until backups may begin, and return the state of the restore."""
+        each.apply(**spec)
+        each.await_ready()
+        wait_until(
+            lambda: not each.cluster.get("cronjob", each.name, namespace=each.namespace)["spec"]["suspend"],
+            what="the CronJob is resumed",
+            timeout_seconds=60,
+            every_seconds=1,
+        )
+        return each.get()["status"]["restore"]
+
+    def back_up(each, value):
+        write(each, b"key/1", value)
+        return back_up_now(each)
+
+    assert start(store) == {"state": "Finished", "backupRevision": 0, "empty": True}
+    fill(store)
+    originals = [back_up(store, value) for value in (b"first", b"second")]
+
+    assert start(drill)["backupRevision"] == originals[-1]["revision"]
+    assert read_all(drill) == read_all(store)
+    drills = [back_up(drill, b"drill %d" % number) for number in range(3)]
+    assert set(list_backups(s3, "invoices")) == {each["location"] for each in (*originals, *drills[1:])}
+    originals.append(back_up(store, b"third"))
+    drills.append(back_up(drill, b"the newest file of the folder"))
+    assert set(list_backups(s3, "invoices")) == {each["location"] for each in (*originals[1:], *drills[2:])}
+    assert originals[-1]["location"] in await_reason(store, "BackedUp", "BackupSucceeded")
+    expected = read_all(store)
+    drill.delete()
+
+    store.delete()
+    kafka.delete_topics([store.topic])[store.topic].result(timeout=30)
+    assert start(store)["backupRevision"] == originals[-1]["revision"]
+    assert read_all(store) == expected
+    await_reason(store, "BackedUp", "BackupPending")
+    location = back_up(store, b"after the disaster")["location"]
+    assert {location, originals[-1]["location"]} <= set(list_backups(s3, "invoices"))
+    assert location in await_reason(store, "BackedUp", "BackupSucceeded")
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.slow
+def test_a_refused_pod_and_an_unknown_time_zone_concern_only_the_backups(make_store, cluster, namespace, s3):
+    store, backup = make_store("settings"), {"schedule": "@yearly", "destination": describe_folder(s3, "settings")}
+    store.apply(replicas=1, backup={**backup, "timeZone": "Europe/Munich"})
+    store.await_ready()
+    assert "unknown time zone Europe/Munich" in await_reason(store, "BackedUp", "BackupNotScheduled")
+
+    store.apply(replicas=1, backup=backup)
+    await_reason(store, "BackedUp", "BackupPending")
+    cluster.kubectl("create", "quota", "memory", "--hard=limits.memory=1Ti", namespace=namespace)
+    with pytest.raises(CommandFailed, match=r"can't start .*quota"):
+        back_up_now(store)
+    assert "must specify limits.memory" in await_reason(store, "BackedUp", "BackupFailed")
+
+    store.apply(replicas=1, backup=backup, jobTemplate={"resources": {"limits": {"memory": "512Mi"}}})
+    await_no_job(store)
+    back_up_now(store)
+    await_reason(store, "BackedUp", "BackupSucceeded")
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.slow
+def test_the_command_counts_and_the_job_ends_although_a_sidecar_does_not(make_store, cluster, namespace, s3):
+    store = make_store("settings")
+    store.apply(replicas=1, backup={"schedule": "@yearly", "destination": describe_folder(s3, "settings")})
+    store.await_ready()
+    store.await_service()
+
+    def start_with_sidecar(name):
+        words = "create", "job", name, "--from=cronjob/settings", "--dry-run=client", "--output=json"
+        job = json.loads(cluster.kubectl(*words, namespace=namespace))
+        containers = job["spec"]["template"]["spec"]["containers"]
+        containers.insert(0, {**containers[0], "name": "mesh-proxy", "command": ["sleep", "infinity"]})
+        cluster.apply(job, namespace=namespace)
+
+    start_with_sidecar("good")
+    message = await_reason(store, "BackedUp", "BackupSucceeded")
+    assert message.endswith(*list_backups(s3, "settings"))
+    give_credentials(cluster, namespace, s3, secret_access_key="not-the-secret-access-key")
+    start_with_sidecar("bad")
+    await_reason(store, "BackedUp", "BackupFailed")
+    await_no_job(store)
+    assert "signature" in await_reason(store, "BackedUp", "BackupFailed").lower()
 
 
 @pytest.mark.timeout(600)

@@ -173,6 +173,10 @@ class KubeClient(Protocol):
         """Replace the finalizers if the version is unchanged. Return the store, or None if it no longer exists."""
         ...
 
+    async def list_events(self, namespace: str, *, uid: str) -> Sequence[JsonObject]:
+        """Return the events of the object with this uid. This read is always fresh."""
+        ...
+
     async def post_event(self, event: Manifest) -> None:
         """Create a core/v1 Event, or increase its count if it exists."""
         ...
@@ -361,6 +365,10 @@ class ApiServer(KubeClient):
     async def write_finalizers(self, identity: Identity, finalizers: Sequence[str]) -> JsonObject | None:
         metadata = {"uid": identity.uid, "resourceVersion": identity.resource_version, "finalizers": list(finalizers)}
         return await self._patch_store(identity, MERGE_PATCH, {"metadata": metadata})
+
+    @override
+    async def list_events(self, namespace: str, *, uid: str) -> Sequence[JsonObject]:
+        return await self._session.list(build_path("Event", namespace), fieldSelector=f"involvedObject.uid={uid}")
 
     @override
     async def post_event(self, event: Manifest) -> None:

@@ -1,5 +1,6 @@
 """The parts of the status that describe backups and a restore. They outlive the Jobs from which they come."""
 
+from collections.abc import Sequence
 from datetime import datetime
 from enum import Enum
 
@@ -18,6 +19,8 @@ class Backup(ApiStruct, frozen=True):
     revision: int | None = None
     keys: int | None = None
     size_bytes: int | None = None
+    warnings: Sequence[str] = []  # A tuple would never equal the stored status.
+    destination_digest: str | None = None  # None in the status of an earlier release
 
 
 class BackupFailure(ApiStruct, frozen=True):
@@ -35,11 +38,17 @@ class BackupStatus(ApiStruct, frozen=True):
         last_success: the newest good backup.
         last_failure: the newest failure; None if a good backup has followed it.
         due_time: the first scheduled time after the last good backup; None if it is not known.
+        topic_id: the topic that the fields above describe.
+        store_id: the store that they describe; None until a replica has read its id.
+        since: the time at which the resource got this store; None if it has had no other one.
     """
 
     last_success: Backup | None = None
     last_failure: BackupFailure | None = None
     due_time: datetime | None = None
+    topic_id: str | None = None
+    store_id: str | None = None
+    since: datetime | None = None
 
 
 class RestoreState(Enum):
@@ -58,11 +67,15 @@ class RestoreStatus(ApiStruct, frozen=True):
         state: the progress.
         backup_revision: the revision of the backup; None until a restore has begun.
         location: the URL of the backup, if the operator has restored it from object storage.
+        empty: True if the restore has finished without a backup.
+        manual: True while a user's restore runs instead of `spec.bootstrap`.
     """
 
     state: RestoreState
     backup_revision: int | None = None
     location: str | None = None
+    empty: bool = False
+    manual: bool = False
 
     @property
     def is_pending(self) -> bool:

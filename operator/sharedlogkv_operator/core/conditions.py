@@ -150,6 +150,7 @@ class Outcome:
         finished_annotations: annotations to remove, because their requests have ended.
         requeue_seconds: delay until the next pass, if a step waits for something.
         backups: the state of the backups; None if it was not observed.
+        backup_problem: the reason why the CronJob can't be applied, or its Jobs can't be read. Only `BackedUp` has it.
         restore: the state of a restore; None if it is not known.
         incomplete: set while the store may lack the data of a restore.
     """
@@ -168,6 +169,7 @@ class Outcome:
     requeue_seconds: float | None = None
     first_offset: int | None = None
     backups: BackupStatus | None = None
+    backup_problem: str | None = None
     restore: RestoreStatus | None = None
     incomplete: Finding | None = None
 

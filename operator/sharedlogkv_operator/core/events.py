@@ -33,6 +33,7 @@ class EventReason(Enum):
     TOPIC_TAKEN_OVER = "TopicTakenOver"
     TAKE_OVER_FAILED = "TakeOverFailed"
     MIGRATED = "Migrated"
+    STARTED_EMPTY = "StartedEmpty"
 
 
 NORMAL_REASONS: Final = frozenset(

@@ -126,7 +126,7 @@ def _backed_up(resource: PartialResource, outcome: Outcome, previous: _Previous)
     elif resource.spec.backup is not None:
         backups = outcome.backups or parse_backup_status(resource.status)
         restore = outcome.restore or parse_restore_status(resource.status)
-        yield judge_backups(resource.spec, backups, restore, now=previous.now)
+        yield judge_backups(resource.spec, backups, restore, problem=outcome.backup_problem, now=previous.now)
 
 
 def _notices(resource: PartialResource, replicas: Replicas | None) -> Iterator[Condition]:

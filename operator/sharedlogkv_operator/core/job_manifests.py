@@ -9,9 +9,16 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.backup_spec import BackupSpec, BootstrapSpec, ObjectStorage, SourceBackup, SourceStore
+from sharedlogkv_operator.core.backup_spec import (
+    BackupSpec,
+    BootstrapSpec,
+    JobTemplate,
+    ObjectStorage,
+    SourceBackup,
+    SourceStore,
+)
 from sharedlogkv_operator.core.inherited_metadata import inherit
-from sharedlogkv_operator.core.json_fields import JsonObject, get_object
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.manifests import (
     COMPONENT_LABEL,
     MOUNT_ROOT,
@@ -100,6 +107,36 @@ def has_same_spec(wanted: Manifest, live: JsonObject) -> bool:
     """Return True if the restore Job was created from this manifest. The template of a Job can't be changed."""
     one, other = (get_object(job, "metadata", "labels").get(constants.DIGEST_LABEL) for job in (wanted, live))
     return one == other
+
+
+def has_template(job: JsonObject, cron_job: JsonObject) -> bool:
+    """Return True if the CronJob would still create this Job's pod. Kubernetes adds labels to a Job's template."""
+    actual, wanted = (
+        get_object(each, "spec", "template") for each in (job, get_object(cron_job, "spec", "jobTemplate"))
+    )
+    return actual.get("spec") == wanted.get("spec") and all(
+        get_object(wanted, "metadata", field).items() <= get_object(actual, "metadata", field).items()
+        for field in ("labels", "annotations")
+    )
+
+
+def compute_destination_digest(backup: BackupSpec, template: JobTemplate) -> str:
+    """Return a digest of the place that receives the backups. Credentials and options are no part of it."""
+    return _digest_destination(backup.destination.url, [*_build_storage_variables(backup.destination), *template.env])
+
+
+def read_destination_digest(job: JsonObject) -> str:
+    """Return `compute_destination_digest` of the spec from which the Job was made; empty if it takes no backup."""
+    for container in get_objects(job, "spec", "template", "spec", "containers"):
+        if container.get("name") == BACKUP and isinstance(command := container.get("command"), list):
+            return _digest_destination(command[2], get_objects(container, "env"))
+    return ""
+
+
+def _digest_destination(url: str, variables: Sequence[JsonObject]) -> str:
+    values = {each["name"]: each.get("value") for each in variables}
+    endpoint = values.get("AWS_ENDPOINT_URL_S3") or values.get("AWS_ENDPOINT_URL")
+    return compute_digest([url, endpoint, values.get("AWS_REGION")])
 
 
 def name_restore_job(identity: Identity) -> str:

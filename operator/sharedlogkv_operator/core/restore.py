@@ -4,10 +4,11 @@ Only the replicas know whether the log needs a restore. The Job exists while the
 `bootstrap`. So the same manifest serves a topic that has data, and restores into a topic that is new.
 
 The kubelet repeats a failed command, with a back-off of up to five minutes. A changed spec replaces the Job at once.
+A restore that a user begins in a serving store gets no Job, because the Job would replace the user's data.
 """
 
 from collections.abc import Iterable
-from datetime import datetime, timedelta
+from datetime import datetime
 from enum import Enum
 from typing import Final
 
@@ -15,12 +16,12 @@ from msgspec import structs
 
 from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.conditions import Finding
-from sharedlogkv_operator.core.jobs import JobView
+from sharedlogkv_operator.core.jobs import GRACE, JobView
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Spec
 
-GRACE: Final = timedelta(seconds=30)
-"""Time for a Job to get its pod, and for all replicas to read the end of a restore."""
+FIELDS_BY_OPTION: Final = {"--store": "store", "--before": "time", "--allow-empty": "allowEmpty"}
+"""The fields of `spec.bootstrap.backup` for the options that the command's errors name."""
 
 FAILED_ATTEMPTS_LIMIT: Final = 3
 """From this many failures on, the reason is `RestoreFailed`, also during an attempt. A change would reset alerts."""
@@ -50,8 +51,13 @@ def update_restore_status(
 ) -> RestoreStatus | None:
     """Return the state of the restore, with the location of a restored backup; None if it is not known."""
     status = reported or previous
+    if status is not None and status.state is RestoreState.RUNNING:
+        was_serving = previous is not None and (previous.manual or not previous.is_pending)
+        return structs.replace(status, manual=was_serving and job is None and spec.bootstrap is not None)
     if status is None or status.state is not RestoreState.FINISHED:
         return status
+    if status.backup_revision == 0:
+        return structs.replace(status, empty=True)
     result = job.result if job is not None and spec.bootstrap is not None and spec.bootstrap.backup else None
     if result is not None and result.revision == status.backup_revision:
         return structs.replace(status, location=result.location)
@@ -64,11 +70,11 @@ def choose_job_action(
     """Return the change that the Job needs, or None. `is_job_current` is True if it matches the spec."""
     if spec.bootstrap is None or spec.suspend:
         return None if job is None else JobAction.DELETE
-    if status is None:
+    if status is None or status.manual:
         return None
     if not status.is_pending:
         # A running command is about to write its result. An ended one waits until the Job shows the success.
-        is_ending = job is not None and job.ended is None and (job.is_running or job.result is not None)
+        is_ending = job is not None and job.is_active and (job.is_running or (job.has_succeeded and not job.is_held))
         return None if job is None or is_ending else JobAction.DELETE
     if job is None:
         return JobAction.CREATE
@@ -76,30 +82,44 @@ def choose_job_action(
     return JobAction.REPLACE if has_ended_without_effect or not is_job_current else None
 
 
-def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | None, *, now: datetime) -> Finding | None:
+def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | None) -> Finding | None:
     """Return the reason why the store is not complete, or None if it is."""
     if spec.suspend or (status is not None and not status.is_pending):
         return None
     if status is None:
         text = "no replica has reported yet whether the topic needs the restore of spec.bootstrap"
         return None if spec.bootstrap is None else Finding(Reason.RESTORING, text)
-    if spec.bootstrap is None:
+    if spec.bootstrap is None or status.manual:
         text = "clients are refused until `slkv restore` has finished; if it was interrupted, run it again"
         return Finding(Reason.RESTORING, text)
     if job is None:
         return Finding(Reason.RESTORING, "clients are refused until the restore of spec.bootstrap has finished")
-    if problem := _find_problem(job, now=now):
-        return Finding(Reason.RESTORE_FAILED, f"Job {job.name} fails, and is tried again: {problem}")
-    earlier = f"; an earlier attempt failed: {job.error}" if job.error else ""
+    advice = "".join(
+        f"; {option} is spec.bootstrap.backup.{field}"
+        for option, field in FIELDS_BY_OPTION.items()
+        if option in job.error
+    )
+    if problem := _find_problem(job):
+        return Finding(Reason.RESTORE_FAILED, f"Job {job.name} fails, and is tried again: {problem}{advice}")
+    earlier = f"; an earlier attempt failed: {job.error}{advice}" if job.error else ""
     return Finding(Reason.RESTORING, f"clients are refused until Job {job.name} has restored the data{earlier}")
 
 
-def _find_problem(job: JobView, *, now: datetime) -> str:
+def describe_recovery(spec: Spec) -> str:
+    """Return the beginning of a sentence that says what the acceptance of a lost topic leads to."""
+    if spec.bootstrap is not None:
+        return "To accept the loss and fill a new topic from spec.bootstrap"
+    if spec.backup is None:
+        return "To accept the loss and start empty"
+    return (
+        f"To restore the newest backup in {spec.backup.destination.url}, first copy spec.backup.destination to "
+        f"spec.bootstrap.backup; without it, the store starts empty. Then, to accept the loss"
+    )
+
+
+def _find_problem(job: JobView) -> str:
     if job.obstacle:
         return f"its pod can't start: {job.obstacle}"
     if job.failure:
         return job.error or job.failure
-    if job.ended is None and not job.has_pod and now >= job.created + GRACE:
-        return f"it has no pod; `kubectl describe job {job.name}` shows the cause"
-    has_succeeded = job.ended is not None or job.result is not None
-    return job.error if job.failed_attempts >= FAILED_ATTEMPTS_LIMIT and not has_succeeded else ""
+    return job.error if job.failed_attempts >= FAILED_ATTEMPTS_LIMIT and not job.has_succeeded else ""

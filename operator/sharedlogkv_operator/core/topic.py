@@ -37,6 +37,7 @@ from sharedlogkv_operator.core.resource import (
     TopicSpec,
     WriteMode,
 )
+from sharedlogkv_operator.core.restore import describe_recovery
 
 CLEANUP_POLICY: Final = "cleanup.policy"
 UNCLEAN_ELECTION: Final = "unclean.leader.election.enable"
@@ -290,7 +291,7 @@ def _decide_absent(spec: Spec, *, bound_id: str | None, broker_count: int) -> To
         return RefuseTopic(
             Reason.TOPIC_LOST,
             f"topic {topic.name} with the id {bound_id} is gone, and the data with it. It is not created again by "
-            f"itself. To accept the loss and start empty, {_format_acceptance(bound_id)}.",
+            f"itself. {describe_recovery(spec)}, {_format_acceptance(bound_id)}.",
         )
     if spec.write_mode is WriteMode.READ_ONLY:
         return RefuseTopic(

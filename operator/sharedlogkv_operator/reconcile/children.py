@@ -14,7 +14,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import build_adoption_patch, may_adopt
 from sharedlogkv_operator.core.backup_status import parse_restore_status
 from sharedlogkv_operator.core.backups import are_backups_suspended
-from sharedlogkv_operator.core.conditions import Finding, Outcome
+from sharedlogkv_operator.core.conditions import Event, Finding, Outcome
 from sharedlogkv_operator.core.diff import (
     AlteredWrites,
     Change,
@@ -54,7 +54,9 @@ from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 WAITING_FOR_TURN: Final = Finding(
     Reason.UPGRADE_PENDING, "the replicas serve, and wait for their turn in the operator's upgrade"
 )
-KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget", "CronJob")
+KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget")
+"""These children change together or not at all. The CronJob changes alone, so its faults stop no care of the store."""
+
 USER_FIELDS: Final = {
     "Deployment": "spec.podTemplate",
     "Service": "spec.service",
@@ -83,6 +85,7 @@ class Children:
         self._now = now
         self._altered = AlteredWrites()
         self._pause = RolloutPause(kube)
+        self._kinds = KINDS if config.pod_monitor is None else (*KINDS, "PodMonitor")
         self._upgrades = UpgradeGate(kube, config=config, now=now)
 
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
@@ -93,15 +96,18 @@ class Children:
         if outcome.binding is None:
             return outcome
         resource = replace(resource, binding=outcome.binding)
-        finding = await _catch_failure(self._adopt(resource))
+        finding = await _catch_failure(self._adopt(resource, self._kinds))
         if outcome.is_beginning_lost and await self._pause.has_replicas(resource):
             not_paused = await _catch_failure(self._pause.pause(resource))
-            not_banned = await _catch_failure(self._apply_alone(resource, build_eviction_ban(resource)))
+            ban = build_eviction_ban(resource)
+            not_banned = await _catch_failure(self._apply_alone(resource, "PodDisruptionBudget", ban))
             finding = outcome.problem or finding or not_paused or not_banned
         else:
             check = judge_topic(outcome.topic, outcome.first_offset)
             apply = partial(self._apply, resource, topic_id=outcome.binding.id, check=check)
             finding = outcome.problem or finding or await _catch_failure(apply())
+            if finding in (None, ROLLOUT_HELD, WAITING_FOR_TURN):
+                outcome = await self._reconcile_cron_job(resource, outcome)
             if finding is ROLLOUT_HELD:  # No watch event announces that Kafka answers again.
                 return replace(outcome, pending_upgrade=finding, requeue_seconds=SOON_SECONDS)
             if finding is None or finding is WAITING_FOR_TURN:
@@ -112,7 +118,7 @@ class Children:
 
     async def plan(self, resource: Resource, *, topic_id: str, check: TopicCheck) -> list[str]:
         """Return a line for each pending change, or for the conflict that forbids all changes. See `_apply`."""
-        if orphans := await self._find_orphans(resource, fresh=False):
+        if orphans := await self._find_orphans(resource, self._kinds, fresh=False):
             return [f"adopt {kind} {resource.identity.name}" for kind in orphans]
         read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=check is TopicCheck.TOPIC_UNSEEN)
         cached, kinds, lines = await read(fresh=False), {*KINDS, "PodMonitor"}, []
@@ -125,26 +131,54 @@ class Children:
             is_due = child.kind in kinds and is_outdated(resource.identity, child)
             return is_due and not self._altered.is_current(resource.identity, child)
 
-        if not any(map(needs_write, cached)):
-            return lines
-        changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
-        if isinstance(changes, Finding):
-            return [changes.message]
-        return lines + [change.description for change in changes]
+        if any(map(needs_write, cached)):
+            changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
+            if isinstance(changes, Finding):
+                return [changes.message]
+            lines += [change.description for change in changes]
+        return lines if kinds == {"NetworkPolicy"} else lines + await self._plan_cron_job(resource)
 
-    async def _adopt(self, resource: Resource) -> None:
+    async def _reconcile_cron_job(self, resource: Resource, outcome: Outcome) -> Outcome:
+        """Apply or delete the CronJob, and add a failure to the outcome as a problem of the backups alone."""
+        wanted = self._build_cron_job(resource)
+        finding = await _catch_failure(self._adopt(resource, ["CronJob"]))
+        finding = finding or await _catch_failure(self._apply_alone(resource, "CronJob", wanted))
+        if finding is None:
+            return outcome
+        if wanted is not None:
+            return replace(outcome, backup_problem=f"the CronJob does not follow spec.backup: {finding.message}")
+        if finding.reason is Reason.KUBE_UNAVAILABLE:
+            return outcome
+        event = Event(True, finding.reason.value, f"the CronJob was not deleted, so backups go on: {finding.message}")
+        return replace(outcome, events=(*outcome.events, event))
+
+    async def _plan_cron_job(self, resource: Resource) -> list[str]:
+        """Return a line for the pending change of the CronJob, or for its problem."""
+        identity = resource.identity
+        read = partial(self._read_child, resource, "CronJob", self._build_cron_job(resource))
+        try:
+            if await self._find_orphans(resource, ["CronJob"], fresh=False):
+                return [f"adopt CronJob {identity.name}"]
+            cached = await read(fresh=False)
+            if not is_outdated(identity, cached) or self._altered.is_current(identity, cached):
+                return []
+            changes = await self._plan_changes(identity, [await read(fresh=True)], partial(is_outdated, identity))
+        except KubeRefused as error:
+            return [str(error)]
+        return [changes.message] if isinstance(changes, Finding) else [change.description for change in changes]
+
+    async def _adopt(self, resource: Resource, kinds: Sequence[str]) -> None:
         """Make the store the owner of its restored children. This changes no pod."""
-        if not await self._find_orphans(resource, fresh=False):
+        if not await self._find_orphans(resource, kinds, fresh=False):
             return
         identity = resource.identity
-        for kind, live in (await self._find_orphans(resource, fresh=True)).items():
+        for kind, live in (await self._find_orphans(resource, kinds, fresh=True)).items():
             patch = build_adoption_patch(kind, live, identity)
             await self._kube.merge_patch(kind, identity.namespace, identity.name, patch)
             log.info("a child was adopted", resource=identity.key, kind=kind)
 
-    async def _find_orphans(self, resource: Resource, *, fresh: bool) -> dict[str, JsonObject]:
+    async def _find_orphans(self, resource: Resource, kinds: Sequence[str], *, fresh: bool) -> dict[str, JsonObject]:
         """Return the children to adopt, by kind."""
-        kinds = KINDS if self._config.pod_monitor is None else (*KINDS, "PodMonitor")
         children = [await self._read_child(resource, kind, None, fresh=fresh) for kind in kinds]
         return {each.kind: each.live for each in children if each.live and may_adopt(each.kind, each.live, resource)}
 
@@ -153,14 +187,14 @@ class Children:
         identity, wanted = resource.identity, await self._build_network_policy(resource)
         if wanted is None or await self._kube.get_child("NetworkPolicy", identity.namespace, identity.name) is None:
             return None
-        return await self._apply_alone(resource, wanted)
+        return await self._apply_alone(resource, "NetworkPolicy", wanted)
 
-    async def _apply_alone(self, resource: Resource, wanted: Manifest) -> Finding | None:
+    async def _apply_alone(self, resource: Resource, kind: str, wanted: Manifest | None) -> Finding | None:
         """Write one child if it is outdated, whatever the state of the others."""
         identity = resource.identity
 
         async def read(*, fresh: bool) -> list[Child]:
-            return [await self._read_child(resource, str(wanted["kind"]), wanted, fresh=fresh)]
+            return [await self._read_child(resource, kind, wanted, fresh=fresh)]
 
         return await self._write_outdated(resource, await read(fresh=False), read, partial(is_outdated, identity))
 
@@ -244,7 +278,6 @@ class Children:
             Child("Deployment", inherit(manifest, spec.inherited_metadata), deployment),
             await read("Service", build_service(resource, kubernetes_version=await self._kube.get_version())),
             await read("PodDisruptionBudget", build_pod_disruption_budget(resource)),
-            await read("CronJob", self._build_cron_job(resource)),
         ]
         if config.pod_monitor is not None:
             children.append(await read("PodMonitor", build_pod_monitor(identity, config.pod_monitor)))
@@ -297,9 +330,8 @@ class Children:
             dry_run = await self._kube.dry_run_child(child.wanted)
         except KubeRefused as error:
             fields = " and ".join(filter(None, [USER_FIELDS.get(child.kind), "spec.inheritedMetadata"]))
-            raise KubeRefused(
-                f"the {child.kind} failed its dry run, so no child was changed: {error}. Check {fields}"
-            ) from error
+            effect = "" if child.kind == "CronJob" else ", so no child was changed"
+            raise KubeRefused(f"the {child.kind} failed its dry run{effect}: {error}. Check {fields}") from error
         return plan_apply(child.wanted, child.live, dry_run=dry_run)
 
     async def _write(self, resource: Resource, change: Change) -> JsonObject | None:

@@ -68,6 +68,7 @@ class DryRun:
                 observed = replace(observed, replicas=await self._observer.observe(resource))
                 observed, restore_plan = await self._restore.plan(resource, observed)
                 plan += restore_plan
+                problem = observed.problem
         except (KubeUnavailable, KubeRefused) as error:
             problem = Finding(Reason.KUBE_UNAVAILABLE, str(error))
         if plan and problem is None and finding.reason in TOPIC_USABLE:

@@ -26,6 +26,7 @@ from sharedlogkv_operator.core.errors import (
     ResourceGone,
     SpecInvalid,
 )
+from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import (
     PartialResource,
@@ -38,7 +39,7 @@ from sharedlogkv_operator.core.scaling import ScalingRegistry
 from sharedlogkv_operator.core.topic import may_bind
 from sharedlogkv_operator.reconcile import legacy
 from sharedlogkv_operator.reconcile.access import AccessStep
-from sharedlogkv_operator.reconcile.backups import observe_backups
+from sharedlogkv_operator.reconcile.backups import end_jobs, observe_backups
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
 from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
@@ -78,6 +79,7 @@ class Reconciler:
         """
         access = KafkaAccess(kube, kafka)
         self._kube = kube
+        self._now = now
         self._access = AccessStep(kube, now=now)
         self._prefixes = config.topic_prefixes
         self._children = Children(kube, config=config, now=now)
@@ -189,10 +191,12 @@ class Reconciler:
         """Write status and events, and schedule the next pass. A finished deletion already has its result."""
         if isinstance(outcome, Result):
             return outcome
+        blocking_jobs: list[JsonObject] = []
         if isinstance(resource, Resource):  # The CronJob runs whatever the pass has done, so its results always count.
-            outcome = await observe_backups(self._kube, resource, outcome)
+            outcome, blocking_jobs = await observe_backups(self._kube, resource, outcome, now=self._now())
         backups = outcome.backups or parse_backup_status(resource.status)
         conditions = await self._reporter.conclude(resource, outcome)
+        await end_jobs(self._kube, resource.identity, blocking_jobs)
         for annotation in outcome.finished_annotations:
             await self._kube.remove_annotation(resource.identity, annotation, value=resource.annotations[annotation])
         return replace(schedule(outcome, conditions), last_backup=backups.last_success)

@@ -8,9 +8,10 @@ from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.adoption import is_owned
 from sharedlogkv_operator.core.backup_status import parse_restore_status
 from sharedlogkv_operator.core.backups import are_backups_suspended
-from sharedlogkv_operator.core.conditions import Finding, Outcome
+from sharedlogkv_operator.core.conditions import Event, Finding, Outcome
 from sharedlogkv_operator.core.diff import Child, find_foreign_child
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.job_manifests import (
     RESTORE,
     build_job_selector_text,
@@ -18,7 +19,7 @@ from sharedlogkv_operator.core.job_manifests import (
     has_same_spec,
     name_restore_job,
 )
-from sharedlogkv_operator.core.jobs import JobView, view_job
+from sharedlogkv_operator.core.jobs import JobView
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.manifests import Manifest
 from sharedlogkv_operator.core.resource import Resource
@@ -31,6 +32,7 @@ from sharedlogkv_operator.core.restore import (
 )
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure
+from sharedlogkv_operator.reconcile.jobs import observe_job
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS
 
 
@@ -45,23 +47,25 @@ class RestoreStep:
 
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Create, replace or delete the Job, and add the state of the restore to the outcome."""
+        outcome, action, live = await self._decide(resource, outcome)
         try:
-            outcome, action, live = await self._decide(resource, outcome)
             problem = None if action is None else await self._carry_out(resource, action, live)
         except (KubeRefused, KubeUnavailable) as error:
             problem = describe_failure(error, f"Job {name_restore_job(resource.identity)}: ")
         spec, before = resource.spec, parse_restore_status(resource.status)
         after = outcome.restore or before
+        if problem is not None and after is not None and not after.is_pending:
+            log.warning("the restore Job was not deleted", resource=resource.identity.key, error=problem.message)
+            problem = None  # The store has its data, and needs no Job.
+        if spec.bootstrap and before is not None and before.is_pending and after is not None and after.empty:
+            event = Event(False, EventReason.STARTED_EMPTY.value, "the store starts empty: no backup was restored")
+            outcome = replace(outcome, events=(*outcome.events, event))
         if spec.backup and are_backups_suspended(spec, before) != are_backups_suspended(spec, after):
             outcome = replace(outcome, requeue_seconds=BUSY_SECONDS)  # The CronJob follows the written status.
         return replace(outcome, problem=outcome.problem or problem)
 
     async def plan(self, resource: Resource, outcome: Outcome) -> tuple[Outcome, list[str]]:
-        """Return the outcome with the state of the restore, and a line for the pending change of the Job.
-
-        Raises:
-            KubeUnavailable, KubeRefused: the Job can't be read.
-        """
+        """Return the outcome with the state of the restore, and a line for the pending change of the Job."""
         outcome, action, _ = await self._decide(resource, outcome)
         return outcome, [] if action is None else [f"{action.value} Job {name_restore_job(resource.identity)}"]
 
@@ -72,24 +76,30 @@ class RestoreStep:
         spec, replicas, now = resource.spec, outcome.replicas, self._now()
         previous, reported = parse_restore_status(resource.status), replicas.restore if replicas else None
         # A store that has never had a restore has no Job, so it needs no rights on Jobs either.
-        live, job = await self._read_job(resource) if spec.bootstrap or previous else (None, None)
+        live, job, unreadable = None, None, None
+        try:
+            live, job = await self._read_job(resource) if spec.bootstrap or previous else (None, None)
+        except (KubeRefused, KubeUnavailable) as error:
+            unreadable = describe_failure(error, f"Job {name_restore_job(resource.identity)}: ")
         status = update_restore_status(spec, previous, reported, job)
         wanted = self._build_job(resource)
         is_current = wanted is not None and live is not None and has_same_spec(wanted, live)
         action = choose_job_action(spec, status, job, is_job_current=is_current, now=now)
-        if reported is None and action is not JobAction.DELETE:
+        if unreadable or (reported is None and action is not JobAction.DELETE):
             action = None  # The status may be outdated, and no replica could take the data.
-        finding = describe_restore(spec, status, None if action is JobAction.REPLACE else job, now=now)
+        finding = describe_restore(spec, status, None if action is JobAction.REPLACE else job)
         if spec.bootstrap and status is None and replicas is not None and replicas.lacks_restore_api:
             finding = UNSUPPORTED
-        return replace(outcome, restore=status, incomplete=finding), action, live
+        problem = outcome.problem or (unreadable if spec.bootstrap and finding else None)
+        return replace(outcome, restore=status, incomplete=finding, problem=problem), action, live
 
     async def _read_job(self, resource: Resource) -> tuple[JsonObject | None, JobView | None]:
         identity = resource.identity
         selector = build_job_selector_text(identity, RESTORE)
         for job in await self._kube.list_jobs(identity.namespace, selector):
             if is_owned(job, identity) and get_object(job, "metadata")["name"] == name_restore_job(identity):
-                return job, view_job(job, await self._kube.list_pods(identity.namespace, selector))
+                pods = await self._kube.list_pods(identity.namespace, selector)
+                return job, await observe_job(self._kube, job, pods, now=self._now())
         return None, None
 
     async def _carry_out(self, resource: Resource, action: JobAction, seen: JsonObject | None) -> Finding | None:

@@ -343,6 +343,11 @@ class FakeKube:
             self._collect(body)
             return copy.deepcopy(body)
 
+    async def list_events(self, namespace, *, uid):
+        """See `KubeClient`."""
+        with self._read("list_events", fresh=True):
+            return [copy.deepcopy(each) for each in self.events.values() if each["involvedObject"].get("uid") == uid]
+
     async def post_event(self, event: Manifest) -> None:
         """See `KubeClient`."""
         with self._call("post_event"):

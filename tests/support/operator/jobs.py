@@ -14,12 +14,13 @@ BOOTSTRAP = {"writeMode": "Leader", "bootstrap": {"backup": STORAGE}}
 RUNNING = {"running": {"startedAt": "2026-01-01T00:00:00Z"}}
 
 
-def succeeded(revision):
+def succeeded(revision, **fields):
     """Return the state of a container whose command has backed up or restored this revision."""
     result = {
         "location": f"s3://bucket/store/{revision}.slkv.gz",
         "revision": revision,
         "time": "2026-01-01T00:00:00.5Z",
+        **fields,
     }
     return {"terminated": {"exitCode": 0, "message": json.dumps({**result, "keys": 3, "leases": 1, "sizeBytes": 512})}}
 
@@ -49,10 +50,32 @@ def start_backup(world, name):
 def run_pod(world, job, state, *, last_state=None):
     """Give the Job one pod, whose container has this state."""
     template, name = job["spec"]["template"], f"{job['metadata']['name']}-pod"
-    metadata = {"namespace": "demo", "name": name, "ownerReferences": [{"kind": "Job", "uid": job["metadata"]["uid"]}]}
+    metadata = {
+        "namespace": "demo",
+        "name": name,
+        "uid": name,
+        "ownerReferences": [{"kind": "Job", "uid": job["metadata"]["uid"]}],
+    }
     container = {"name": template["spec"]["containers"][0]["name"], "state": state, "lastState": last_state or {}}
     pod = {"metadata": template["metadata"] | metadata, "status": {"containerStatuses": [container]}}
     world.kube.pods = [*(each for each in world.kube.pods if each["metadata"]["name"] != name), pod]
+
+
+def add_sidecar(world):
+    """Add a container that never ends to the newest pod, as the webhook of a service mesh does."""
+    world.kube.pods[-1]["status"]["containerStatuses"].append({"name": "mesh-proxy", "state": RUNNING})
+
+
+def post_event(world, subject, reason, message, *, type_="Warning"):
+    """Add an event of a Job or of a pod."""
+    version = str(len(world.kube.events))
+    world.kube.events[version] = {
+        "metadata": {"resourceVersion": version},
+        "involvedObject": {"uid": subject["metadata"]["uid"]},
+        "type": type_,
+        "reason": reason,
+        "message": message,
+    }
 
 
 def end_job(world, job, *, failure=None):

@@ -269,6 +269,10 @@ class KubeContract:
         found = await site.read("Event", event["metadata"]["name"])  # type: ignore[index]  # opaque values
         assert found is not None
         assert (found["count"], found["reason"], found["type"]) == (3, "TopicLost", "Warning")
+        assert [each["reason"] for each in await site.kube.list_events(site.namespace, uid=identity.uid)] == [
+            "TopicLost"
+        ]
+        assert list(await site.kube.list_events(site.namespace, uid="other")) == []
 
     @pytest.mark.asyncio
     async def test_pods_are_listed_by_their_labels(self, site: KubeSite) -> None:

@@ -98,8 +98,9 @@ async def test_the_cron_job_is_applied_once_follows_the_spec_and_is_removed(stor
 
     await store.change(backup={"timeZone": "Mars/Olympus"})
     await store.reconcile()
-    assert await store.condition("Ready") == ("False", "ChildRefused")
-    assert "unknown time zone Mars/Olympus. Check spec.backup" in await store.message()
+    assert await store.condition("BackedUp") == ("False", "BackupNotScheduled")
+    assert await store.condition("Stalled") == ("False", "NotStalled")
+    assert "unknown time zone Mars/Olympus. Check spec.backup" in str((await store.read())["status"])
 
     await store.change(backup=None)
     await store.reconcile()

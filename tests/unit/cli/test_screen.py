@@ -228,6 +228,13 @@ def test_the_screen_shows_the_last_backup_and_the_advice_for_a_failed_one() -> N
     assert "Run: kubectl slkv backup settings -n default" in show()
 
 
+def test_a_good_backup_with_a_warning_gets_a_step() -> None:
+    store = build_store(BackedUp=("True", "BackupSucceeded", "warning: nothing was deleted"))
+    store["status"]["backup"] = {"lastSuccess": {"completionTime": CREATED, "warnings": ["nothing was deleted"]}}
+    [step] = choose_next_steps(report_on(store))
+    assert str(step.runbook).partition("#")[2] in list_anchors("docs/operations.md")
+
+
 def test_a_failed_restore_gets_no_advice_to_wait() -> None:
     store = build_store(Ready=("False", "RestoreFailed", ""), Available=("False", "Restoring", ""))
     assert [step.runbook for step in choose_next_steps(report_on(store))] == ["docs/operations.md#restorefailed"]

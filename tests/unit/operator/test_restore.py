@@ -10,9 +10,11 @@ from tests.support.operator.jobs import (
     BOOTSTRAP,
     RUNNING,
     STORAGE,
+    add_sidecar,
     end_job,
     failed,
     find_child,
+    post_event,
     report_restore,
     run_pod,
     succeeded,
@@ -144,6 +146,91 @@ async def test_a_job_that_gets_no_pod_is_reported():
     world.wait(30)
     assert await judge(world) == ("False", "RestoreFailed")
     assert "kubectl describe job store-restore" in world.condition("Ready").message
+    post_event(world, find_job(world), "FailedCreate", "exceeded quota")
+    await world.reconcile()
+    assert world.condition("Ready").message.endswith("FailedCreate: exceeded quota")
+
+
+async def test_a_sidecar_hides_no_failure_and_keeps_no_job_of_a_finished_restore():
+    world = await start("Awaited")
+    run_attempt(world, 3, failed("no answer"), None)
+    add_sidecar(world)
+    world.wait(60)
+    job = find_job(world)
+    assert await judge(world) == ("False", "RestoreFailed")
+    assert find_job(world) is job, "the kubelet repeats the command"
+    run_pod(world, job, succeeded(7))
+    add_sidecar(world)
+    report_restore(world, "Finished", 7)
+    assert await judge(world) == ("True", "Serving")
+    assert (find_job(world), world.status["restore"]["location"]) == (None, "s3://bucket/store/7.slkv.gz")
+
+
+async def test_the_copy_of_a_clone_is_no_success_and_its_failure_is_reported():
+    world = await start("Awaited", writeMode="Leader", bootstrap={"store": {"name": "source"}})
+    job = find_job(world)
+    run_pod(world, job, waiting("PodInitializing"))
+    copier = {"name": "backup", "state": waiting("CrashLoopBackOff"), "lastState": failed("denied"), "restartCount": 2}
+    world.kube.pods[-1]["status"]["initContainerStatuses"] = [copier]
+    add_sidecar(world)
+    world.wait(600)
+    assert await judge(world) == ("False", "RestoreFailed")
+    assert world.condition("Ready").message.endswith(": denied")
+    copier.update(state={"terminated": {"exitCode": 0}}, restartCount=0)
+    assert await judge(world) == ("False", "Restoring")
+    assert find_job(world) is job
+
+
+async def test_an_ambiguous_folder_shows_its_choices_and_the_field_that_selects_one():
+    world, error = await start("Awaited"), "choose with --store: " + ", ".join(f"shop/store-{n}" for n in range(100))
+    run_attempt(world, 1, failed(error), None)
+    await world.reconcile()
+    assert world.condition("Ready").message.endswith(f"{error}; --store is spec.bootstrap.backup.store")
+
+
+async def test_an_empty_start_names_no_backup():
+    world = await start("Awaited", writeMode="Leader", bootstrap={"backup": {**STORAGE, "allowEmpty": True}})
+    run_pod(world, find_job(world), succeeded(0, location=STORAGE["url"], empty=True))
+    report_restore(world, "Finished", 0)
+    assert await judge(world) == ("True", "Serving")
+    assert world.status["restore"] == {"state": "Finished", "backupRevision": 0, "empty": True}
+    assert "StartedEmpty" in world.event_reasons
+
+
+@pytest.mark.parametrize("state", ["None", "Finished"])
+async def test_bootstrap_does_not_replace_a_restore_that_a_user_begins_in_a_serving_store(state):
+    world = await start(state)
+    report_restore(world, "Running", 7)
+    for _ in range(2):
+        assert await judge(world) == ("False", "Restoring")
+        assert find_job(world) is None
+    assert "slkv restore" in world.condition("Ready").message
+    report_restore(world, "Finished", 7)
+    assert await judge(world) == ("True", "Serving")
+    assert world.status["restore"] == {"state": "Finished", "backupRevision": 7}
+
+
+async def test_a_job_that_was_deleted_during_its_restore_is_created_again():
+    world = await start("Awaited")
+    report_restore(world, "Running", 7)
+    world.kube.remove(find_job(world), orphan=False)
+    await world.reconcile()
+    assert find_job(world) is not None
+
+
+async def test_missing_rights_on_jobs_matter_only_until_the_store_has_its_data():
+    world = await start("Awaited")
+    set_interference(world, failing("list_jobs", KubeRefused("forbidden")))
+    assert await judge(world) == ("False", "ChildRefused")
+    report_restore(world, "Finished", 7)
+    assert await judge(world) == ("True", "Serving")
+
+
+async def test_a_lost_topic_says_that_bootstrap_fills_the_next_one():
+    world = await start("Finished")
+    await world.kafka.delete_topic("demo.store")
+    await world.confirm_loss()
+    assert "fill a new topic from spec.bootstrap" in world.condition("TopicReady").message
 
 
 @pytest.mark.parametrize("failure", [None, "PodFailurePolicy"])

@@ -116,8 +116,10 @@ STEPS: Final = {
     ),
     "RestoreUnsupported": Step("Remove spec.bootstrap, or create the store again on a new topic, without spec.image."),
     "BackupFailed": Step("Solve the problem in the message. Then take a backup.", _BACK_UP),
-    "BackupOverdue": Step("Find out why no Job has started or ended.", "{kubectl} describe cronjob {name}"),
-    "BackupNotScheduled": Step("Solve the problem that Ready names, or correct spec.backup.schedule.", _EDIT),
+    "BackupOverdue": Step(
+        "Find out why no Job has started or ended. Then take a backup.", "{kubectl} describe cronjob {name}"
+    ),
+    "BackupNotScheduled": Step("Solve the problem in the message. Usually spec.backup must change.", _EDIT),
     "ChildConflict": Step("Delete or rename the object in the message, or give the store another name."),
     "ChildRefused": Step("Solve the problem in the API server's error: a quota, a policy, or a field of the spec."),
     "InternalError": Step("Report this bug with the traceback from the operator's log.", _OPERATOR),
@@ -188,6 +190,10 @@ def _find_steps(report: Report) -> Iterator[Step]:
     if _is_ready_outdated(report):
         text = "A replica or the leader is missing. If Ready does not show this soon, check that the operator runs."
         yield Step(text, _OPERATOR, f"{RUNBOOK}#the-operator")
+    if report.last_backup is not None and report.last_backup.warnings:
+        yield Step(
+            "The last backup has a warning. BackedUp shows it.", None, f"{RUNBOOK}#backupsucceeded-backuppending"
+        )
     for condition in report.conditions:
         if (condition.type, condition.status) in _SCALING_PROBLEMS and condition.reason not in STEPS:
             yield Step(f"Scaling is restricted ({condition.reason}). Look this reason up.", None, _SCALING)

@@ -75,6 +75,7 @@ class Backup:
     location: str | None
     revision: int | None
     size_bytes: int | None
+    warnings: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -218,7 +219,7 @@ def _parse_last_backup(status: Manifest) -> Backup | None:
     if last is None:
         return None
     time = datetime.fromisoformat(last["completionTime"])
-    return Backup(time, last.get("location"), last.get("revision"), last.get("sizeBytes"))
+    return Backup(time, last.get("location"), last.get("revision"), last.get("sizeBytes"), last.get("warnings", ()))
 
 
 def _parse_condition(condition: Manifest) -> Condition:

@@ -1,12 +1,13 @@
 """`kubectl slkv` without the name of a store: lists the stores of the namespace."""
 
 from argparse import Namespace
+from datetime import UTC, datetime
 
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE, build_kubectl, describe_namespace
 from sharedlogkv.cli.plugin.kubectl import Manifest
-from sharedlogkv.cli.text import format_table
+from sharedlogkv.cli.text import format_duration, format_table
 
 
 async def show_stores(arguments: Namespace) -> None:
@@ -20,8 +21,8 @@ async def show_stores(arguments: Namespace) -> None:
     if arguments.output == "json":
         streams.write_json({"stores": stores})
     elif stores:
-        rows = [list(store.values()) for store in stores]
-        streams.write_lines(format_table([("NAME", "READY", "STATUS", "LEADER"), *rows]))
+        rows = [[*{**store, "lastBackup": _format_age(store["lastBackup"])}.values()] for store in stores]
+        streams.write_lines(format_table([("NAME", "READY", "STATUS", "LEADER", "BACKUP"), *rows]))
     else:
         streams.note(f"there is no store in {where}; `kubectl get slkv --all-namespaces` lists all stores")
 
@@ -34,4 +35,9 @@ def _describe(manifest: Manifest) -> dict[str, str | None]:
         "ready": status.get("replicaSummary"),
         "status": reasons.get("Ready"),
         "leader": status.get("leader", {}).get("name"),
+        "lastBackup": status.get("backup", {}).get("lastSuccess", {}).get("completionTime"),
     }
+
+
+def _format_age(time: str | None) -> str | None:
+    return time and format_duration((datetime.now(UTC) - datetime.fromisoformat(time)).total_seconds())
