@@ -110,14 +110,19 @@ class KvHandlers:
     def compact(self, call: RpcCall, message: bytes) -> None:
         """Refuse reads and watches below a revision. The response comes when this replica refuses them."""
         revision = pb.CompactionRequest.FromString(message).revision
-        self._runner.write(call, Compact(revision), functools.partial(self._await_compaction, revision))
+        self._run_command(call, Compact(revision), functools.partial(self._await_compaction, revision))
 
     def raise_revision(self, call: RpcCall, message: bytes) -> None:
         """Raise the store's revision, so that it can continue the revisions of an etcd."""
         revision = pb.RaiseRevisionRequest.FromString(message).revision
         if not 0 < revision <= MAX_RAISED_REVISION:
             raise StatusError(OUT_OF_RANGE, f"the revision {revision} is not between 1 and {MAX_RAISED_REVISION}")
-        self._runner.write(call, RaiseRevision(revision), self._respond_with_header)
+        self._run_command(call, RaiseRevision(revision), self._respond_with_header)
+
+    def _run_command(self, call: RpcCall, command: Compact | RaiseRevision, then: AfterWrite) -> None:
+        """Send a write that affects all users and can't be undone, after its line in the audit log."""
+        self._service.guard.audit.record_command(call, query=b"revision=%d" % command.revision)
+        self._runner.write(call, command, then)
 
     def _await_compaction(self, revision: int, call: RpcCall, result: TransactionResult) -> None:
         wait = self._service.reads.begin_after_compaction(revision)

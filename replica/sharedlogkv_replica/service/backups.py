@@ -50,6 +50,7 @@ class Backups:
     def count_keys(self, call: Call) -> int:
         """Return the number of keys. Raises `AccessDenied` unless the caller may read all of them."""
         self._guard.require_permission(call, READER_OF_ALL)
+        self._guard.audit.record_command(call, query=b"")  # each backup begins with this call
         return len(self._replica.store)
 
     def list_leases(self, call: Call, query: LeasePageQuery) -> list[tuple[LeaseId, Lease]]:

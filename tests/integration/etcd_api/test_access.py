@@ -193,6 +193,21 @@ async def test_refusals_are_logged_without_secrets(store, protocol, caplog):
     assert "s3cret" not in str(lines)
 
 
+async def test_commands_that_affect_all_users_and_backups_are_logged(store, caplog):
+    store.set_policy(build_policy(build_user("all", "read", "write", prefix="")))
+    client = await log_in(store, "all")
+    await client.call("RaiseRevision", revision=900)
+    await client.call("Put", key=b"a", value=b"1")
+    await client.call("Compact", revision=901)
+    assert (await store.ask("GET", "/v1/backup", authorization=bearer("all"))).status == 200
+    lines = [vars(record) for record in caplog.records if record.name == "audit"]
+    assert [[line[name] for name in ("user", "endpoint", "query")] for line in lines] == [
+        ["all", "/sharedlogkv.Migration/RaiseRevision", "revision=900"],
+        ["all", "/etcdserverpb.KV/Compact", "revision=901"],
+        ["all", "/v1/backup", ""],
+    ]
+
+
 async def test_a_write_of_the_http_api_that_has_waited_for_memory_follows_the_new_rules(store):
     transfers, shop = store.server.state.transfers, bearer("shop")
     await store.ask("PUT", "/v1/kv/shop/large", body=b"x" * 100_000, authorization=shop)
