@@ -116,10 +116,14 @@ class HistoryGone(ReplicaError):
 
 
 class PastOutOfReach(ReplicaError):
-    """The log no longer has the state at a moment or a revision. `oldest_time` is the oldest moment, in RFC 3339."""
+    """The log no longer has the state at a moment or a revision.
 
-    def __init__(self, wanted: str, oldest_time: str) -> None:
-        super().__init__(f"{wanted} is out of reach; the oldest moment that the log has now is {oldest_time}")
+    `oldest_time` is the oldest moment in reach, in RFC 3339; None if later moments may be refused too.
+    """
+
+    def __init__(self, wanted: str, cause: str, oldest_time: str | None = None) -> None:
+        oldest = "" if oldest_time is None else f"; the oldest moment that the log has now is {oldest_time}"
+        super().__init__(f"{wanted} is out of reach: {cause}{oldest}")
         self.oldest_time = oldest_time
 
 

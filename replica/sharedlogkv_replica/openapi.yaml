@@ -143,6 +143,10 @@ paths:
         - $ref: "#/components/parameters/ifMatch"
         - $ref: "#/components/parameters/ifNoneMatchOfWrite"
         - $ref: "#/components/parameters/idempotencyKey"
+        - name: SLKV-Value-Limit
+          in: header
+          description: Applies the higher size limit of etcd's API, so that any stored value can be written again.
+          schema: {const: etcd}
       requestBody:
         required: false
         description: The value; none is an empty one. Its size is limited by the replica's configuration and by the log.
@@ -1250,6 +1254,10 @@ components:
         position: {description: The position in the log after these changes., type: integer}
         items: {description: "In log order: a `BackupItem`, or only the key of a deletion.", type: array}
         leases: {description: "In log order: a `BackupLease`, or only the id of an ended one.", type: array}
+        expiries:
+          description: For keys with a time to live of their own, the `id` of the lease and the `time` of its expiry.
+          type: array
+        newestTime: {description: The time of the log's last record., type: string, format: date-time}
         revision: {$ref: "#/components/schemas/Revision"}
         error: {$ref: "#/components/schemas/Problem"}
     TreePage:
@@ -1354,6 +1362,7 @@ components:
         id: {$ref: "#/components/schemas/LeaseId"}
         ttl: {$ref: "#/components/schemas/Ttl"}
         remainingSeconds: {type: number, minimum: 0}
+        endsWhenEmpty: {description: Present if a write with `ttl` has created the lease., const: true}
         keys:
           type: array
           items:
@@ -1570,7 +1579,7 @@ components:
           description: Description of this occurrence, for people.
           type: string
         oldestTime:
-          description: Only with `history-gone` from `/v1/past`. The oldest moment that works.
+          description: Only with `history-gone` from `/v1/past`. The oldest moment that works, if there is one.
           type: string
           format: date-time
         oldestRevision:

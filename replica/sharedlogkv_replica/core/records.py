@@ -123,12 +123,14 @@ class Batch:
         timestamp_ms: time at which the log took the last record, in ms since the epoch by the log's clock. 0 if
             unknown.
         timestamps_ms: the same time for each record. Only `SharedLog.scan` must set it.
+        ends_with_damage: True if the reader has skipped a damaged record directly before `position`.
     """
 
     records: Sequence[LogRecord]
     position: Position
     timestamp_ms: int
     timestamps_ms: Sequence[int] = field(default=(), compare=False)
+    ends_with_damage: bool = field(default=False, compare=False)
 
     def split(self, position: Position) -> tuple["Batch", "Batch"]:
         """Return the part below `position`, and the rest."""

@@ -82,6 +82,8 @@ class LeaseEndpoints:
         if isinstance(operation, DescribeLease):
             keys = [describe_key(key) for key in state.keys]
             document |= {"remainingSeconds": round(state.remaining_seconds, 1), "keys": keys}
+            if self._state.ends_when_empty(lease_id):
+                document["endsWhenEmpty"] = True
         return Response(200, headers, orjson.dumps(document))
 
 

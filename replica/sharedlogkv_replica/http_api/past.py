@@ -3,8 +3,8 @@
 | line | when |
 |---|---|
 | `{"end":900}` | first |
-| `{"position":250,"items":[...],"leases":[...]}` | for each part of the log with changes, and at least once a second |
-| `{"revision":812}` | last, if the changes so far are the wanted state |
+| `{"position":250,"items":[...],"leases":[...],"expiries":[...]}` | for each part with changes, and each second |
+| `{"revision":812,"newestTime":"..."}` | last, if the changes so far are the wanted state |
 | `{"error":{...}}` | last otherwise |
 """
 
@@ -18,7 +18,7 @@ from typing import Final
 
 import orjson
 
-from sharedlogkv_replica.core.changes.past_scan import Target
+from sharedlogkv_replica.core.changes.past_scan import Step, Target
 from sharedlogkv_replica.core.lease.lease_records import decode_lease, parse_lease_key
 from sharedlogkv_replica.core.records import LogRecord, Revision
 from sharedlogkv_replica.errors import printable
@@ -31,7 +31,7 @@ from sharedlogkv_replica.http_api.watch import JSON_LINES_TYPE, NO_BUFFERING
 from sharedlogkv_replica.http_server.messages import Answer, Request, Response
 from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields, report_error
 from sharedlogkv_replica.http_server.urls import parse_query
-from sharedlogkv_replica.service.past import PastRead, Step
+from sharedlogkv_replica.service.past import PastRead, format_time
 from sharedlogkv_replica.service.service import Service
 
 PROGRESS_SECONDS: Final = 1.0
@@ -121,10 +121,10 @@ class PastStream:
             async with contextlib.aclosing(self._past_read.read_steps()) as steps:
                 sent_at = time.monotonic()
                 async for step in steps:
-                    if step.changes or step.leases or time.monotonic() - sent_at >= PROGRESS_SECONDS:
+                    if step.changes or step.leases or step.expiries or time.monotonic() - sent_at >= PROGRESS_SECONDS:
                         await send(_describe_step(step))
                         sent_at = time.monotonic()
-            last = {"revision": self._past_read.revision}
+            last = {"revision": self._past_read.revision, "newestTime": format_time(self._past_read.newest_ms)}
         except Exception as error:  # noqa: BLE001 # nobody awaits this task, and `report_error` logs a bug
             last = {"error": orjson.Fragment(report_error(error).body)}
         self._is_last_line = True
@@ -135,7 +135,9 @@ def _describe_step(step: Step) -> JsonObject:
     items = [
         describe_key(key) if value is None else describe_whole_item(key, rev, value) for key, rev, value in step.changes
     ]
-    return {"position": step.position, "items": items, "leases": [_describe_lease_record(each) for each in step.leases]}
+    leases = [_describe_lease_record(each) for each in step.leases]
+    expiries = [{"id": lease_id, "time": format_time(time_ms)} for lease_id, time_ms in step.expiries]
+    return {"position": step.position, "items": items, "leases": leases, "expiries": expiries}
 
 
 def _describe_lease_record(record: LogRecord) -> JsonObject:

@@ -71,7 +71,8 @@ class ReadEndpoints:
         refuse_fields(request, (b"if-match", b"if-none-match"), "a page has no version")
         parameters = parse_query(query, _LISTING_PARAMETERS)
         page = listing.parse_key_page_query(parameters)
-        render = functools.partial(self._render_page, request, page, listing.parse_range(parameters))
+        render_page = self._render_page if "cursor" in parameters else self._render_first_page
+        render = functools.partial(render_page, request, page, listing.parse_range(parameters))
         return self._pipeline.admit(
             request, parameters, functools.partial(self._pipeline.defer, request, render), page.revision
         )
@@ -129,6 +130,11 @@ class ReadEndpoints:
             return self._answer_value(request, key, formats, None)
         poll = self._watches.poll(request, key, wait_seconds=wait_seconds, is_unchanged=is_unchanged)
         return PendingResponse(poll.ended, finish, abandonable=True, interrupt=poll.end)
+
+    def _render_first_page(self, request: Request, query: KeyPageQuery, whole_range: KeyRange) -> Answer:
+        if query.revision is not None:
+            self._reads.require_past(query.revision)
+        return self._render_page(request, query, whole_range)
 
     def _render_page(self, request: Request, query: KeyPageQuery, whole_range: KeyRange) -> Answer:
         page = self._reads.list_keys(request, query)

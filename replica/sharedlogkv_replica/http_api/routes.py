@@ -9,6 +9,8 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.core.access.authorization import Action
+from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api import (
     backup,
     console,
@@ -43,9 +45,10 @@ from sharedlogkv_replica.service.permissions import (
 from sharedlogkv_replica.service.service import Service
 from sharedlogkv_replica.service.status import MONITOR
 
+_VALUE_LIMIT_FIELD: Final = b"slkv-value-limit"
 _FIELDS: Final = frozenset(
     {b"accept", b"content-range", b"if-unmodified-since", b"last-event-id", *preconditions.FIELDS, *cors.FIELDS}
-    | {cors.SITE_FIELD}
+    | {cors.SITE_FIELD, _VALUE_LIMIT_FIELD}
 )
 _READER_OR_MONITOR: Final = Permission(Action.READ, Scope.ANY_KEY, Action.MONITOR)
 
@@ -108,8 +111,10 @@ class DataHandler:
         self.router = Router(self.guard, endpoints, has_pages=has_console)
 
     def find_body_limit_bytes(self, request: Request) -> int:
-        """See `Handler`. It is the size limit of a value, except for the steps of a restore."""
+        """See `Handler`. It is the size limit of a value, except for the steps of a restore and for an undo."""
         limit_bytes = self._state.value_limit_bytes
+        if request.headers and request.method == b"PUT" and request.headers.get(_VALUE_LIMIT_FIELD) == b"etcd":
+            return request_limit_bytes(limit_bytes) if self._state.write_mode is WriteMode.LEADER else limit_bytes
         return restore.find_body_limit_bytes(limit_bytes) if request.target.startswith(restore.PATH) else limit_bytes
 
     def describe_state(self, request: Request) -> bytes:

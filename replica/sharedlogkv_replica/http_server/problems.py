@@ -147,6 +147,8 @@ def report_error(error: BaseException) -> Response:
     if isinstance(error, errors.HistoryGone):
         return problem("history-gone", str(error), oldestRevision=error.oldest_revision)
     if isinstance(error, errors.PastOutOfReach):
+        if error.oldest_time is None:
+            return problem("history-gone", str(error))
         return problem("history-gone", str(error), oldestTime=error.oldest_time)
     slug = _SLUGS.get(type(error))
     if slug is not None:

@@ -223,6 +223,8 @@ class AppliedState:
             self.recorder.restart(self.revisions.revision)
         later_control_records, events = self._apply_to_store(rest)
         control_records += later_control_records
+        if self.has_skipped_records and self.revisions.is_numbered_by_leader:
+            self.recorder.history.verify_previous(events)
         self.recorder.record(events, control_records, self.revisions)
         for offset, record in control_records:
             self.checkpoint_epoch.apply(offset, record)

@@ -400,7 +400,7 @@ class Follower:
         if batch.position > self.state.position:
             self.state.apply(batch.split(self.state.position)[1])
         replay.records += len(batch.records)
-        replay.position = self.state.position
+        replay.position, replay.revision = self.state.position, self.state.revisions.revision
         if not self._memory.has_room_for_history(self.state.recorder.history.limit_bytes):
             self.state.recorder.restart(self.state.revisions.revision)
         if self._has_had_map:

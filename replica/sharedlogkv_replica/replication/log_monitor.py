@@ -50,6 +50,16 @@ class LogMonitor:
         self._deleted_at_replay = self._log.counters.deleted_unread_offsets
         self._opened.set()
 
+    @property
+    def first_offset(self) -> Position:
+        """The offset at which the log is known to begin."""
+        return self._first_offset
+
+    @property
+    def has_replayed_too_little(self) -> bool:
+        """True if the log had already lost its beginning when the current map was read."""
+        return self._replay_beginning is not None and self._replay_beginning > self._first_offset
+
     async def has_lost_read_records(self) -> bool:
         """Ask whether the log has lost records that the current map could read. Raises the errors of the log."""
         await self._check_beginning()

@@ -25,6 +25,7 @@ class Replay:
         seconds: duration of the replay; None until it has finished.
         records: number of records that the replay has applied.
         position: position of the map.
+        revision: revision of the map.
     """
 
     target: Position
@@ -32,6 +33,7 @@ class Replay:
     seconds: float | None = None
     records: int = 0
     position: Position = START
+    revision: int = 0
 
     def elapsed(self, now: float) -> float:
         """Return the duration of the replay until `now` (monotonic clock, seconds), or until its end."""

@@ -6,15 +6,17 @@ the replica needs no memory for the state.
 
 import asyncio
 import contextlib
+import math
 import time
 from collections.abc import AsyncGenerator, Iterator
 from datetime import UTC, datetime
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange
-from sharedlogkv_replica.core.changes.past_scan import Change, PastScan, Target
-from sharedlogkv_replica.core.records import Batch, LogRecord, Position, Revision
-from sharedlogkv_replica.errors import LogUnavailable, Overloaded, PastOutOfReach
+from sharedlogkv_replica.core.changes.past_scan import PastScan, Refusal, Step, Target
+from sharedlogkv_replica.core.records import START, Batch, Position, Revision
+from sharedlogkv_replica.errors import HistoryGone, LogTruncated, LogUnavailable, Overloaded, PastOutOfReach
+from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
@@ -27,12 +29,32 @@ STEP_BYTES: Final = 256 << 10
 """After this many records, or values of this size, a scan lets other work run."""
 
 
-class Step(NamedTuple):
-    """A part of a scan: the changes of keys, the records of leases, and the position after them."""
+class Oldest(NamedTuple):
+    """The oldest state for which a replica can vouch: its revision, and its time in milliseconds since the epoch."""
 
-    changes: list[Change]
-    leases: list[LogRecord]
-    position: Position
+    revision: int
+    time_ms: int
+
+
+def find_oldest_served(replica: Replica) -> Oldest:
+    """Return the first state of this replica's map if the log's beginning was given up; otherwise zeros.
+
+    Other replicas may have served the lost keys until then, and the log does not tell when they stopped.
+    """
+    replay = replica.follower.replay
+    if replica.log_monitor.first_offset == START or replay is None:
+        return Oldest(0, 0)
+    now = time.monotonic()
+    age_seconds = now - replay.started - replay.elapsed(now)
+    return Oldest(replay.revision, math.ceil((time.time() - age_seconds) * 1000))
+
+
+def require_true_history(replica: Replica, revision: Revision) -> None:
+    """Raise `HistoryGone` if the history in memory may lack keys that the store had at a past revision."""
+    lacks_records = replica.state.has_skipped_records or replica.log_monitor.has_replayed_too_little
+    oldest_revision = replica.revision if lacks_records else find_oldest_served(replica).revision
+    if revision < oldest_revision:
+        raise HistoryGone(revision, max(oldest_revision, replica.history.oldest_exact_revision))
 
 
 @final
@@ -79,12 +101,19 @@ class PastRead:
         self._call = call
         self._target = target
         self._key_range = key_range
-        self._scan = PastScan(target, key_range, end=self.end)
+        self._end_ms = time.time_ns() // 1_000_000 - reads.replica.lag_ms()  # no record after `end` is older
+        self._oldest_served = find_oldest_served(reads.replica)
+        self._scan = PastScan(target, key_range, end=self.end, creates_key=self._creates_key)
 
     @property
     def revision(self) -> Revision:
         """The revision of the state, once `read_steps` has ended."""
         return self._scan.revision
+
+    @property
+    def newest_ms(self) -> int:
+        """The time of the log's last record, once `read_steps` has ended."""
+        return self._scan.newest_ms
 
     async def read_steps(self) -> AsyncGenerator[Step, None]:
         """Yield the parts of the scan. They are valid only if the iteration ends without an error.
@@ -99,6 +128,7 @@ class PastRead:
         reads.require_room()  # other reads may have begun since `open`
         reads.scans += 1
         try:
+            await self._require_beginning()
             async with contextlib.aclosing(reads.replica.log.scan()) as batches:
                 while not scan.is_complete:
                     batch = await anext(batches, None)
@@ -107,20 +137,56 @@ class PastRead:
                     for part in _split(batch):
                         reads.guard.admit_again(self._call)
                         reads.guard.require(self._call, Action.READ, self._key_range)
-                        changes, leases = scan.add(part)
-                        yield Step(changes, leases if self._key_range == (b"", None) else [], scan.position)
+                        yield scan.add(part)
                         await asyncio.sleep(0)
+        except LogTruncated:
+            await self._require_beginning()
+            raise
         finally:
             reads.scans -= 1
         await self._require_in_reach()
 
+    async def _require_beginning(self) -> None:
+        """Raise `PastOutOfReach` if the log has lost its beginning. A scan would take this loss for compaction."""
+        replica = self._reads.replica
+        if (beginning := await replica.log.beginning()) > replica.log_monitor.first_offset:
+            cause = f"the log has lost its records before offset {beginning}, and with them keys (BeginningLost)"
+            raise PastOutOfReach(self._format_target(), cause)
+
     async def _require_in_reach(self) -> None:
-        description = await self._reads.replica.log.describe()  # it also fails if the log was replaced
-        horizon_ms = int((time.time() - description.compaction_lag_seconds) * 1000)
-        if not self._scan.is_in_reach(horizon_ms=horizon_ms):
-            time_ms = self._target.time_ms
-            wanted = f"revision {self._target.revision}" if time_ms is None else _format_time(time_ms)
-            raise PastOutOfReach(wanted, _format_time(self._scan.find_oldest_ms(horizon_ms=horizon_ms)))
+        replica, scan, target = self._reads.replica, self._scan, self._target
+        await self._require_beginning()
+        description = await replica.log.describe()  # it also fails if the log was replaced
+        lag_ms, ahead_ms = description.compaction_lag_seconds * 1000, self._measure_clock_ms(description)
+        horizon_ms = int(time.time() * 1000 - lag_ms)
+        is_end_young = self._end_ms > horizon_ms or await replica.log.end() == self.end
+        refusal = scan.find_refusal(horizon_ms=horizon_ms + ahead_ms, is_end_young=is_end_young)
+        if refusal in (Refusal.DAMAGED, Refusal.AMBIGUOUS):
+            raise PastOutOfReach(self._format_target(), refusal.value)
+        served = self._oldest_served
+        if scan.revision < served.revision or (target.time_ms is not None and target.time_ms < served.time_ms):
+            cause = "it is before this replica's start, and the store may have had keys that the log's beginning lacks"
+        elif refusal is not None:
+            cause = refusal.value
+        else:
+            return
+        oldest_ms = max(served.time_ms, scan.find_oldest_ms(horizon_ms=horizon_ms + ahead_ms))
+        raise PastOutOfReach(self._format_target(), cause, format_time(oldest_ms))
+
+    def _measure_clock_ms(self, description: LogDescription) -> int:
+        """Return how far the log's clock is ahead of ours. Without heartbeats, an old last record proves nothing."""
+        if not description.has_clock:
+            return 0
+        ahead_ms = self._scan.newest_ms - self._end_ms
+        return ahead_ms if self._scan.is_numbered_by_leader else max(0, ahead_ms)
+
+    def _creates_key(self, revision: Revision) -> bool:
+        replica = self._reads.replica
+        return not replica.state.has_skipped_records and replica.history.is_creation(revision)
+
+    def _format_target(self) -> str:
+        time_ms = self._target.time_ms
+        return f"revision {self._target.revision}" if time_ms is None else format_time(time_ms)
 
 
 def _split(batch: Batch) -> Iterator[Batch]:
@@ -131,8 +197,9 @@ def _split(batch: Batch) -> Iterator[Batch]:
         if end - first == STEP_RECORDS or size_bytes >= STEP_BYTES:
             yield Batch(records[first:end], Position(offset + 1), batch.timestamp_ms, times_ms[first:end])
             first, size_bytes = end, 0
-    yield Batch(records[first:], batch.position, batch.timestamp_ms, times_ms[first:])
+    yield Batch(records[first:], batch.position, batch.timestamp_ms, times_ms[first:], batch.ends_with_damage)
 
 
-def _format_time(time_ms: int) -> str:
+def format_time(time_ms: int) -> str:
+    """Return a time in the format of RFC 3339."""
     return datetime.fromtimestamp(time_ms / 1000, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -23,6 +23,7 @@ from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.key_tree import TreePage, TreeQuery, scan_tree
 from sharedlogkv_replica.service.pages import KeyPage, KeyPageQuery, LeasePage, LeasePageQuery, scan_keys, scan_leases
+from sharedlogkv_replica.service.past import require_true_history
 from sharedlogkv_replica.service.permissions import WRITER
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
 from sharedlogkv_replica.service.state import StoreState
@@ -163,11 +164,16 @@ class Reads:
         present = self.get(call, key)
         if revision == self._state.revision:
             return present
+        self.require_past(revision)
         store = self._replica.past_views.at(revision)
         if store is None:
             return None
         found = store.get_visible(key)
         return Lookup(found, found is not None and found[0] == FOREIGN_REV)
+
+    def require_past(self, revision: Revision) -> None:
+        """Raise `HistoryGone` unless a new read may begin at `revision`. The later pages of a list need no check."""
+        require_true_history(self._replica, revision)
 
     def get_at_once(self, call: Call, key: bytes) -> Versioned | None:
         """Return a key for a read with the default options, if it needs no decision; otherwise None.

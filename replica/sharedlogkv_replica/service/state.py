@@ -3,7 +3,7 @@
 from typing import final
 
 from sharedlogkv_replica.core.health.readiness import Reason
-from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.records import LeaseId, Revision
 from sharedlogkv_replica.core.writes.restore_planner import RESTORING
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import NeedsLeaderMode, NotReady, ReadOnlyStore
@@ -100,6 +100,11 @@ class StoreState:
         if session is not None and session.told_revision > revision and session.told_log_id == self._applied.log_id:
             return session.told_revision
         return revision
+
+    def ends_when_empty(self, lease_id: LeaseId) -> bool:
+        """Return whether the map has this lease, and a write with a time to live has created it."""
+        lease = self._applied.store.leases.granted.get(lease_id)
+        return lease is not None and lease.ends_when_empty
 
     def require_ready(self) -> None:
         """Raise `NotReady` unless this replica answers data requests."""

@@ -2,7 +2,9 @@
 
 import asyncio
 import json
+import time
 import urllib.request
+from datetime import UTC, datetime
 
 from sharedlogkv.client import Put, Store
 
@@ -34,6 +36,19 @@ def with_store(url, work, **settings):
             return await work(store)
 
     return asyncio.run(run())
+
+
+def read_values(url):
+    """Return the present values by key."""
+    return {item.key: item.value for item in with_store(url, lambda store: store.list(consistency="linearizable"))}
+
+
+def take_moment():
+    """Return a moment after all earlier writes and before all later ones. The log counts whole milliseconds."""
+    moment = datetime.now(UTC)
+    while time.time() < moment.timestamp() + 0.002:
+        pass
+    return moment.isoformat()
 
 
 def fill(url, count, *, prefix="key/", value="value"):

@@ -282,6 +282,8 @@ async def serving(
     has_etcd_port: bool = False,
     awaits_restore: bool = False,
     has_console: bool = True,
+    broker: MemoryBroker | None = None,
+    first_offset: int = 0,
 ) -> AsyncIterator[Service]:
     """A service on free ports of loopback.
 
@@ -304,8 +306,10 @@ async def serving(
         has_etcd_port: whether to serve etcd's API too.
         awaits_restore: whether the store refuses clients until a restore has finished.
         has_console: whether to serve the console.
+        broker: the log of an earlier service; by default a new one.
+        first_offset: offset at which the log is known to begin.
     """
-    broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
+    broker = broker or MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
     if not ready:
         broker.fault = Fault.UNREACHABLE
     log = FaultyLog(broker)
@@ -320,6 +324,7 @@ async def serving(
         value_limit_bytes=value_limit_bytes,
         history_bytes=history_bytes,
         awaits_restore=awaits_restore,
+        first_offset=first_offset,
         leader=election if write_mode is WriteMode.LEADER else None,
     )
     clock, counters = CoarseClock(), HttpCounters()

@@ -4,14 +4,16 @@ import asyncio
 import contextlib
 import json
 from collections.abc import AsyncIterator, Iterator
-from datetime import datetime
+from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
 import aiohttp
 
+from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.points import Point, format_moment
 from sharedlogkv.cli.progress_bar import show_phase
+from sharedlogkv.cli.text import format_duration
 from sharedlogkv.client import Unavailable
 from sharedlogkv.client.errors import build_error
 from sharedlogkv.client.messages import OpenBody, Request
@@ -22,12 +24,14 @@ if TYPE_CHECKING:
     import sqlite3
 
 PAGE_BYTES: Final = 1 << 20
+CLOCK_TOLERANCE_SECONDS: Final = 60
 
 _SCHEMA: Final = """
     PRAGMA journal_mode = OFF;
     PRAGMA cache_size = -32768;
     CREATE TABLE items (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
     CREATE TABLE leases (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
+    CREATE TABLE expiries (lease TEXT PRIMARY KEY, time TEXT) WITHOUT ROWID;
 """
 
 
@@ -41,6 +45,11 @@ class LogState:
     def count_keys(self) -> int:
         """Return the number of keys."""
         return int(self._database.execute("SELECT count(document) FROM items").fetchone()[0])
+
+    def find_expiry(self, lease: str) -> datetime | None:
+        """Return when the lease of a key with a time to live of its own was going to expire; None for other leases."""
+        row = self._database.execute("SELECT time FROM expiries WHERE lease = ?", (lease,)).fetchone()
+        return None if row is None else datetime.fromisoformat(row[0])
 
     async def read_items(self, *, after: bytes = b"") -> AsyncIterator[list[Json]]:
         """Yield pages of the items above the key `after`, in the order of the keys."""
@@ -77,13 +86,25 @@ async def open_log_state(
     try:
         with contextlib.closing(sqlite3.connect("")) as database:  # SQLite deletes this file by itself
             database.executescript(_SCHEMA)
-            yield LogState(database, await _apply_changes(database, transport, request))
+            began = datetime.now(UTC)
+            last_line = await _apply_changes(database, transport, request)
+            if isinstance(point, datetime) and consistency == "linearizable" and "newestTime" in last_line:
+                _note_clock(datetime.fromisoformat(last_line["newestTime"]), began)
+            yield LogState(database, int(last_line["revision"]))
     except sqlite3.OperationalError as error:
         raise CommandFailed(f"can't use a temporary file: {error}; set TMPDIR to a folder with room") from error
 
 
-async def _apply_changes(database: "sqlite3.Connection", transport: Transport, request: Request) -> int:
-    """Keep the last change of each key and lease in `database`. Return the revision of the result."""
+def _note_clock(newest: datetime, now: datetime) -> None:
+    """Warn if the clocks differ. After a linearizable read, the log's last record is a recent heartbeat or barrier."""
+    seconds = (newest - now).total_seconds()
+    if abs(seconds) > CLOCK_TOLERANCE_SECONDS:
+        difference = f"{format_duration(abs(seconds))} {'ahead of' if seconds > 0 else 'behind'}"
+        streams.note(f"the log's clock is {difference} this machine's, and moments count by the log's clock")
+
+
+async def _apply_changes(database: "sqlite3.Connection", transport: Transport, request: Request) -> Json:
+    """Keep the last change of each key and lease in `database`. Return the last line, which has the revision."""
     answer = await transport.open_stream(request)
     assert answer.rest is not None
     with contextlib.closing(answer), show_phase("reading the log", answer.json()["end"], "offset") as advance:
@@ -92,11 +113,12 @@ async def _apply_changes(database: "sqlite3.Connection", transport: Transport, r
             if "error" in line:
                 raise build_error(line["error"]["status"], line["error"])
             if "revision" in line:
-                return int(line["revision"])
+                return line
             items = [(parse_member(each, "key"), _encode(each, "version")) for each in line["items"]]
             leases = [(each["id"].encode(), _encode(each, "ttl")) for each in line["leases"]]
             database.executemany("INSERT OR REPLACE INTO items VALUES (?, ?)", items)
             database.executemany("INSERT OR REPLACE INTO leases VALUES (?, ?)", leases)
+            database.executemany("INSERT OR REPLACE INTO expiries VALUES (:id, :time)", line.get("expiries", ()))
             advance(line["position"] - position)
             position = line["position"]
     raise Unavailable("the replica stopped while it read the log; repeat the command")

@@ -113,6 +113,17 @@ class History:
         if self._next_exact_revision(revision) > revision:
             raise HistoryGone(revision, self._next_exact_revision(max(revision, self.oldest_revision)))
 
+    def is_creation(self, revision: Revision) -> bool:
+        """Return whether a change that has a revision of its own is known to have replaced no value."""
+        before = Revision(revision - 1)
+        if before < self.oldest_revision or revision > self.revision or self._next_exact_revision(before) > before:
+            return False
+        number = self.events.number_after(before)
+        if number == self.events.end:  # the deletion of a missing key has no event
+            return True
+        event = self.events.get(number)
+        return revision_of_event(event) > revision or event[3] is None
+
     def _next_exact_revision(self, revision: Revision) -> Revision:
         """Return the first revision from `revision` on at which the map lacked no record."""
         revision = max(revision, self.previous_unreliable_through)

@@ -5,26 +5,44 @@ records before it. The point of a moment is the first record after this moment. 
 change with a higher revision.
 
 Compaction removes a record once a later one with the same key is older than the compaction lag. If the later record is
-after the point, the state at the point is lost. So a point is in reach only if one of these holds:
+after the point, the state at the point is lost. So a point is in reach if no offset is missing before it. Otherwise it
+must be younger than the lag. That alone proves nothing, because the lag may have been shorter. So all of these must
+hold too:
 
-- No offset is missing before the point.
-- The record at the point is younger than the lag, and no offset is missing after it. The second condition matters if
-  the lag was raised. Compaction keeps only the last batch header of the range that it has cleaned. So a leader's log
-  is intact from the end of the first batch after the last gap.
+- No offset is missing after the point. With a leader, a whole batch lies between the last gap and the point.
+- For each record after the point, the scan has the value that it replaces (`predecessors.py`), or there was none.
+
+A record without a leader's header does not tell that it has created its key. Then there is other evidence:
+
+| record | evidence |
+|---|---|
+| in a log without a leader | The replica's history shows that the key did not exist. |
+| a foreign record or a lease | Two batch headers lie between the last gap and it. Compaction leaves only one. |
+
+No point after a damaged record is in reach. Neither is a moment that the log's clock has passed twice.
 
 A point before a take-over or before the end of a restore is never in reach, because those records are a copy. A
 moment before the first record is refused too, because an undo to a mistyped date would delete all keys.
 """
 
+import enum
+from collections.abc import Callable
 from dataclasses import dataclass
-from typing import NamedTuple, final
+from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.access.authorization import KeyRange
+from sharedlogkv_replica.core.changes.expiries import Expiries, Expiry
+from sharedlogkv_replica.core.changes.predecessors import Predecessor, Predecessors
 from sharedlogkv_replica.core.control_records import BatchHeader, Ownership, Restore
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
-from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX
+from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, parse_lease_key
 from sharedlogkv_replica.core.records import START, Batch, LogRecord, Position, Revision
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, is_rev, revision_of
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, is_rev, lease_of, revision_of
+
+ALL_KEYS: Final[KeyRange] = (b"", None)
+
+CLOCK_TOLERANCE_MS: Final = 5000
+"""The times of records may fall by this much, as they do when another broker begins to lead the partition."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +61,31 @@ class Change(NamedTuple):
     value: bytes | None
 
 
+class Step(NamedTuple):
+    """The records of a batch that are before the point.
+
+    Attributes:
+        changes: the changes in the range.
+        leases: the records of leases, if the range has all keys.
+        expiries: the expiries of the changes' leases.
+        position: the position after the batch.
+    """
+
+    changes: list[Change]
+    leases: list[LogRecord]
+    expiries: list[Expiry]
+    position: Position
+
+
+class Refusal(enum.Enum):
+    """The reasons why a scan can't vouch for a state."""
+
+    DAMAGED = "a record before it is damaged; repair the broker's copy of the topic, or use a backup"
+    BEFORE_BEGINNING = "the store's history begins later"
+    COMPACTED = "compaction may have removed values that it had"
+    AMBIGUOUS = "the times in the log are out of order around it; name a revision instead"
+
+
 class _Place(NamedTuple):
     position: Position
     revision: Revision
@@ -57,13 +100,21 @@ class PastScan:
         target: the wanted state.
         key_range: the keys whose changes are wanted.
         end: a position at the end of a batch. The scan ignores all later records.
+        creates_key: returns True if the change with this revision is known to have replaced no value.
 
     Attributes:
         position: the next offset.
+        newest_ms: the time of the last record so far; 0 if there is none.
     """
 
-    def __init__(self, target: Target, key_range: KeyRange, *, end: Position) -> None:
+    def __init__(
+        self, target: Target, key_range: KeyRange, *, end: Position, creates_key: Callable[[Revision], bool]
+    ) -> None:
         self.position = START
+        self.newest_ms = 0
+        self._creates_key = creates_key
+        self._predecessors = Predecessors()
+        self._expiries = Expiries()
         self._target = target
         self._key_range = key_range
         self._end = end
@@ -71,8 +122,11 @@ class PastScan:
         self._batch_end = START  # of the newest batch of a leader
         self._point: _Place | None = None
         self._has_gap_before_point = False
-        self._awaits_header = False  # no batch header has followed the last gap
-        self._intact = _Place(START, Revision(0), 0)  # the first point after the last gap
+        self._has_damage_before_point = False
+        self._is_ambiguous = False
+        self._headers_since_gap = 0
+        self._is_rewrite = False  # the newest batch of a leader gives revisions to foreign records
+        self._intact = _Place(START, Revision(0), 0)  # the first point after the last sign of compaction
         self._beginning = _Place(START, Revision(0), 0)  # the first point after the start, a take-over or a restore
         self._store_id: str | None = None
 
@@ -82,16 +136,20 @@ class PastScan:
         return self.position >= self._end
 
     @property
+    def is_numbered_by_leader(self) -> bool:
+        """True if a leader numbers the changes at `position`."""
+        return self._revisions.is_numbered_by_leader
+
+    @property
     def revision(self) -> Revision:
         """The store's revision at the point, once the scan is complete."""
         if self._target.revision is not None:
             return self._target.revision
         return self._find_revision() if self._point is None else self._point.revision
 
-    def add(self, batch: Batch) -> tuple[list[Change], list[LogRecord]]:
-        """Process a batch with timestamps. Return the changes in the range and the leases' records before the point."""
-        changes: list[Change] = []
-        leases: list[LogRecord] = []
+    def add(self, batch: Batch) -> Step:
+        """Process a batch with timestamps."""
+        step = Step([], [], [], min(batch.position, self._end))
         start, end = self._key_range
         for record, time_ms in zip(batch.records, batch.timestamps_ms, strict=True):
             offset, key, value, header = record
@@ -104,26 +162,40 @@ class PastScan:
             rev = self._number(offset, header) if key is not None and is_user_key(key) else None
             if self._point is None and self._is_after_target(rev, time_ms):
                 self._point = _Place(Position(offset), self._find_revision(), time_ms)
-            self.position = Position(offset + 1)
+            elif self._point is not None and time_ms < (self._target.time_ms or 0) - CLOCK_TOLERANCE_MS:
+                self._is_ambiguous = True
+            self.position, self.newest_ms = Position(offset + 1), time_ms
             if key is None or (rev is None and not is_own_record(key, value)):
                 continue
             if rev is not None:
-                if self._point is None and start <= key and (end is None or key < end):
-                    changes.append(Change(key, rev, value))
+                if start <= key and (end is None or key < end):
+                    self._add_change(Change(key, rev, value), step, is_numbered=rev is header)
             elif not key.startswith(LEASE_KEY_PREFIX):
                 self._apply_control(record, time_ms)
-            elif self._point is None:
-                leases.append(record)
-        if (position := min(batch.position, self._end)) > self.position:
-            self._note_gap(position, batch.timestamp_ms)
-            self.position = position
-        return changes, leases
+            else:
+                self._add_lease(record, step)
+        if batch.ends_with_damage and batch.position <= self._end and self._point is None:
+            self._has_damage_before_point = True
+        if step.position > self.position:
+            self._note_gap(step.position, max(batch.timestamp_ms, self.newest_ms))
+            self.position = step.position
+        return step
 
-    def is_in_reach(self, *, horizon_ms: int) -> bool:
-        """Return whether the complete scan has found the wanted state. `horizon_ms` is now minus the compaction lag."""
-        is_young = self._point is None or self._point.time_ms > horizon_ms
-        is_exact = not self._has_gap_before_point or (is_young and self._is_at_or_after(self._intact))
-        return is_exact and self._is_at_or_after(self._beginning)
+    def find_refusal(self, *, horizon_ms: int, is_end_young: bool) -> Refusal | None:
+        """Return None if the complete scan has found the wanted state.
+
+        Args:
+            horizon_ms: the present time of the log, minus the compaction lag.
+            is_end_young: True if no record after the end of the scan is older than the lag.
+        """
+        is_young = is_end_young if self._point is None else self._point.time_ms > horizon_ms
+        if self._has_damage_before_point:
+            return Refusal.DAMAGED
+        if self._has_gap_before_point and not (is_young and self._is_at_or_after(self._intact)):
+            return Refusal.COMPACTED
+        if not self._is_at_or_after(self._beginning):
+            return Refusal.BEFORE_BEGINNING
+        return Refusal.AMBIGUOUS if self._is_ambiguous else None
 
     def find_oldest_ms(self, *, horizon_ms: int) -> int:
         """Return the moment from which on all moments are in reach, once the scan is complete."""
@@ -148,18 +220,49 @@ class PastScan:
             return time_ms > self._target.time_ms
         return rev is not None and self._target.revision is not None and revision_of(rev) > self._target.revision
 
+    def _add_change(self, change: Change, step: Step, *, is_numbered: bool) -> None:
+        key, rev, value = change
+        is_numbered = is_numbered and not (self._is_rewrite and self.position <= self._batch_end)
+        predecessor = self._predecessors.add(key, rev, deletes=value is None, is_numbered=is_numbered)
+        self._check_predecessor(predecessor)
+        if self._point is None:
+            step.changes.append(change)
+            if lease_id := lease_of(rev):
+                step.expiries.extend(self._expiries.add_key(lease_id))
+
+    def _add_lease(self, record: LogRecord, step: Step) -> None:
+        key, value = record[1] or b"", record[2]
+        if self._key_range == ALL_KEYS:
+            self._check_predecessor(self._predecessors.add(key, FOREIGN_REV, deletes=value is None, is_numbered=False))
+        if self._point is None:
+            lease = None if value is None else decode_lease(value)
+            step.expiries.extend(self._expiries.add_lease(parse_lease_key(key), lease, self.newest_ms))
+            if self._key_range == ALL_KEYS:
+                step.leases.append(record)
+
+    def _check_predecessor(self, predecessor: Predecessor) -> None:
+        """Trust no point before the last record, if compaction may have removed the value that it replaces."""
+        if predecessor is Predecessor.KNOWN or self._intact.position == START:
+            return
+        if predecessor is Predecessor.UNKNOWN and (
+            self._headers_since_gap > 1 if self.is_numbered_by_leader else self._creates_key(Revision(self.position))
+        ):
+            return
+        self._intact = _Place(max(self.position, self._intact.position), self._intact.revision, self.newest_ms)
+
     def _note_gap(self, position: Position, time_ms: int) -> None:
         self._has_gap_before_point = self._has_gap_before_point or self._point is None
         self._intact = _Place(position, self._intact.revision, time_ms)
-        self._awaits_header = True
+        self._headers_since_gap = 0
 
     def _apply_control(self, record: LogRecord, time_ms: int) -> None:
         for offset, control in self._revisions.apply([record], self.position):
             if isinstance(control, BatchHeader):
                 self._batch_end = Position(offset + 1 + control.records)
-                if self._awaits_header:
+                self._is_rewrite = control.rewrites_below > 0
+                self._headers_since_gap += 1
+                if self._headers_since_gap == 1 and self._intact.position > START:
                     self._intact = _Place(self._batch_end, control.revision, time_ms)
-                self._awaits_header = False
             is_take_over = isinstance(control, Ownership) and self._store_id not in (None, control.store_id)
             if is_take_over or isinstance(control, Restore):
                 self._beginning = _Place(max(self.position, self._batch_end), self._find_revision(), time_ms)

@@ -323,7 +323,7 @@ class KafkaReader:
                     self._hand_over(Decoded(decoded.batch, errors=[*decoded.errors, decoded.undecodable]))
                     self._stopping.wait(DAMAGE_PAUSE_SECONDS)
                     break
-                after = replace(decoded.batch, position=Position(position + 1))
+                after = replace(decoded.batch, position=Position(position + 1), ends_with_damage=True)
                 self._hand_over(Decoded(after, f"{position}: {decoded.undecodable}", decoded.errors))
                 position = after.position
                 self._resume_at = None  # otherwise the next consumer would read the skipped record again

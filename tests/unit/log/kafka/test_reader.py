@@ -179,6 +179,7 @@ async def test_a_damaged_record_is_read_again_and_skipped_only_if_it_stays_damag
     async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(log.read(START)) as reading:
         async for batch in reading:
             read_keys += [key for _, key, _, _ in batch.records]
+            assert batch.ends_with_damage == (b"%d" % (batch.position - 1) not in keys)
             if batch.position == 5:
                 break
     assert b"".join(key or b"" for key in read_keys) == keys

@@ -1,0 +1,163 @@
+"""A past state is the true one or is refused, also if the log or the replica lacks records."""
+
+import json
+import time
+from contextlib import aclosing
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import aiohttp
+import pytest
+
+from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.support.eventually import eventually
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.contents import read_values, take_moment, with_store
+from tests.support.replica.http import LOOPBACK, serving
+
+
+def put(url, key, value):
+    return with_store(url, lambda store: store.put(key, value)).revision
+
+
+async def write(service, key, value=b"1"):
+    """Write a key in any write mode, and return its revision."""
+    if service.replica.write_mode is WriteMode.READ_ONLY:
+        await service.put(key, value)
+    else:
+        assert (await service.ask("PUT", f"/v1/kv/{key}", body=value)).status == 204
+        await eventually(lambda: service.replica.position == service.broker.end)
+    return service.replica.revision
+
+
+async def read_past(service, point):
+    """Return the values at a point, or the text of the refusal."""
+    url = f"http://{LOOPBACK}:{service.server.port}/v1/past"
+    async with aiohttp.request("GET", url, params={"at": point}) as answer:
+        *steps, last = map(json.loads, (await answer.read()).splitlines())
+    if "error" in last:
+        return last["error"]["detail"]
+    return {item["key"]: item["value"] for step in steps for item in step.get("items", ())}
+
+
+def compact_all(broker):
+    """Compact with a lag that is lowered for a moment, which no replica notices."""
+    broker.compaction_lag_seconds = 0
+    broker.compact()
+    broker.compaction_lag_seconds = 600
+
+
+def test_after_a_lost_beginning_no_command_takes_the_rest_of_the_log_for_the_past(start_store, slkv, tmp_path):
+    url, service = start_store(history_bytes=1)
+    put(url, "pear", "0.70")
+    cut, revision = service.broker.end, put(url, "apple", "0.50")
+    service.broker.delete_before(cut)
+    moment = take_moment()
+    put(url, "apple", "50")
+    for point in (moment, revision):
+        for words in (("undo", "--all", "--yes", "--to"), ("diff", "--from"), ("backup", tmp_path / "file", "--at")):
+            result = slkv(url, *words, point)
+            assert result.status == ExitStatus.HISTORY_GONE
+            assert f"lost its records before offset {cut}" in result.notes
+    assert read_values(url) == {"apple": b"50", "pear": b"0.70"}
+    assert not list(tmp_path.iterdir())
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("write_mode", WriteMode)
+async def test_a_beginning_that_is_lost_during_the_scan_is_named(write_mode, monkeypatch):
+    async with serving(write_mode=write_mode) as service:
+        await write(service, "pear")
+        cut, revision = service.broker.end, await write(service, "apple")
+        scan = service.replica.log.scan
+        monkeypatch.setattr(service.replica.log, "scan", lambda: service.broker.delete_before(cut) or scan())
+        assert "BeginningLost" in await read_past(service, revision)
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("write_mode", WriteMode)
+async def test_after_an_accepted_loss_the_past_begins_with_the_replica(write_mode):
+    async with serving(write_mode=write_mode) as old:
+        await write(old, "pear")
+        cut, _ = old.broker.end, await write(old, "apple")
+        revision, moment = await write(old, "plum"), take_moment()
+        await write(old, "quince")
+        end = old.broker.end
+        old.replica.begin_stop()
+        await eventually(lambda: write_mode is not WriteMode.LEADER or old.broker.end > end)  # the resignation
+        old.broker.delete_before(cut)
+    async with serving(write_mode=write_mode, broker=old.broker, first_offset=cut) as new:
+        for point in (revision, moment):
+            assert "before this replica's start" in await read_past(new, point)
+        for path in ("/v1/kv", "/v1/kv/pear"):
+            assert (await new.ask("GET", f"{path}?revision={revision}")).problem == "history-gone"
+        take_moment()
+        revision, moment = await write(new, "pear", b"2"), take_moment()
+        await write(new, "fig")
+        for point in (revision, moment):
+            assert await read_past(new, point) == {"apple": "1", "plum": "1", "quince": "1", "pear": "2"}
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("write_mode", WriteMode)
+async def test_a_raised_retention_brings_back_no_compacted_moment_and_later_ones_are_in_reach(write_mode):
+    async with serving(write_mode=write_mode) as service:
+        await write(service, "price", b"0.50")
+        compacted = await write(service, "before")
+        await write(service, "after")
+        await write(service, "price", b"50")
+        compact_all(service.broker)
+        assert "compaction may have removed" in await read_past(service, compacted)
+        intact = await write(service, "filler")
+        await write(service, "price", b"60")
+        await write(service, "new")
+        assert await read_past(service, intact) == {"before": "1", "after": "1", "price": "50", "filler": "1"}
+
+
+@pytest.mark.asyncio
+async def test_a_scan_that_skips_a_damaged_record_names_it(monkeypatch):
+    async with serving() as service:
+        revision, scan = await write(service, "pear"), service.replica.log.scan
+
+        async def scan_with_damage():
+            async with aclosing(scan()) as batches:
+                batch = await anext(batches)
+            yield replace(
+                batch, records=batch.records[:-1], timestamps_ms=batch.timestamps_ms[:-1], ends_with_damage=True
+            )
+
+        monkeypatch.setattr(service.replica.log, "scan", scan_with_damage)
+        assert "a record before it is damaged" in await read_past(service, revision)
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("write_mode", [WriteMode.LEADERLESS, WriteMode.READ_ONLY])
+async def test_a_replica_that_has_skipped_a_record_reads_no_past_from_its_history_but_finishes_lists(write_mode):
+    async with serving(write_mode=write_mode) as service:
+        service.replica.log.counters.undecodable_records += 1
+        service.broker.skip(1)
+        await write(service, "a")
+        revision = await write(service, "b")
+        cursor = (await service.ask("GET", "/v1/kv?limit=1")).json["cursor"]
+        await write(service, "skipped")
+        for path in ("/v1/kv", "/v1/kv/skipped"):
+            assert (await service.ask("GET", f"{path}?revision={revision}")).problem == "history-gone"
+        assert (await service.ask("GET", f"/v1/kv?limit=1&cursor={cursor}")).json["items"][0]["key"] == "b"
+
+
+@pytest.mark.parametrize("ahead_seconds", [-3600, 3600])
+def test_the_retention_counts_by_the_clock_of_the_log_and_a_difference_is_pointed_out(start_store, slkv, ahead_seconds):
+    broker = MemoryBroker(compaction_lag_seconds=600, now_ms=lambda: int((time.time() + ahead_seconds) * 1000))
+    url = start_store(broker=broker, history_bytes=1).url
+    for value in "12":
+        put(url, "a", value)
+    compact_all(broker)
+    revision = put(url, "a", "3")
+    put(url, "a", "4")
+    assert slkv(url, "diff", "--from", revision).output == "~ a   3 -> 4\n"
+    ahead_seconds += 601
+    put(url, "a", "5")
+    assert slkv(url, "diff", "--from", revision).status == ExitStatus.HISTORY_GONE
+    if ahead_seconds < 0:
+        assert "m behind this machine's" in slkv(url, "diff", "--from", datetime.now(UTC).isoformat()).notes
