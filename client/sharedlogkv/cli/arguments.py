@@ -349,7 +349,11 @@ def _add_undo(command: argparse.ArgumentParser) -> None:
     add = command.add_argument
     add("--to", **_POINT, required=True, help=f"the state to return to: {_POINT_FORMS}")
     add("--until", **_POINT, help="undo only the changes up to this moment or revision")
-    add("--yes", action="store_true", help="carry out the plan without asking")
+    add("--with-leases", action="store_true", help="also undo keys with leases, except for locks and elections")
+    add("--allow-empty", action="store_true", help="return even to a time at which the store had no keys")
+    add = command.add_mutually_exclusive_group().add_argument
+    add("-y", "--yes", action="store_true", help="carry out the plan without asking")
+    add("--dry-run", action="store_true", help="only show the plan")
 
 
 def _add_backup(command: argparse.ArgumentParser, *, is_plugin: bool) -> None:

@@ -1,8 +1,10 @@
 """Formats the results of commands: `format_*` returns text for people, and `build_*` returns the HTTP API's JSON."""
 
+import collections
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
+from sharedlogkv.cli.excerpts import format_values, format_visibly
 from sharedlogkv.cli.text import escape_bytes, escape_text, format_count, format_size, format_table, shorten
 from sharedlogkv.client import Change, Event, Get, Item, LeaseStatus, Operation, OperationResult, Put
 from sharedlogkv.client.model import build_member, to_bytes
@@ -47,9 +49,30 @@ def build_item(item: Item, *, with_value: bool = True) -> dict[str, Any]:
 
 
 def format_history(changes: Sequence[Change]) -> list[str]:
-    """Return a table with a row for each event."""
-    rows = [_format_event_cells(change.revision, event) for change in changes for event in change.events]
+    """Return a table with a row for each event. A value shows where it differs from its key's neighbouring ones."""
+    events = [(change.revision, event) for change in changes for event in change.events]
+    values = collections.defaultdict[str, list[bytes]](list)
+    for _, event in events:
+        if event.item is not None:
+            values[event.key].append(event.item.value)
+    texts = {key: iter(format_values(its_values)) for key, its_values in values.items()}
+    rows = [
+        (revision, "delete", format_visibly(to_bytes(event.key)), "")
+        if event.item is None
+        else (
+            revision,
+            "put",
+            format_visibly(to_bytes(event.key)),
+            next(texts[event.key]) + format_lease_suffix(event.item),
+        )
+        for revision, event in events
+    ]
     return format_table([("REVISION", "EVENT", "KEY", "VALUE"), *rows])
+
+
+def format_lease_suffix(item: Item) -> str:
+    """Return the text that follows the value of an item with a lease."""
+    return f" (lease {escape_text(item.lease)})" if item.lease else ""
 
 
 def format_change(change: Change) -> Iterator[str]:
@@ -57,6 +80,9 @@ def format_change(change: Change) -> Iterator[str]:
     for event in change.events:
         revision, kind, key, value = _format_event_cells(change.revision, event)
         previous = "" if event.previous is None else f"(was {format_value(event.previous.value)})"
+        if event.previous is not None and event.item is not None:
+            old, value = format_values([event.previous.value, event.item.value])
+            previous = f"(was {old})"
         yield "   ".join(filter(None, (revision, f"{kind:<6}", key, value, previous)))
 
 

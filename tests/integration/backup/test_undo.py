@@ -1,30 +1,31 @@
 """`slkv diff` and `slkv undo`."""
 
+import asyncio
+import io
 import json
 import os
+import pickle
 import pty
+import re
 import subprocess
-import time
-from datetime import UTC, datetime
+import urllib.request
+from base64 import b64decode, b64encode
+from collections import Counter
+from datetime import datetime
 
 import pytest
 
 from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.past.undo_plan import UndoPlan
+from sharedlogkv.cli.past.undo_writes import carry_out
+from sharedlogkv.client import NO_VERSION, Item
+from sharedlogkv_replica.core.writes.transactions import RaiseRevision, Transaction
+from tests.support.log.memory import Fault
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ
-from tests.support.replica.contents import fill, with_store
-
-
-def read_values(url):
-    return {item.key: item.value for item in with_store(url, lambda store: store.list(consistency="linearizable"))}
-
-
-def take_moment():
-    """Return a moment after all earlier writes and before all later ones. The log counts whole milliseconds."""
-    moment = datetime.now(UTC)
-    while time.time() < moment.timestamp() + 0.002:
-        pass
-    return moment.isoformat()
+from tests.support.replica.contents import fill, read_values, take_moment, with_store
+from tests.support.waiting import wait_until
 
 
 async def write_first(store):
@@ -94,7 +95,7 @@ def test_a_key_that_changes_while_the_user_reads_the_plan_is_not_overwritten(sta
     os.close(keyboard)
     os.close(terminal)
     assert process.returncode == ExitStatus.CONDITION_FAILED
-    assert b"'key/0000200' or its lease has changed since the plan" in notes
+    assert b"'key/0000200': it or its lease has changed since the plan" in notes
     assert read_values(url) == {f"key/{number:07}": b"newer" if number == 200 else b"old" for number in range(300)}
 
 
@@ -105,7 +106,10 @@ def test_an_undo_with_an_end_keeps_the_later_changes(start_store, slkv):
         last = with_store(url, lambda store, key=key: store.put(key, "later")).revision
     words = "undo", "--all", "--to", first, "--until", second, "--yes"
     assert f"Wrote 3 keys. Before that, the revision was {last}." in slkv(url, *words).output
-    assert "Nothing to undo" in slkv(url, *words).output
+    assert read_left_out(slkv(url, *words, "-o", "json")) == dict.fromkeys(
+        ("app/created", "app/rewritten"), "changed-later"
+    )
+    assert "! app/created   left out: it has changed after --until" in slkv(url, *words).output
     assert read_values(url) == {
         "app/changed": b"old",
         "app/created": b"later",
@@ -115,27 +119,215 @@ def test_an_undo_with_an_end_keeps_the_later_changes(start_store, slkv):
     }
 
 
-def test_an_undo_neither_revives_an_ended_lease_nor_takes_a_key_from_a_live_one(start_store, slkv):
-    async def change(store):
-        live, ended = await store.leases.grant(600), await store.leases.grant(600)
-        await store.put("deleted", "value", lease=live.id)
-        await store.put("taken", "value")
-        revision = (await store.put("expired", "value", lease=ended.id)).revision
-        await store.delete("deleted")
-        await store.leases.revoke(ended.id)
-        await store.put("lock", "value", lease=live.id)
-        await store.put("taken", "by another client", lease=live.id)
-        return revision, live.id
+def read_items(url):
+    return {item.key: item for item in with_store(url, lambda store: store.list(consistency="linearizable"))}
 
+
+def read_left_out(result):
+    return {each["key"]: each["reason"] for each in result.json()["leftOut"]}
+
+
+async def change_leased_keys(store):
+    live, ended = await store.leases.grant(600), await store.leases.grant(600)
+    for key in ("taken", "lasting"):
+        await store.put(key, "old")
+    for key in ("deleted", "same lease"):
+        await store.put(key, "old", lease=live.id)
+    await store.put("own ttl", "old", ttl_seconds=30 * 86400)
+    revision = (await store.put("expired", "old", lease=ended.id)).revision
+    for key in ("deleted", "own ttl"):
+        await store.delete(key)
+    await store.leases.revoke(ended.id)
+    for key in ("registered", "taken", "same lease"):
+        await store.put(key, "new", lease=live.id)
+    for key in ("lasting", "simple lock"):
+        await store.put(key, "new", ttl_seconds=600)
+    return revision, live.id
+
+
+def test_an_undo_takes_back_an_overwrite_with_a_ttl_and_names_the_keys_that_may_be_locks(start_store, slkv):
     url = start_store().url
-    revision, lease = with_store(url, change)
-    done = slkv(url, "undo", "--all", "--to", revision, "--yes", "-o", "json").json()
-    assert (done["written"], done["leased"]) == (1, 3)
-    assert {item.key: item.lease for item in with_store(url, lambda store: store.list())} == {
-        "deleted": lease,
-        "lock": lease,
-        "taken": lease,
-    }
+    revision, lease = with_store(url, change_leased_keys)
+    result = slkv(url, "undo", "--all", "--to", revision, "--yes", "-o", "json")
+    left_out = {"deleted": "was-leased", "expired": "lease-ended", "own ttl": "was-leased"}
+    left_out |= dict.fromkeys(("registered", "simple lock", "taken"), "leased")
+    assert read_left_out(result) == left_out
+    assert (result.json()["written"], result.json()["leased"]) == (2, 6)
+    items = read_items(url)
+    assert [(items[key].value, items[key].lease) for key in ("lasting", "same lease")] == [
+        (b"old", None),
+        (b"old", lease),
+    ]
+    assert items.keys() == {"lasting", "same lease", "registered", "simple lock", "taken"}
+    output = slkv(url, "undo", "--all", "--to", revision).output
+    assert "Nothing to undo" not in output
+    assert [line[2:].split("   left out: ")[0] for line in output.splitlines() if line[0] == "!"] == list(left_out)
+
+
+def test_with_leases_a_key_comes_back_with_its_live_lease_or_the_rest_of_its_own_time(start_store, slkv):
+    url = start_store().url
+    revision, lease = with_store(url, change_leased_keys)
+    result = slkv(url, "undo", "--all", "--to", revision, "--yes", "--with-leases", "-o", "json")
+    assert read_left_out(result) == {"expired": "lease-ended"}
+    assert read_values(url) == dict.fromkeys(("deleted", "lasting", "own ttl", "same lease", "taken"), b"old")
+    items = read_items(url)
+    assert (items["deleted"].lease, items["taken"].lease) == (lease, None)
+    assert 29 * 86400 < with_store(url, lambda store: store.leases.get(items["own ttl"].lease)).ttl_seconds < 30 * 86400
+
+
+def test_the_past_of_a_prefix_tells_nothing_about_the_leases_of_other_keys(start_store):
+    url = start_store().url
+    own, _, last = (with_store(url, lambda store, key=key: store.put(key, "", ttl_seconds=600)) for key in "abc")
+    with urllib.request.urlopen(f"{url}/v1/past?prefix=a&at={last.revision}") as answer:
+        lines = [json.loads(line) for line in answer]
+    assert [each["id"] for line in lines for each in line.get("expiries", []) + line.get("leases", [])] == [own.lease]
+
+
+def call_etcd(service, path, **request):
+    """Call etcd's API through its JSON gateway."""
+    encoded = {name: b64encode(each).decode() if isinstance(each, bytes) else each for name, each in request.items()}
+    url = f"http://127.0.0.1:{service.etcd.port}/v3/{path}"
+    with urllib.request.urlopen(url, json.dumps(encoded).encode(), timeout=60) as answer:
+        return json.load(answer)
+
+
+@pytest.mark.parametrize("options", [(), ("--with-leases",)])
+def test_no_undo_revives_or_takes_away_a_lock_or_a_leadership(start_store, slkv, options):
+    url, service = start_store(has_etcd_port=True)
+    first, second = (call_etcd(service, "lease/grant", ID=number, TTL=600)["ID"] for number in (-77, 0xABC))
+    released = b64decode(call_etcd(service, "lock/lock", name=b"app/lock", lease=first)["key"])
+    leader = call_etcd(service, "election/campaign", name=b"app/leader", lease=first, value=b"old")["leader"]
+    revision = fill(url, 1)
+    call_etcd(service, "lock/unlock", key=released)
+    call_etcd(service, "lock/lock", name=b"app/lock", lease=second)
+    call_etcd(service, "election/proclaim", leader=leader, value=b"new")
+
+    async def undo_while_locked(store):
+        async with store.lock("app/job", ttl_seconds=600):
+            before = await store.list()
+            words = "undo", "--prefix=app/", "--to", revision, "--yes", "-o", "json", *options
+            result = await asyncio.to_thread(run_slkv, url, *words)
+            assert (await store.list(consistency="linearizable")).items == before.items
+            return json.loads(result.stdout)
+
+    assert [each["reason"] for each in with_store(url, undo_while_locked)["leftOut"]] == ["lock"] * 4
+
+
+def run_slkv(url, *words):
+    command = ["slkv", *map(str, words)]
+    return subprocess.run(command, env=build_environ(SLKV_URL=url), capture_output=True, timeout=120, check=True)
+
+
+ODD_KEYS = [b".", b"..", b"a//b", b"a/../b", b"\x00", b"a\x00b", b"\xff\xfe", b"%2F?#", b" ", b"\xff" * 4096]
+
+
+@pytest.mark.parametrize("history_bytes", [64 << 20, 1], ids=["from the history", "from the log"])
+def test_all_that_etcds_api_has_accepted_comes_back(start_store, slkv, history_bytes):
+    url, service = start_store(has_etcd_port=True, history_bytes=history_bytes)
+    with_store(url, lambda store: store.put("first", "1"))
+    service.work.get_loop().call_soon_threadsafe(service.replica.write, Transaction((RaiseRevision((1 << 52) - 5),)))
+    wait_until(lambda: service.replica.revision >= (1 << 52) - 5, what="the revision is raised", timeout_seconds=60)
+    lease = call_etcd(service, "lease/grant", ID=-(1 << 63), TTL=9_000_000_000)["ID"]
+    call_etcd(service, "kv/put", key=b"leased", value=b"1", lease=lease)
+    for key in ODD_KEYS:
+        call_etcd(service, "kv/put", key=key, value=b"")
+    for key in (b"..", b"\xff" * 4096):
+        revision = call_etcd(service, "kv/put", key=key, value=b"\xff" * ((3 << 19) - 5000))["header"]["revision"]
+    expected = {key: (item.value, item.lease) for key, item in read_items(url).items()}
+    call_etcd(service, "kv/deleterange", key=b"\x00", range_end=b"\x00")
+    call_etcd(service, "kv/put", key=b"..", value=b"new")
+    call_etcd(service, "kv/put", key=b"./\xfe", value=b"new")
+
+    assert len(slkv(url, "diff", "--from", revision).output.splitlines()) == len(expected) + 1
+    assert slkv(url, "undo", "--all", "--to", revision, "--yes", "--with-leases", "-o", "json").json()["leftOut"] == []
+    assert {key: (item.value, item.lease) for key, item in read_items(url).items()} == expected
+
+
+def test_a_value_above_the_present_limit_is_named_and_the_other_keys_come_back(start_store, slkv):
+    url, service = start_store()
+    with_store(url, lambda store: store.put("a", bytes(100_000)))
+    revision = fill(url, 1)
+    with_store(url, lambda store: store.delete_in_parts(""))
+    service.broker.batch_limit_bytes = 50_000
+    result = slkv(url, "undo", "--all", "--to", revision, "--yes", "-o", "json")
+    assert result.status == ExitStatus.CONDITION_FAILED
+    assert json.loads(result.output)["leftOut"] == [{"key": "a", "reason": "too-large"}]
+    assert list(read_values(url)) == ["key/0000000"]
+
+
+def test_a_foreign_record_that_has_no_version_in_the_plan_is_taken_back(start_store):
+    url = start_store().url
+    fill(url, 1, value="foreign")  # the leader has rewritten it since the plan
+    write = Difference(b"key/0000000", Item("key/0000000", b"foreign", NO_VERSION), Item("key/0000000", b"old", 2))
+
+    async def plan_and_write(store):
+        plan = UndoPlan(io.BytesIO(pickle.dumps(write)), io.BytesIO())
+        plan.counts["changed"] = 1
+        await carry_out(store, plan)
+
+    with_store(url, plan_and_write)
+    assert read_values(url) == {"key/0000000": b"old"}
+
+
+def test_a_plan_shows_every_deletion_and_change_and_the_age_of_its_moment(start_store, slkv):
+    url = start_store().url
+    fill(url, 30, prefix="changed/"), fill(url, 30, prefix="deleted/")
+    moment = take_moment()
+    fill(url, 30, prefix="changed/", value="new"), fill(url, 30, prefix="created/")
+    with_store(url, lambda store: store.delete_in_parts("deleted/"))
+    before, result = read_values(url), slkv(url, "undo", "--all", "--to", moment, "--dry-run")
+    assert (result.status, read_values(url)) == (0, before)
+    assert Counter(line[0] for line in result.output.splitlines()[1:-1]) == {"~": 30, "-": 30, "+": 21}
+    assert re.search(r"Z, \d+[sm] ago\):\n", result.output)
+
+
+def test_diff_undo_and_history_show_a_change_deep_in_a_long_value(start_store, slkv):
+    url = start_store().url
+    first, _ = (with_store(url, lambda store, ms=ms: store.put("a", f"{'x ' * 99}{ms}")) for ms in (73519, 28046))
+    for words in (("diff", "--from", first.revision), ("undo", "--all", "--to", first.revision), ("history", "a")):
+        assert sorted(re.findall(r"\d{5}", slkv(url, *words).output)) == ["28046", "73519"]
+
+
+def test_a_prefix_without_keys_and_swapped_moments_are_pointed_out(start_store, slkv):
+    url = start_store().url
+    first, second = with_store(url, write_first), with_store(url, make_mistake)
+    message = f"no key begins with 'app/*' at revision {first} or {second}; a prefix is plain text"
+    assert message in slkv(url, "undo", "--prefix=app/*", "--to", first).output
+    assert message in slkv(url, "diff", "--prefix=app/*", "--from", first).notes
+    assert "--from is later than --to" in slkv(url, "diff", "--from", second, "--to", first).notes
+    assert slkv(url, "diff", "--prefix=app/rew", "--from", first).notes.count("slkv: ") == 1
+
+
+def test_an_undo_to_a_store_without_keys_needs_an_option_but_a_new_prefix_does_not(start_store, slkv):
+    url = start_store().url
+    moment, revision = take_moment(), fill(url, 2)
+    fill(url, 2, prefix="new/")
+    for words in (("--all", "--to", moment), ("--all", "--to", 1), ("--prefix=key/", "--to", 0)):
+        result = slkv(url, "undo", *words, "--yes")
+        assert (result.status, len(read_values(url))) == (ExitStatus.CONDITION_FAILED, 4)
+        assert "--allow-empty" in result.notes
+    assert "None of these keys existed" in slkv(url, "undo", "--prefix=new/", "--to", revision, "--yes").output
+    assert len(read_values(url)) == 2
+    assert slkv(url, "undo", "--all", "--to", moment, "--yes", "--allow-empty").status == 0
+    assert read_values(url) == {}
+
+
+def test_an_interrupted_undo_names_the_revision_before_it(start_store):
+    url, service = start_store()
+    revision, last = fill(url, 1, value="old"), fill(url, 1, value="new")
+    keyboard, terminal = pty.openpty()
+    words, pipe = ["slkv", "undo", "--all", f"--to={revision}"], subprocess.PIPE
+    with subprocess.Popen(words, env=build_environ(SLKV_URL=url), stdin=terminal, stdout=pipe, stderr=pipe) as process:
+        next(line for line in process.stdout if line.startswith(b"Keys:"))
+        service.broker.fault = Fault.UNREACHABLE
+        os.write(keyboard, b"y\n")
+        next(line for line in process.stderr if b"writing" in line)
+        process.terminate()
+        _, notes = process.communicate(timeout=60)
+    service.broker.fault = None
+    os.close(keyboard)
+    os.close(terminal)
+    assert f"return to the state before it with --to {last}" in notes.decode()
 
 
 def test_values_of_the_largest_size_come_back(start_store, slkv):

@@ -5,10 +5,14 @@ import contextlib
 from argparse import Namespace
 from collections.abc import AsyncGenerator, AsyncIterator
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from typing import Any, Final, Literal, TypeAlias
 
 from sharedlogkv.cli import results, streams
+from sharedlogkv.cli.excerpts import format_values, format_visibly
 from sharedlogkv.cli.past.states import State, open_states
+from sharedlogkv.cli.points import describe_point
+from sharedlogkv.cli.text import format_duration
 from sharedlogkv.client import Item, Store
 from sharedlogkv.client.model import Json, build_member, parse_item, parse_member
 
@@ -19,11 +23,15 @@ _SIGNS: Final = {"created": "+", "changed": "~", "deleted": "-"}
 
 @dataclass(frozen=True, slots=True)
 class Difference:
-    """A key whose value or lease differs between two states. None means that it does not exist."""
+    """A key whose value or lease differs between two states. None means that it does not exist.
+
+    In the plan of an undo, `ttl_seconds` is the time to live that `after` gets.
+    """
 
     key: bytes
     before: Item | None
     after: Item | None
+    ttl_seconds: int | None = None
 
     @property
     def kind(self) -> Kind:
@@ -31,9 +39,12 @@ class Difference:
         return "created" if self.before is None else "deleted" if self.after is None else "changed"
 
     def format_line(self) -> str:
-        """Return a line with a sign, the key, and the beginnings of the values."""
-        values = [_format_item(item) for item in (self.before, self.after) if item is not None]
-        return f"{_SIGNS[self.kind]} {results.format_key(self.key)}   {' -> '.join(values)}".rstrip()
+        """Return a line with a sign, the key, and the parts of the values that differ."""
+        items = [item for item in (self.before, self.after) if item is not None]
+        values = format_values([item.value for item in items])
+        sides = [value + results.format_lease_suffix(item) for value, item in zip(values, items, strict=True)]
+        ttl = "" if self.ttl_seconds is None else f" (expires in {format_duration(self.ttl_seconds)})"
+        return f"{_SIGNS[self.kind]} {format_visibly(self.key)}   {' -> '.join(sides)}{ttl}"
 
     def build_json(self) -> dict[str, Any]:
         """Return the document for `--output json`."""
@@ -42,8 +53,35 @@ class Difference:
         return {"type": self.kind} | build_member("key", self.key) | documents
 
 
-def _format_item(item: Item) -> str:
-    return results.format_value(item.value) + (f" (lease {results.format_key(item.lease)})" if item.lease else "")
+class CountedState:
+    """A `State` that counts its keys.
+
+    Attributes:
+        keys: the number of keys that the last iteration of `read_items` has yielded.
+    """
+
+    def __init__(self, state: State) -> None:
+        self.revision = state.revision
+        self.keys = 0
+        self._state = state
+
+    async def read_items(self) -> AsyncIterator[list[Json]]:
+        """See `State`."""
+        self.keys = 0
+        async for page in self._state.read_items():
+            self.keys += len(page)
+            yield page
+
+
+def describe_keys(prefix: bytes) -> str:
+    """Return the words for the keys with a prefix."""
+    return f"the keys with the prefix '{format_visibly(prefix)}'" if prefix else "all keys"
+
+
+def describe_no_match(prefix: bytes, first: int, second: int) -> str:
+    """Return the message about a prefix that has no keys at two revisions."""
+    hint = "; a prefix is plain text, without wildcards" if b"*" in prefix else ""
+    return f"no key begins with '{format_visibly(prefix)}' at revision {first} or {second}{hint}"
 
 
 async def compare_states(before: State, after: State) -> AsyncIterator[Difference]:
@@ -72,7 +110,8 @@ async def _read_keys(state: State) -> AsyncGenerator[tuple[bytes, Json], None]:
 async def show_diff(store: Store, arguments: Namespace) -> None:
     """Run `slkv diff`."""
     counts = collections.Counter[Kind]()
-    async with open_states(store.transport, arguments.prefix, [arguments.first, arguments.second]) as (before, after):
+    async with open_states(store.transport, arguments.prefix, [arguments.first, arguments.second]) as states:
+        before, after = map(CountedState, states)
         async for difference in compare_states(before, after):
             counts[difference.kind] += 1
             if arguments.output == "json":
@@ -80,4 +119,10 @@ async def show_diff(store: Store, arguments: Namespace) -> None:
             else:
                 streams.write_lines([difference.format_line()])
     summary = f"{counts['created']:,} created, {counts['changed']:,} changed, {counts['deleted']:,} deleted"
+    if before.revision > after.revision:
+        streams.note("--from is later than --to, so the lines show the changes in reverse")
+    if arguments.prefix and not before.keys and not after.keys:
+        streams.note(describe_no_match(arguments.prefix, before.revision, after.revision))
+    if isinstance(arguments.first, datetime):
+        streams.note(f"--from is {describe_point(arguments.first, before.revision, now=datetime.now(UTC))}")
     streams.note(f"from revision {before.revision} to {after.revision}: {summary}")

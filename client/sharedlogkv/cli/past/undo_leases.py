@@ -1,0 +1,109 @@
+"""Decides what an undo does with a key that has a lease, or had one.
+
+A lease usually belongs to a running client, and its key may be a lock, a leadership or a registration. If an undo
+brought such a key back, nobody would release it. If an undo removed it, two clients could hold one lock.
+
+| change | by default | with `--with-leases` |
+|---|---|---|
+| the key is a place in the queue of a lock or an election | left out | left out |
+| a new value under the same lease | undone | undone |
+| a lasting key was overwritten with a time to live of its own | undone | undone |
+| the key's former lease has ended | left out | undone if it was the key's own, and time is left |
+| any other | left out | undone |
+
+A key that was *created* with a time to live is left out by default, because the HTTP API's simple lock is such a key.
+"""
+
+import enum
+from collections.abc import Awaitable, Callable
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Final
+
+from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.client import LeaseNotFound, Unsupported
+from sharedlogkv.client.keepalives import lease_path
+from sharedlogkv.client.messages import Request
+from sharedlogkv.client.model import Json
+from sharedlogkv.client.transport import Transport
+
+MIN_TTL_SECONDS: Final = 2
+MAX_TTL_SECONDS: Final = 365 * 86400
+_CACHED_LEASES: Final = 10_000
+
+
+class Reason(enum.Enum):
+    """The reasons why an undo leaves a key as it is. The name, in lower case, is for programs."""
+
+    LOCK = "it belongs to a lock or an election"
+    LEASED = "it has a lease, and may be a lock; --with-leases undoes it"
+    WAS_LEASED = "it had a lease, and may be a released lock; --with-leases undoes it"
+    LEASE_ENDED = "its lease has ended, or belongs to another user"
+    CHANGED_LATER = "it has changed after --until"
+    CHANGED_SINCE_PLAN = "it or its lease has changed since the plan"
+    TOO_LARGE = "the store no longer accepts its old value"
+
+
+LEASE_REASONS: Final = frozenset({Reason.LOCK, Reason.LEASED, Reason.WAS_LEASED, Reason.LEASE_ENDED})
+
+
+def is_in_lock_queue(key: bytes, lease: str) -> bool:
+    """Return whether a key is named after its lease, as in the locks and elections of etcd and of our own client."""
+    number = int.from_bytes(bytes.fromhex(lease), "big", signed=True)
+    return key.endswith((lease.encode(), b"/%x" % number, b"/%x" % int(lease, 16)))
+
+
+class LeaseRules:
+    """The rules for one undo.
+
+    Args:
+        transport: the connection to the store.
+        find_expiry: returns when a key's own lease was going to expire, in the wanted state; None if it is unknown.
+        with_leases: the option `--with-leases`.
+    """
+
+    def __init__(
+        self, transport: Transport, find_expiry: Callable[[str], Awaitable[datetime | None]], *, with_leases: bool
+    ) -> None:
+        self._transport = transport
+        self._find_expiry = find_expiry
+        self._with_leases = with_leases
+        self._leases: dict[str, Json | None] = {}
+
+    async def judge(self, write: Difference) -> Difference | Reason:
+        """Return the write to send, or the reason to leave it out."""
+        present, wanted = (item and item.lease for item in (write.before, write.after))
+        if any(lease and is_in_lock_queue(write.key, lease) for lease in (present, wanted)):
+            return Reason.LOCK
+        if present == wanted:
+            return write
+        if wanted and await self._describe(wanted) is None:
+            return await self._renew(write, wanted)
+        if self._with_leases:
+            return write
+        if not present:
+            return Reason.WAS_LEASED
+        was_lasting = write.after is not None and not wanted
+        return write if was_lasting and (await self._describe(present) or {}).get("endsWhenEmpty") else Reason.LEASED
+
+    async def _renew(self, write: Difference, lease: str) -> Difference | Reason:
+        """Return the write with a new lease for the time that the ended one would have left."""
+        expiry = await self._find_expiry(lease)
+        seconds = 0 if expiry is None else int((expiry - datetime.now(UTC)).total_seconds())
+        if seconds < MIN_TTL_SECONDS or write.after is None:
+            return Reason.LEASE_ENDED
+        if not self._with_leases:
+            return Reason.WAS_LEASED
+        return replace(write, after=replace(write.after, lease=None), ttl_seconds=min(seconds, MAX_TTL_SECONDS))
+
+    async def _describe(self, lease: str) -> Json | None:
+        """Return the answer of `GET /v1/leases/ID` without its keys; None if the user can't use this lease."""
+        if lease not in self._leases:
+            if len(self._leases) >= _CACHED_LEASES:
+                self._leases.clear()
+            try:
+                answer = await self._transport.call(Request("GET", lease_path(lease)))
+                self._leases[lease] = {**answer.json(), "keys": []}
+            except (LeaseNotFound, Unsupported):
+                self._leases[lease] = None
+        return self._leases[lease]
