@@ -107,6 +107,7 @@ class App:
             value_limit_bytes=config.value_limit_bytes,
             owner=config.owner,
             first_offset=Position(config.first_offset),
+            lost_revision=config.lost_revision,
             leader=_leader_settings(config),
             connect=None if self._peer_endpoint is None else self._peer_endpoint.connector.connect_to,
             shed_at_lag_seconds=config.shed_at_lag_seconds,

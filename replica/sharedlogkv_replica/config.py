@@ -26,6 +26,7 @@ from sharedlogkv.inputs.typed import (
     parse_word,
 )
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
+from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
@@ -179,6 +180,11 @@ class Config:
         "0",
         _number(parse_integer, minimum=0),
         "offset at which the log is known to begin; the replica warns if it begins later",
+    )
+    lost_revision: int = _setting(
+        "0",
+        _number(parse_integer, minimum=0, maximum=MAX_LOST_REVISION),
+        "highest revision that clients may know from a lost log; the store skips it once",
     )
     owner: str = _setting(
         "", str, "owner of the store, for example <cluster>/<namespace>/<name>; a topic of another owner is not written"

@@ -605,7 +605,7 @@ paths:
     get:
       operationId: getBackupSummary
       tags: [backup]
-      summary: The revision and the number of keys, with which a backup begins.
+      summary: The store, its revision and its number of keys, with which a backup begins.
       parameters:
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/maxLag"
@@ -679,9 +679,11 @@ paths:
               additionalProperties: false
               required: [backupRevision, checksum]
               properties:
-                backupRevision: {type: integer, minimum: 0, maximum: 4503599627370496}
+                backupRevision: {type: integer, minimum: 0, maximum: 99999999999999999}
                 checksum: {description: Identifies the backup., type: string, pattern: "^[0-9a-f]{1,64}$"}
                 cancel: {description: Refuse unless a restore is awaited or unfinished., type: boolean}
+                backupStore: {description: The id of the backup's store., type: string, pattern: "^[0-9a-f.]{0,32}$"}
+                backupId: {description: The id of the backup., type: string, pattern: "^[0-9a-f.]{0,32}$"}
       responses:
         "200": {$ref: "#/components/responses/RestoreStep"}
         default: {$ref: "#/components/responses/AnyProblem"}
@@ -1205,10 +1207,24 @@ components:
             - required: [valueBase64]
     BackupSummary:
       type: object
-      required: [revision, keys]
+      required: [revision, keys, time, problem, store]
       properties:
         revision: {$ref: "#/components/schemas/Revision"}
         keys: {type: integer, minimum: 0}
+        time: {description: By the replica's clock., type: string, format: date-time}
+        problem: {description: "The reason of a warning that the store may lack keys, or empty.", type: string}
+        store:
+          type: object
+          required: [id, name]
+          properties:
+            id: {description: "A new topic, a copy and a take-over each have another id.", type: string}
+            name: {description: The owner of the log; empty if it has none., type: string}
+            takenOverFrom: {description: The id before the last take-over., type: string}
+            firstRevision: {description: The revision at which the last restore ended., type: integer}
+            restoredFrom:
+              description: The restored backup. `store` and `id` are empty if it names none.
+              type: object
+              properties: {store: {type: string}, id: {type: string}, revision: {type: integer}}
     BackupItem:
       description: An `Item`. If the key was written more than once, it also has `created` and `writes`.
       type: object

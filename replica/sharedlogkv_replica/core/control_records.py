@@ -18,6 +18,8 @@ newer one tells how the changes are numbered.
 | `\0U` | `UnreachableReport` | A follower can't connect to the leader (`core/leadership/reachability.py`). |
 | `\0Slkv/compact` | `Compaction` | A client of etcd's API has given up the revisions below this one. |
 | `\0Slkv/restore` | `Restore` | How far the restore of a backup has come (`core/writes/restore_planner.py`). |
+| `\0Slkv/loss` | `LossReport` | A replica knows that the log has lost records (`core/lost_revisions.py`). |
+| `\0Slkv/skip` | `RevisionSkip` | The revisions continue above the lost ones, and the history begins here. |
 
 **Batches.** A batch is one atomic append, so its records follow the batch header without a gap. A batch header without
 records is a heartbeat. Every batch shows that the leader is alive. The header is a record of its own, so user records
@@ -52,6 +54,8 @@ OWNERSHIP_KEY: Final = b"\x00S"
 UNREACHABLE_KEY: Final = b"\x00U"
 COMPACTION_KEY: Final = EXTENSION_PREFIX + b"compact"
 RESTORE_KEY: Final = EXTENSION_PREFIX + b"restore"
+LOSS_KEY: Final = EXTENSION_PREFIX + b"loss"
+SKIP_KEY: Final = EXTENSION_PREFIX + b"skip"
 
 LEADER_VERSION: Final = 5
 """Version of the rules that a leader follows. A claim without a version has version 1."""
@@ -200,11 +204,13 @@ class Ownership:
         owner: `<cluster>/<namespace>/<name>` of the store's resource; empty if the store has no name.
         log_id: id of the log to which the record was appended. In a copied log, it is not the id of the log itself.
         store_id: id of the store, which changes with each take-over.
+        previous_store_id: id of the store that was taken over; empty if there was none, and in earlier releases.
     """
 
     owner: str
     log_id: str
     store_id: str
+    previous_store_id: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,6 +254,8 @@ class Restore:
         backup_revision: revision of the backup; 0 while it is awaited.
         checksum: identifies the backup.
         revision: revision of the store at this record.
+        backup_store: id of the store that the backup names; empty if it names none.
+        backup_id: id of the backup; empty if it has none.
     """
 
     phase: RestorePhase
@@ -255,11 +263,28 @@ class Restore:
     backup_revision: int = 0
     checksum: str = ""
     revision: int = 0
+    backup_store: str = ""
+    backup_id: str = ""
 
     @property
     def is_finished(self) -> bool:
         """True if the store has the whole backup."""
         return self.phase is RestorePhase.FINISHED
+
+
+@dataclass(frozen=True, slots=True)
+class LossReport:
+    """Clients may know the revisions up to `revision`, and the log may lack their changes."""
+
+    revision: Revision
+
+
+@dataclass(frozen=True, slots=True)
+class RevisionSkip:
+    """The answer to a loss: the store continues at `revision`. `time_ms` is by its writer's clock, since the epoch."""
+
+    revision: Revision
+    time_ms: int
 
 
 ControlRecord: TypeAlias = (
@@ -274,6 +299,8 @@ ControlRecord: TypeAlias = (
     | UnreachableReport
     | Compaction
     | Restore
+    | LossReport
+    | RevisionSkip
 )
 
 
@@ -338,7 +365,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
         case ProducerFenced(producer_id=producer_id):
             return Entry(_producer_key(producer_id), None)
         case Ownership(owner=owner, log_id=log_id, store_id=store_id):
-            return Entry(OWNERSHIP_KEY, orjson.dumps({"owner": owner, "topic": log_id, "store": store_id}))
+            previous = {"previous": record.previous_store_id} if record.previous_store_id else {}
+            return Entry(OWNERSHIP_KEY, orjson.dumps({"owner": owner, "topic": log_id, "store": store_id, **previous}))
         case UnreachableReport(term=term, replica=replica, is_candidate=is_candidate):
             return Entry(UNREACHABLE_KEY, orjson.dumps({"term": term, "replica": replica, "candidate": is_candidate}))
         case Compaction(revision=revision):
@@ -346,7 +374,13 @@ def encode_control_record(record: ControlRecord) -> Entry:
         case Restore():
             backup: dict[str, object] = {"backupRevision": record.backup_revision, "checksum": record.checksum}
             state: dict[str, object] = {"phase": record.phase.value, "run": record.run, "revision": record.revision}
+            if record.backup_id:
+                backup |= {"backupStore": record.backup_store, "backupId": record.backup_id}
             return Entry(RESTORE_KEY, orjson.dumps(state | backup))
+        case LossReport(revision=revision):
+            return Entry(LOSS_KEY, orjson.dumps({"revision": revision}))
+        case RevisionSkip(revision=revision, time_ms=time_ms):
+            return Entry(SKIP_KEY, orjson.dumps({"revision": revision, "timeMs": time_ms}))
 
 
 def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | None:
@@ -369,16 +403,13 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
         if key == NUMBERING_KEY:
             return LeaderNumbering()
         if key == OWNERSHIP_KEY:
-            return Ownership(str(fields["owner"]), str(fields["topic"]), str(fields["store"]))
+            previous = str(fields.get("previous", ""))
+            return Ownership(str(fields["owner"]), str(fields["topic"]), str(fields["store"]), previous)
         if key == UNREACHABLE_KEY:
             return UnreachableReport(Term(_integer(fields["term"])), str(fields["replica"]), bool(fields["candidate"]))
-        if key == COMPACTION_KEY:
-            return Compaction(Revision(_integer(fields["revision"])))
-        if key == RESTORE_KEY:
-            return _decode_restore(fields)
+        return _decode_extension(key, fields)
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError
         return None
-    return None
 
 
 def term_of(claim_offset: Offset) -> Term:
@@ -435,6 +466,18 @@ def _decode_batch_header(fields: Mapping[str, object]) -> BatchHeader:
     )
 
 
+def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord | None:
+    if key == COMPACTION_KEY:
+        return Compaction(Revision(_integer(fields["revision"])))
+    if key == RESTORE_KEY:
+        return _decode_restore(fields)
+    if key == LOSS_KEY:
+        return LossReport(Revision(_integer(fields["revision"])))
+    if key == SKIP_KEY:
+        return RevisionSkip(Revision(_integer(fields["revision"])), _integer(fields["timeMs"]))
+    return None
+
+
 def _decode_restore(fields: Mapping[str, object]) -> Restore:
     return Restore(
         phase=RestorePhase(str(fields["phase"])),
@@ -442,6 +485,8 @@ def _decode_restore(fields: Mapping[str, object]) -> Restore:
         backup_revision=_integer(fields["backupRevision"]),
         checksum=str(fields["checksum"]),
         revision=_integer(fields["revision"]),
+        backup_store=str(fields.get("backupStore", "")),
+        backup_id=str(fields.get("backupId", "")),
     )
 
 

@@ -1,6 +1,7 @@
 """Admin port for the kubelet, Prometheus and the operator.
 
-It has the pages `/livez`, `/readyz`, `/metrics` and `/status`, and the commands `/leader/transfer` and `/take-over`.
+Its pages are `/livez`, `/readyz`, `/metrics` and `/status`. Its commands are `/leader/transfer`, `/take-over` and
+`/revisions/lost`.
 """
 
 import functools
@@ -11,6 +12,7 @@ import orjson
 
 from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.core.health.readiness import Reason
+from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
 from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, PendingResponse, Request, Response
@@ -53,6 +55,7 @@ class AdminHandler:
             _build_page("/status", MONITOR, lambda: Response(200, _JSON, orjson.dumps(replica.status()))),
             _build_command("/leader/transfer", _ADMIN, self._transfer, parameter="to"),
             _build_command("/take-over", _ADMIN, self._take_over, parameter="store"),
+            _build_command("/revisions/lost", _ADMIN, self._skip_revisions, parameter="through"),
         ]
         self.router = Router(guard, endpoints)
 
@@ -100,6 +103,16 @@ class AdminHandler:
     def _take_over(self, store_id: str) -> Response:
         """Request a take-over. `/status` shows when it has ended."""
         self._replica.take_over(store_id)
+        return Response(202, _TEXT, b"requested\n")
+
+    def _skip_revisions(self, text: str) -> Response:
+        """Report lost revisions. `/status` shows when the store has skipped them."""
+        if not (text.isascii() and text.isdigit() and len(text) <= 16 and 0 < int(text) <= MAX_LOST_REVISION):
+            detail = (
+                f"through is {text[:40]!r}; it must be the highest revision that clients may know, from 1 to 2^53-1"
+            )
+            raise RequestRefused("bad-request", detail)
+        self._replica.skip_revisions(int(text))
         return Response(202, _TEXT, b"requested\n")
 
     def _transfer(self, successor: str) -> PendingResponse:

@@ -2,6 +2,7 @@
 
 import functools
 from collections.abc import Callable, Mapping
+from datetime import UTC, datetime
 
 import orjson
 
@@ -44,9 +45,18 @@ class BackupEndpoints:
         return self._pipeline.admit(request, parameters, functools.partial(self._pipeline.defer, request, render))
 
     def _render_summary(self, request: Request) -> Response:
-        return self._render(
-            {"revision": self._service.state.revision, "keys": self._service.backups.count_keys(request)}
-        )
+        keys = self._service.backups.count_keys(request)
+        identity, restore, problem = self._service.backups.describe_source()
+        store: JsonObject = {"id": identity.store_id, "name": identity.owner}
+        if identity.previous_store_id:
+            store["takenOverFrom"] = identity.previous_store_id
+        if restore is not None:
+            store["firstRevision"] = restore.revision
+        if restore is not None and restore.backup_revision:
+            origin = {"store": restore.backup_store, "id": restore.backup_id, "revision": restore.backup_revision}
+            store["restoredFrom"] = origin
+        document: JsonObject = {"revision": self._service.state.revision, "keys": keys, "store": store}
+        return self._render(document | {"time": datetime.now(UTC), "problem": problem})
 
     def _defer_keys(self, request: Request, query: KeyPageQuery) -> Answer:
         return self._pipeline.defer(request, functools.partial(self._render_keys, request, query))

@@ -10,7 +10,6 @@ import orjson
 
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.writes.restores import FinishRestore, LoadBackup, RestoreStep
-from sharedlogkv_replica.core.writes.transactions import MAX_RAISED_REVISION
 from sharedlogkv_replica.http_api.backup_items import ItemJson, LeaseJson
 from sharedlogkv_replica.http_api.items import JSON_TYPE
 from sharedlogkv_replica.http_api.writes import WriteEndpoints
@@ -24,6 +23,7 @@ PATH: Final = b"/v1/restores/"
 
 _RUN: Final = re.compile(rb"[0-9a-f]{16}")
 _Count: TypeAlias = Annotated[int, msgspec.Meta(ge=0, lt=10**18)]
+_Id: TypeAlias = Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f.]{0,32}\Z")]
 
 
 def find_body_limit_bytes(value_limit_bytes: int) -> int:
@@ -34,13 +34,16 @@ def find_body_limit_bytes(value_limit_bytes: int) -> int:
 class BeginJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
     """The body of `begin`."""
 
-    backup_revision: Annotated[int, msgspec.Meta(ge=0, le=MAX_RAISED_REVISION)]
+    backup_revision: Annotated[int, msgspec.Meta(ge=0, lt=10**17)]  # far above each raise, and with room for skips
     checksum: Annotated[str, msgspec.Meta(pattern=r"\A[0-9a-f]{1,64}\Z")]
     cancel: bool = False
+    backup_store: _Id = ""
+    backup_id: _Id = ""
 
     def parse(self, run: str) -> RestoreStep:
         """Return the step."""
-        return build_begin_step(run, Revision(self.backup_revision), self.checksum, cancels=self.cancel)
+        origin = {"backup_store": self.backup_store, "backup_id": self.backup_id}
+        return build_begin_step(run, Revision(self.backup_revision), self.checksum, cancels=self.cancel, **origin)
 
 
 class LoadJson(msgspec.Struct, forbid_unknown_fields=True):

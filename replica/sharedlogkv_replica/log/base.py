@@ -62,6 +62,7 @@ class LogDescription:
         compaction_lag_seconds: time for which every record stays readable, even if a later record has the same key
             (`min.compaction.lag.ms`).
         has_clock: True if the log sets the timestamps of its records. False if the writers do.
+        copy_id: tells the log from its copies, if these have the same `log_id`. Otherwise it is empty.
     """
 
     log_id: str
@@ -69,6 +70,7 @@ class LogDescription:
     tombstone_seconds: float
     compaction_lag_seconds: float
     has_clock: bool = True
+    copy_id: str = ""
 
 
 def entry_bound_bytes(entry: Entry) -> int:
@@ -122,6 +124,11 @@ class SharedLog(ABC):
         self._continuity = Continuity(name, expected_id=expected_id)
         self._query_timeout_seconds = query_timeout_seconds
         self._closed = False
+
+    @property
+    def acknowledged_end(self) -> Position:
+        """Position after the last record that the log has acknowledged to this handle since `open`."""
+        return self._continuity.acknowledged_end
 
     async def open(self) -> LogDescription:
         """Connect to the log, check that it is usable, and return its properties.

@@ -238,11 +238,13 @@ class FileLog(SharedLog):
                     os.pwrite(file.fileno(), encode_header(f"file-{secrets.token_hex(16)}", epoch=0), 0)
         with open_file(self._path, os.O_RDONLY) as file:
             log_id, _ = read_header(file)
+            inode = os.fstat(file.fileno()).st_ino
         return LogDescription(
             log_id,
             self._batch_limit_bytes,
             tombstone_seconds=_TOMBSTONE_SECONDS,
             compaction_lag_seconds=_COMPACTION_LAG_SECONDS,
+            copy_id=str(inode),
         )
 
     async def _find_id(self) -> str | None:

@@ -15,10 +15,12 @@ from sharedlogkv_replica.core.control_records import (
     Claim,
     Compaction,
     ControlRecord,
+    LossReport,
     OffsetNumbering,
     Ownership,
     Resignation,
     Restore,
+    RevisionSkip,
     Term,
     term_of,
 )
@@ -26,8 +28,9 @@ from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
+from sharedlogkv_replica.core.lost_revisions import LostRevisions, ReadMark
 from sharedlogkv_replica.core.reads.completeness import Completeness, Moment
-from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position, Revision, records_from
+from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, Revision, records_from
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign
 from sharedlogkv_replica.core.storage.store import Event, Store
@@ -54,6 +57,7 @@ class AppliedState:
         revisions: revision of the map.
         compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
         previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
+        lost: the revisions that the log has lost.
         restore: the newest record about a restore; None if there is none.
         is_restoring: True while a restore is awaited or runs. Then clients may not use the map, although it is ready.
         term: the newest term, even if its leader is gone; 0 if no replica has ever led.
@@ -85,6 +89,9 @@ class AppliedState:
         self.recorder = HistoryRecorder(self.store)
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.lost = LostRevisions()
+        self._last_record: LogRecord | None = None
+        self._has_had_right_to_write = False  # when the last complete map was dropped
         self.restore: Restore | None = None
         self.is_restoring = self._awaits_restore = False
         self.term = Term(0)
@@ -145,8 +152,20 @@ class AppliedState:
         """Return the maximum age in milliseconds of an acknowledged write that the map may lack. None if unknown."""
         return self.freshness.staleness_ms(self._now())
 
-    def drop_map(self, readiness: Readiness, error: ReplicaError) -> None:
-        """Forget all applied records, and take the given `readiness`. Waiting reads fail with `error`."""
+    @property
+    def may_report_loss(self) -> bool:
+        """True if the log belongs to this replica's store. During a replay, the dropped map tells this."""
+        return self.ownership.may_write if self.has_map else self._has_had_right_to_write
+
+    def drop_map(self, readiness: Readiness, error: ReplicaError, *, acknowledged_end: Position = START) -> None:
+        """Forget all applied records, and take the given `readiness`. Waiting reads fail with `error`.
+
+        `acknowledged_end` is the position after this replica's own last batch, which the map may not have yet.
+        """
+        position = max(self.position, acknowledged_end)
+        revision = self.revisions.revision if self.revisions.is_numbered_by_leader else Revision(position)
+        self.lost.map_dropped(ReadMark(position, revision, self._last_record))
+        self._last_record, self._has_had_right_to_write = None, self.may_report_loss
         self.has_map = self.has_skipped_records = False
         self.readiness = readiness
         self.store.clear()
@@ -232,6 +251,8 @@ class AppliedState:
                 self._apply_control_record(offset, record)
         if self.is_restoring:
             self._update_is_restoring()
+        if batch.records:
+            self._last_record = batch.records[-1]
         self.records += len(batch.records)
         self.lag.observe_applied(batch.position, batch.timestamp_ms)
         self.freshness.observe_applied(batch.position)
@@ -256,6 +277,8 @@ class AppliedState:
             case Restore():
                 self.restore = record
                 self._update_is_restoring()
+            case LossReport() | RevisionSkip():
+                self.lost.apply(record)
             case _:
                 pass
 

@@ -13,6 +13,7 @@ with a record that says so (`core/revisions.py`).
 |---|---|
 | The map has not applied the leader's last batch. | none: writes can't be planned, and heartbeats continue |
 | The log does not name its owner yet (`core/leadership/ownership.py`). | the owner; writes wait until the map has it |
+| The log has lost records (`core/lost_revisions.py`). | a skip; writes wait until the map has it |
 | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
 | otherwise | the effects of the waiting writes |
 """
@@ -22,16 +23,19 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.core.control_records import (
+    Compaction,
     LeaderNumbering,
     OffsetNumbering,
     Ownership,
     Restore,
     RestorePhase,
+    RevisionSkip,
     Term,
     encode_control_record,
 )
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
-from sharedlogkv_replica.core.records import BARRIER, Offset, Revision
+from sharedlogkv_replica.core.lost_revisions import FILL_LIMIT_OFFSETS
+from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.replication.applied_state import AppliedState
@@ -100,8 +104,11 @@ class BatchBuilder:
         ownership = self._state.ownership.missing_record() if is_writer and not is_map_behind else None
         planner = self._create_planner(term, ownership)
         writes: list[PlannedWrite] = []
+        skips = is_writer and not is_map_behind and self._state.lost.pending > 0
         if ownership is not None:
             planner.entries.append(encode_control_record(ownership))
+        elif skips:
+            planner.entries.extend(self._fill_lost_offsets() if term is None else self._skip_lost_revisions(planner))
         elif not is_map_behind:
             self._is_clients_turn = is_writer and term is not None and self._is_rewrite_due()
             if self._is_clients_turn:
@@ -116,7 +123,26 @@ class BatchBuilder:
         self.barrier_entry = BARRIER
         if writes and self._state.revisions.is_numbered_by_leader:
             entries = [encode_control_record(OffsetNumbering()), *entries]
-        return SentBatch(writes, position=self._state.position, entries=entries, names_owner=ownership is not None)
+        needs_read_back = ownership is not None or skips
+        return SentBatch(writes, position=self._state.position, entries=entries, needs_read_back=needs_read_back)
+
+    def _skip_lost_revisions(self, planner: BatchPlanner) -> list[Entry]:
+        """Raise the revision of a leader's batch, and return its records. etcd's API reports the past as compacted."""
+        now_us = time.time_ns() // 1000
+        revision = first_revision_after_take_over(max(planner.revision, self._state.lost.pending), now_us=now_us)
+        planner.revision = revision
+        return [
+            encode_control_record(Compaction(revision)),
+            encode_control_record(RevisionSkip(revision, now_us // 1000)),
+        ]
+
+    def _fill_lost_offsets(self) -> list[Entry]:
+        """Return the next empty records for the lost offsets. Return the skip once there are enough, or too many."""
+        lost, position = self._state.lost.pending, self._state.position
+        if position < lost <= position + FILL_LIMIT_OFFSETS:
+            fitting = max(1, self._queue.batch_room_bytes // record_bound_bytes(BARRIER.key, b""))
+            return [BARRIER] * min(lost - position, self._queue.batch_records, fitting)
+        return [encode_control_record(RevisionSkip(Revision(max(lost, position) + 1), time.time_ns() // 1_000_000))]
 
     def _create_planner(self, term: Term | None, ownership: Ownership | None) -> BatchPlanner:
         state = self._state

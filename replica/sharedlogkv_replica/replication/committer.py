@@ -29,6 +29,7 @@ from typing import Any, Final, Protocol, TypeAlias
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.control_records import (
     ControlRecord,
+    LossReport,
     ProducerIdentity,
     Resignation,
     Term,
@@ -73,7 +74,7 @@ APPEND_TIMEOUT_SHARE: Final = 0.9
 before the deadline whether anything was written."""
 
 READ_BACK_TIMEOUT_SECONDS: Final = 5.0
-"""Time for which a replica without a leader waits until it has read its own `Ownership` record. Then it tries again."""
+"""Time for which a replica without a leader waits until it has read its own owner or skip. Then it tries again."""
 
 RETRY_PAUSE_SECONDS: Final = 0.05
 """Pause after a failed batch."""
@@ -186,6 +187,7 @@ class Committer:
         self.term: Term | None = None
         self.barriers = self.heartbeats = self.resignations = 0
         self._election_requests: collections.deque[_ElectionRequest] = collections.deque()
+        self._loss_report: tuple[LossReport, asyncio.Future[None]] | None = None  # until it is sent
         self._heartbeat_term: Term | None = None  # None unless a heartbeat is due
         self._open_barriers: list[asyncio.Future[Offset]] = []  # in order of arrival, including the batch in flight
         self._busy_since: float | None = None
@@ -244,6 +246,16 @@ class Committer:
             self._wake.set()
         return barrier
 
+    def report_loss(self, report: LossReport) -> "asyncio.Future[None]":
+        """Append `report` before the next batch, even without a map. The future has the errors of a barrier.
+
+        Only a committer with `needs_term=False` does this. Make one call at a time.
+        """
+        appended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self._loss_report = report, appended
+        self._wake.set()
+        return appended
+
     # --- requests of the election driver ---
 
     def send_report(self, report: UnreachableReport) -> None:
@@ -271,7 +283,7 @@ class Committer:
         epoch = state.checkpoint_epoch.find(
             intact_from=state.completeness.intact_from, is_take_over=state.ownership.missing_record() is not None
         )
-        if state.has_skipped_records:  # one of them may have removed a checkpoint
+        if state.has_skipped_records or state.lost.pending:  # a missing record may have removed a checkpoint
             epoch = 0
         state.store.leases.start_timers(epoch or 1 + secrets.randbits(48))  # a term may recur in a copy of the log
         self.queue.refusal = None
@@ -309,6 +321,8 @@ class Committer:
                 if self._election_requests:
                     assert self._callbacks is not None, "claims and resignations need callbacks"
                     await self._election_requests.popleft()(self._callbacks)
+                elif self._loss_report is not None:
+                    await self._send_loss_report(*self._loss_report)
                 elif self._heartbeat_term is not None or self._open_barriers or self.queue:
                     await asyncio.sleep(0)  # writes that arrive in this turn of the loop join the batch
                     is_urgent = self._heartbeat_term is not None or self._open_barriers
@@ -380,6 +394,16 @@ class Committer:
         finally:
             self._busy_since = None
 
+    async def _send_loss_report(self, report: LossReport, appended: "asyncio.Future[None]") -> None:
+        self._loss_report = None
+        try:
+            await self._log.append([encode_control_record(report)], timeout_seconds=BARRIER_TIMEOUT_SECONDS)
+        except _APPEND_ERRORS as error:
+            fail(appended, error)
+        else:
+            if not appended.done():
+                appended.set_result(None)
+
     async def _commit(self) -> None:
         """Append one batch: the owner of the log, the waiting writes, a heartbeat that is due, or a barrier."""
         if self._builder.is_map_behind:
@@ -408,7 +432,7 @@ class Committer:
             return
         if barrier_count:
             self._end_barriers(barrier_count, last)
-        if batch.names_owner:  # another owner may have appended its record at the same time
+        if batch.needs_read_back:  # another replica may have appended at the same time
             with contextlib.suppress(ReplicaError):
                 await self._state.offset_waiters.wait(last, timeout_seconds=READ_BACK_TIMEOUT_SECONDS)
 

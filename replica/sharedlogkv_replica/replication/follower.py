@@ -18,7 +18,7 @@ Records become visible in steps, so that reads only see states that the log went
 | a replay fails with one of these errors | dropped | NotReady; the next run replays |
 | another log has the name (`LogReplaced`) | dropped | NotReady until the original log is back |
 | the next records were deleted with the log's beginning, after the replay | kept, as the only copy | reads on |
-| the log has lost the next position in another way (`LogTruncated`) | dropped | replay |
+| the log has lost the next position in another way (`LogTruncated`) | dropped | replay; see `core/lost_revisions.py` |
 | offsets are missing after an outage longer than the log keeps deletions | dropped, unless the only copy | replay |
 | too many records are held back (`held_batches.py`) | kept | NotReady; a replay continues from the map's position |
 | the map is about to exceed the memory limit | dropped | see `memory_guard.py` |
@@ -97,6 +97,7 @@ class Follower:
         replay: the replay of the current run, also after its end; None before it begins.
         starts: number of runs that could open the log.
         open_transaction: a transaction of another program that keeps this replica from reading on.
+        loss_found: set when `state.lost` has a pending loss; cleared by `loss_reporter.py`.
         is_urgent: True while the map is so far behind that records go before reads; set by `LoadShedder`.
         last_active_at: time of the last sign of activity (monotonic clock, seconds), for the liveness probe.
     """
@@ -142,6 +143,7 @@ class Follower:
         self.replay: Replay | None = None
         self.starts = 0
         self.open_transaction = OpenTransaction(log, lambda: now().monotonic)
+        self.loss_found = asyncio.Event()
         self.is_urgent = False
         self.last_active_at = time.monotonic()
         self._outages: dict[str, float] = {}  # what fails ("read" or "query"), and since when (monotonic clock)
@@ -174,6 +176,7 @@ class Follower:
         skipped = self._log.counters.undecodable_records - self._skipped_at_start
         lost = f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
         problems = {
+            "WritesLost": self.state.lost.describe(now_ms=self._now().wall_ms),
             "RecordLost": lost if skipped else "",
             "DeletionsMayBeMissing": self._replay_time_check.problem,
             "ForeignTransaction": self.open_transaction.reason,
@@ -181,6 +184,15 @@ class Follower:
             "RecordsLeftOut": self.state.store.left_out.problem,
         }
         return {reason: message for reason, message in problems.items() if message}
+
+    def note_lost(self, revision: int) -> None:
+        """Note that the log may lack the changes up to `revision`, which clients may know."""
+        self.state.lost.note_lost(revision)
+        self._signal_loss()
+
+    def _signal_loss(self) -> None:
+        if self.state.lost.pending:
+            self.loss_found.set()
 
     def lag_seconds(self, now_ms: int) -> float:
         """Return the lag in seconds at `now_ms` (milliseconds since the epoch).
@@ -245,7 +257,7 @@ class Follower:
             logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
         self._has_had_map = self._keeps_only_copy = False
         self._held.clear()
-        self.state.drop_map(readiness, error)
+        self.state.drop_map(readiness, error, acknowledged_end=self._log.acknowledged_end)
 
     def _check_id(self, log_id: str | None) -> None:
         """Remember the first log id, and accept no other id afterwards.
@@ -390,6 +402,8 @@ class Follower:
         self._memory.end_replay()
         if self._has_had_map and not self.state.recorder.history.has_every_change:
             self.state.recorder.restart(self.state.revisions.revision)  # the history has states that the log never had
+        self.state.lost.end_replay(self.state.revisions.revision)
+        self._signal_loss()
         self.state.has_map = self._has_had_map = True
         self.state.recorder.map_complete()
         self.state.check_owner()
@@ -397,6 +411,7 @@ class Follower:
 
     def _apply_in_replay(self, batch: Batch, replay: Replay) -> None:
         """Apply the records that the map lacks. Raises `MapNearLimit` or `MemoryTooLow`."""
+        self.state.lost.check_batch(batch)
         if batch.position > self.state.position:
             self.state.apply(batch.split(self.state.position)[1])
         replay.records += len(batch.records)
@@ -467,6 +482,8 @@ class Follower:
         completeness.observe_end(required_end, asked_at=asked_at, now=self._now())
         if completeness is self.state.completeness:
             self._required_end = required_end
+            self.state.lost.check_end(end)
+            self._signal_loss()
             self._show_held()
         return end
 

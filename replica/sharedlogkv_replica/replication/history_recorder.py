@@ -20,6 +20,7 @@ from sharedlogkv_replica.core.control_records import (
     OffsetNumbering,
     Ownership,
     Restore,
+    RevisionSkip,
 )
 from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
@@ -99,9 +100,9 @@ class HistoryRecorder:
     def _check_new_numbering(
         self, control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker, header_revision: Revision
     ) -> None:
-        """Drop the events before a take-over or the end of a restore, and before offsets begin to number the changes.
+        """Drop the events before a take-over, a skip, the end of a restore, or the change to numbering by offsets.
 
-        After a take-over, a client may know revisions that this copy of the log lacks. The events of a restore have the
+        After a take-over or a skip, a client may know revisions that the log lacks. The events of a restore have the
         old versions of their keys, in no order. After a change of the numbering, foreign records will never get their
         events. `header_revision` is the revision before `control`.
         """
@@ -114,6 +115,8 @@ class HistoryRecorder:
             elif isinstance(record, Restore):
                 new_oldest_revision = header_revision
                 self.watches.map_lost()
+            elif isinstance(record, RevisionSkip):
+                new_oldest_revision = record.revision if revisions.is_numbered_by_leader else Revision(offset + 1)
             elif isinstance(record, Ownership):
                 had_owner = self._store_id is not None or self._may_lack_records  # compaction may have removed it
                 if had_owner and record.store_id != self._store_id:

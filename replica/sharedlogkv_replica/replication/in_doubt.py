@@ -35,7 +35,7 @@ class SentBatch:
         producer_id: producer id with which a leader appends the batch.
         position: position of the map before the batch was sent.
         entries: the records of the batch.
-        names_owner: True if the batch is appended without a leader, and names the owner of the log.
+        needs_read_back: True if the batch is appended without a leader, and the next one depends on its place.
         key: term and number of the batch, by which its header in the log is recognized.
     """
 
@@ -47,14 +47,14 @@ class SentBatch:
         position: Position = START,
         *,
         entries: Sequence[Entry] = (),
-        names_owner: bool = False,
+        needs_read_back: bool = False,
     ) -> None:
         self.writes = writes
         self.header = header
         self.producer_id = producer_id
         self.position = position
         self.entries = entries
-        self.names_owner = names_owner
+        self.needs_read_back = needs_read_back
         self.key: tuple[Term, int] | None = None if header is None else (header.term, header.batch)
 
 

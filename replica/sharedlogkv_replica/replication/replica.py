@@ -21,6 +21,7 @@ from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECON
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, START, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
 from sharedlogkv_replica.core.storage.store import NO_LIMIT, Store
+from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
@@ -29,6 +30,7 @@ from sharedlogkv_replica.errors import (
     LogUnavailable,
     NoLeader,
     NotReady,
+    ReadOnlyStore,
     ReplicaError,
     TakeOverRefused,
     WaitTimeout,
@@ -40,6 +42,7 @@ from sharedlogkv_replica.replication.leader import ConnectLeader
 from sharedlogkv_replica.replication.leader_mode import LeaderMode, LeaderSettings, describe_leader
 from sharedlogkv_replica.replication.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.log_monitor import LogMonitor
+from sharedlogkv_replica.replication.loss_reporter import report_losses
 from sharedlogkv_replica.replication.memory_meter import MemoryMeter
 from sharedlogkv_replica.replication.pending_write import PendingWrite
 from sharedlogkv_replica.replication.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
@@ -109,6 +112,7 @@ class Replica:
         value_limit_bytes: int,
         owner: str = "",
         first_offset: Position = START,
+        lost_revision: int = 0,
         leader: LeaderSettings | None = None,
         connect: ConnectLeader | None = None,
         shed_at_lag_seconds: float = 0.0,
@@ -130,6 +134,7 @@ class Replica:
             value_limit_bytes: size of the largest accepted value.
             owner: owner of the store; see `OwnershipTracker`.
             first_offset: offset at which the log is known to begin.
+            lost_revision: clients may know the revisions up to this one from another log.
             leader: settings for the election; required in the write mode `Leader`, and only there.
             connect: connects to a leader on another replica; None if there are no peers.
             shed_at_lag_seconds: largest lag that the map should have. Reads are refused before the lag gets larger;
@@ -165,6 +170,9 @@ class Replica:
             now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
         )
         self.state = self.follower.state
+        self._copy_id = ""
+        if write_mode is not WriteMode.READ_ONLY:
+            self.follower.note_lost(lost_revision)
         if awaits_restore and write_mode is WriteMode.LEADER:
             self.state.await_restore()
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
@@ -204,6 +212,7 @@ class Replica:
                 )
 
     def _log_opened(self, description: LogDescription) -> None:
+        self._copy_id = description.copy_id
         self._use_log_settings(description)
         self.log_monitor.log_opened()
 
@@ -268,6 +277,19 @@ class Replica:
         assert self.state.log_id is not None, "asked for before the log was open"
         return self.state.log_id
 
+    @property
+    def identity(self) -> Ownership:
+        """The id and the name of the store, for its backups. They are known while the replica has a map."""
+        return self.ownership.identify(self._copy_id)
+
+    @property
+    def item_limit_bytes(self) -> int:
+        """Size of the largest key with its value that a restore can load."""
+        limit_bytes = request_limit_bytes(self.value_limit_bytes) + KEY_LIMIT_BYTES
+        if self.committer is None:
+            return limit_bytes
+        return min(limit_bytes, self.committer.queue.batch_room_bytes - RECORD_OVERHEAD_BYTES - REV_LIMIT_BYTES)
+
     async def run(self) -> None:
         """Run all parts until cancelled. An exception is a bug, and must end the process."""
         async with asyncio.TaskGroup() as tasks:
@@ -276,6 +298,9 @@ class Replica:
             tasks.create_task(self.load_shedder.run(), name="load-shedder")
             for committer in self._committers:
                 tasks.create_task(committer.run(), name="committer")
+            if self.barrier_committer is not None:
+                reports = report_losses(self.follower, self.barrier_committer, has_leader=self.leader_mode is not None)
+                tasks.create_task(reports, name="loss-reporter")
             if self.leader_mode is not None:
                 tasks.create_task(self.leader_mode.run(), name="leader-mode")
             elif self.committer is not None:
@@ -362,6 +387,18 @@ class Replica:
     def _end_take_over(self) -> None:
         self._take_over_timer = None
         self.ownership.request_take_over(None)
+
+    def skip_revisions(self, lost_revision: int) -> None:
+        """Let the store skip the revisions up to `lost_revision`, unless it has done so.
+
+        Raises:
+            NotReady: the replica does not serve.
+            ReadOnlyStore: it never writes.
+        """
+        if self.write_mode is WriteMode.READ_ONLY:
+            raise ReadOnlyStore("this replica serves a log that others write; report the loss there")
+        self.require_ready()
+        self.follower.note_lost(lost_revision)
 
     def write(self, transaction: Transaction) -> PendingWrite:
         """Carry out a transaction. The returned promise ends with its result.
@@ -504,11 +541,14 @@ class Replica:
             "warnings": [{"reason": reason, "message": message} for reason, message in warnings.items()],
             "load": state.load.status(applied_records=state.records),
             "store": {
+                "id": self.identity.store_id if state.has_map else None,
                 "revision": self.revision,
+                "skippedTo": state.lost.skipped_to,
                 "keys": len(self.store),
                 "dataBytes": self.store.data_bytes,
                 "sizeBytes": self.store.size_bytes,
                 "maxBytes": self.store.max_bytes,
+                "itemLimitBytes": self.item_limit_bytes,
                 "oldestRevision": self.history.oldest_revision,
                 "historyBytes": self.history.size_bytes,
                 "watches": len(self.watches),

@@ -2,9 +2,10 @@
 
 import itertools
 import time
-from typing import final
+from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.core.control_records import Ownership, Restore
 from sharedlogkv_replica.core.keys import check_key
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
 from sharedlogkv_replica.core.lease.lease_records import Lease
@@ -27,15 +28,33 @@ from sharedlogkv_replica.service.pages import LeasePageQuery
 from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL, READER_OF_ALL
 from sharedlogkv_replica.service.state import StoreState
 
+_MISSING_KEYS_WARNINGS: Final = ("BeginningLost", "RecordLost", "WritesLost")
 
-def build_begin_step(run: str, backup_revision: Revision, checksum: str, *, cancels: bool) -> BeginRestore:
+
+def build_begin_step(
+    run: str, backup_revision: Revision, checksum: str, *, cancels: bool, backup_store: str = "", backup_id: str = ""
+) -> BeginRestore:
     """Return the first step of a restore.
 
     The original store went on after the backup, and clients may know its later revisions. So the restored store skips
     as many revisions as after a take-over.
     """
     first_revision = first_revision_after_take_over(backup_revision, now_us=time.time_ns() // 1000)
-    return BeginRestore(run, backup_revision, first_revision, checksum, cancels)
+    return BeginRestore(run, backup_revision, first_revision, checksum, cancels, backup_store, backup_id)
+
+
+class BackupSource(NamedTuple):
+    """The store as a backup names it.
+
+    Attributes:
+        identity: its id, its name, and the store that it has taken over.
+        restore: its last restore; None if it had none.
+        problem: the reason why the map may lack keys; empty if there is none.
+    """
+
+    identity: Ownership
+    restore: Restore | None
+    problem: str
 
 
 @final
@@ -52,6 +71,12 @@ class Backups:
         self._guard.require_permission(call, READER_OF_ALL)
         self._guard.audit.record_command(call, query=b"")  # each backup begins with this call
         return len(self._replica.store)
+
+    def describe_source(self) -> BackupSource:
+        """Return the store as a backup names it. The caller has passed `count_keys`."""
+        warnings = self._replica.warnings()
+        problem = next((reason for reason in _MISSING_KEYS_WARNINGS if reason in warnings), "")
+        return BackupSource(self._replica.identity, self._replica.state.restore, problem)
 
     def list_leases(self, call: Call, query: LeasePageQuery) -> list[tuple[LeaseId, Lease]]:
         """Return a page of the leases of all users. Raises `AccessDenied` unless the caller may read all keys."""

@@ -75,6 +75,7 @@ EXPECTED = {
         ("admin", "GET HEAD", "/status", {"monitor", "admin"}, 200),
         ("admin", "POST", "/leader/transfer", {"admin"}, 409),  # the command runs, but there is no leader
         ("admin", "POST", "/take-over", {"admin"}, 409),
+        ("admin", "POST", "/revisions/lost", {"admin"}, 400),  # it needs a revision
     )
     for method in methods.split()
 }

@@ -82,7 +82,7 @@ async def test_a_skipped_record_is_reported_until_a_replay_has_read_everything()
         assert list(replica.follower.warnings()) == ["RecordLost"]
         broker.lose_from(broker.begin)
         await eventually(lambda: replica.follower.starts == 2 and replica.readiness.ready)
-        assert replica.follower.warnings() == {}
+        assert list(replica.follower.warnings()) == ["WritesLost"]  # the cause of the replay
 
 
 async def test_a_write_that_an_earlier_release_would_get_wrong_is_not_sent_to_its_leader() -> None:

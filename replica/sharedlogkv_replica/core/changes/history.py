@@ -10,6 +10,7 @@ never returns a part of the events. tests/models/Watch.tla checks this rule.
 | It exceeds its size limit. | after the oldest transactions |
 | A gap in the offsets may hide records (`completeness.py`). | after the gap; with a leader, after the next batch |
 | The store is taken over or restored, or offsets begin to number its changes. | at this revision |
+| The store skips revisions, because the log has lost records. | at the new revision |
 
 A new replica fills the history during its replay. Compaction leaves no gap among young records. So a watch can move to
 a new replica if its last revision is younger than the topic's `min.compaction.lag.ms`.

@@ -22,7 +22,8 @@ A record without a leader's header does not tell that it has created its key. Th
 No point after a damaged record is in reach. Neither is a moment that the log's clock has passed twice.
 
 A point before a take-over or before the end of a restore is never in reach, because those records are a copy. A
-moment before the first record is refused too, because an undo to a mistyped date would delete all keys.
+moment before the first record is refused too, because an undo to a mistyped date would delete all keys. So is a
+revision before a skip, because a client may know it from the records that were lost.
 """
 
 import enum
@@ -33,7 +34,7 @@ from typing import Final, NamedTuple, final
 from sharedlogkv_replica.core.access.authorization import KeyRange
 from sharedlogkv_replica.core.changes.expiries import Expiries, Expiry
 from sharedlogkv_replica.core.changes.predecessors import Predecessor, Predecessors
-from sharedlogkv_replica.core.control_records import BatchHeader, Ownership, Restore
+from sharedlogkv_replica.core.control_records import BatchHeader, Ownership, Restore, RevisionSkip
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, parse_lease_key
 from sharedlogkv_replica.core.records import START, Batch, LogRecord, Position, Revision
@@ -265,6 +266,8 @@ class PastScan:
                     self._intact = _Place(self._batch_end, control.revision, time_ms)
             is_take_over = isinstance(control, Ownership) and self._store_id not in (None, control.store_id)
             if is_take_over or isinstance(control, Restore):
+                self._beginning = _Place(max(self.position, self._batch_end), self._find_revision(), time_ms)
+            if isinstance(control, RevisionSkip) and self._target.revision is not None:
                 self._beginning = _Place(max(self.position, self._batch_end), self._find_revision(), time_ms)
             if isinstance(control, Ownership):
                 self._store_id = control.store_id

@@ -23,6 +23,7 @@ from sharedlogkv_replica.core.control_records import (
     Compaction,
     ControlRecord,
     LeaderNumbering,
+    LossReport,
     OffsetNumbering,
     Ownership,
     ProducerFenced,
@@ -30,6 +31,7 @@ from sharedlogkv_replica.core.control_records import (
     ProducerOpened,
     Resignation,
     Restore,
+    RevisionSkip,
     Term,
     UnreachableReport,
     term_of,
@@ -172,7 +174,16 @@ class LeaderHistory:
                 if current_term is None or term > current_term.term:  # compaction has removed the claim
                     self._begin_term(term, claim)
                 return self.resign(term, successor=record.successor)
-            case LeaderNumbering() | OffsetNumbering() | Ownership() | UnreachableReport() | Compaction() | Restore():
+            case (
+                LeaderNumbering()
+                | OffsetNumbering()
+                | Ownership()
+                | UnreachableReport()
+                | Compaction()
+                | Restore()
+                | LossReport()
+                | RevisionSkip()
+            ):
                 return False
 
     def resign(self, term: Term, *, successor: str) -> bool:

@@ -44,6 +44,10 @@ def first_revision_after_take_over(revision: Revision, *, now_us: int) -> Revisi
     return Revision(max(revision + TAKE_OVER_REVISIONS, now_us))
 
 
+def _derive_store_id(previous_store_id: str, owner: str, log_id: str) -> str:
+    return hashlib.sha256(f"{previous_store_id}\n{owner}\n{log_id}".encode()).hexdigest()[:16]
+
+
 class OwnershipTracker:
     """Owner of the log, according to the part that was applied, and what this replica may do.
 
@@ -98,8 +102,18 @@ class OwnershipTracker:
         if not self._is_checked or not (self._is_take_over_requested or (self.current is None and self._owner)):
             return None
         previous = "" if self.current is None else self.current.store_id
-        seed = f"{previous}\n{self._owner}\n{self._log_id}"
-        return Ownership(self._owner, self._log_id, hashlib.sha256(seed.encode()).hexdigest()[:16])
+        return Ownership(self._owner, self._log_id, _derive_store_id(previous, self._owner, self._log_id), previous)
+
+    def identify(self, copy_id: str) -> Ownership:
+        """Return the store as its backups name it (docs/adr/0022). `copy_id` is that of the log's description.
+
+        A log without an owner has an id too. A copy that was not taken over has another id than its original.
+        """
+        record = self.current or self.missing_record() or Ownership("", "", "")
+        if record.log_id == self._log_id and not copy_id:
+            return record
+        store_id = _derive_store_id(record.store_id, record.owner, self._log_id + copy_id)
+        return Ownership(record.owner, self._log_id, store_id)
 
     @property
     def _is_take_over_requested(self) -> bool:

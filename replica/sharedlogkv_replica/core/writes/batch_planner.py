@@ -20,8 +20,8 @@ An error in any step undoes the whole transaction. The planner knows every resul
 `replication/write_queue.py` decides when a result may be sent.
 
 **Size limit.** A transaction fails with `StoreFull` if it makes the store larger, and leaves it above
-`Store.max_bytes`. If it creates neither a key nor a lease, it may exceed this limit by a tenth. Deletions always pass,
-so every store can be emptied.
+`Store.max_bytes`. If it creates neither a key nor a lease, it may exceed this limit by a tenth. So may a restore.
+Deletions always pass, so every store can be emptied.
 
 The write mode `Leaderless` has only transactions with one put or one delete, and offsets number the changes. The
 planner counts from 1 in each batch, and `WriteQueue.end_batch` adds the offset. The map may lack the latest writes of
@@ -212,7 +212,7 @@ class BatchPlanner:
                 results = tuple([self._run(operation, transaction) for operation in operations])
             if draft.leases_that_lost_keys:
                 self._end_leases_without_keys()
-            self._check_limits(size_before)
+            self._check_limits(size_before, may_exceed=not draft.creates_key_or_lease)
         except ReplicaError:
             draft.undo()
             raise
@@ -238,7 +238,7 @@ class BatchPlanner:
         planner = RestorePlanner(self._store, self._draft, self._writer, self._restore)
         try:
             is_done = planner.run(step)
-            self._check_limits(self._store.size_bytes)
+            self._check_limits(self._store.size_bytes, may_exceed=True)  # the original may have been that large
         except ReplicaError:
             self._draft.undo()
             raise
@@ -420,12 +420,12 @@ class BatchPlanner:
 
     # --- limits ---
 
-    def _check_limits(self, size_before: int) -> None:
+    def _check_limits(self, size_before: int, *, may_exceed: bool) -> None:
         self._writer.require_fits_empty_batch()
         size_bytes, max_bytes = self._draft.size_bytes, self._store.max_bytes
         if size_bytes <= size_before or size_bytes <= max_bytes:
             return
-        if not self._draft.creates_key_or_lease:
+        if may_exceed:
             max_bytes += max_bytes // 10
         if size_bytes > max_bytes:
             raise StoreFull(

@@ -99,7 +99,8 @@ class RestorePlanner:
         is_empty = self._delete_leftovers()
         self.revision = Revision(max(self.revision + 1, step.first_revision))
         phase = RestorePhase.LOADING if is_empty else RestorePhase.CLEARING
-        self._record(Restore(phase, step.run, step.backup_revision, step.checksum, self.revision))
+        origin = step.backup_store, step.backup_id
+        self._record(Restore(phase, step.run, step.backup_revision, step.checksum, self.revision, *origin))
         return is_empty
 
     def _delete_leftovers(self) -> bool:

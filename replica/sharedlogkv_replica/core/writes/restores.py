@@ -25,6 +25,8 @@ class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=1
         first_revision: the store skips to this revision if it is below it.
         checksum: identifies the backup.
         cancels: True if the step may only replace a restore that is awaited or unfinished.
+        backup_store: id of the store that the backup names. A leader of an earlier release ignores it.
+        backup_id: id of the backup. Such a leader ignores it too.
     """
 
     run: str
@@ -32,6 +34,8 @@ class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=1
     first_revision: int
     checksum: str = ""
     cancels: bool = False
+    backup_store: str = ""
+    backup_id: str = ""
 
 
 class SavedLease(msgspec.Struct, frozen=True, array_like=True, gc=False):

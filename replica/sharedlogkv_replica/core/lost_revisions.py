@@ -1,0 +1,132 @@
+"""Keeps a revision from getting a second meaning after the log has lost records (docs/adr/0022).
+
+A loss is *pending* from the moment at which a replica knows of it until the log has a `RevisionSkip` above the lost
+revisions. Meanwhile no write is planned. A replica learns of a loss in three ways:
+
+| source | evidence |
+|---|---|
+| its own dropped map | The log ends below the map's position, has another record there, or has a lower revision. |
+| a `LossReport` in the log | Another replica has found the loss. |
+| the operator, or a person | They know of a new topic, or of a loss that no running replica has seen. |
+"""
+
+from bisect import bisect_left
+from datetime import UTC, datetime
+from operator import itemgetter
+from typing import Final, NamedTuple, final
+
+from sharedlogkv_replica.core.control_records import LossReport, RevisionSkip
+from sharedlogkv_replica.core.records import Batch, LogRecord, Position, Revision
+
+WARNING_SECONDS: Final = 86_400
+"""Time after a skip for which replicas warn of the loss."""
+
+MAX_LOST_REVISION: Final = (1 << 53) - 1
+"""Limit of a revision that a person reports. Many parsers of JSON round higher numbers."""
+
+FILL_LIMIT_OFFSETS: Final = 10_000_000
+"""Without a leader, at most this many lost offsets are filled with empty records."""
+
+
+class ReadMark(NamedTuple):
+    """How far the log had come when a map was dropped.
+
+    Attributes:
+        position: the log had all offsets below this position.
+        revision: the highest revision that this replica may have shown.
+        last_record: the last record of the map; None if it had none.
+    """
+
+    position: Position
+    revision: Revision
+    last_record: LogRecord | None
+
+
+@final
+class LostRevisions:
+    """The losses that one replica knows of. Its own knowledge outlives its maps.
+
+    Attributes:
+        skip: the newest skip in the log; None if there is none.
+    """
+
+    def __init__(self) -> None:
+        self.skip: RevisionSkip | None = None
+        self._found = 0  # the highest lost revision that this replica has found since its last complete map
+        self._known = 0  # the same for its whole life, with those that it was told of
+        self._reported = 0  # the same for the reports in the log
+        self._is_replaying = True
+        self._mark: ReadMark | None = None  # None once a replay has confirmed or refuted it
+
+    @property
+    def skipped_to(self) -> Revision:
+        """The revision after the newest skip; 0 if there is none."""
+        return Revision(0) if self.skip is None else self.skip.revision
+
+    @property
+    def pending(self) -> Revision:
+        """The highest lost revision that the store has yet to skip; 0 if there is none."""
+        # A replay may not have reached the skip that answers an earlier loss.
+        lost = self._found if self._is_replaying else max(self._known, self._reported)
+        return Revision(lost if lost >= self.skipped_to else 0)
+
+    def missing_report(self) -> LossReport | None:
+        """Return the record that tells the other replicas of a pending loss; None if the log has told them."""
+        return LossReport(self.pending) if self.pending > self._reported else None
+
+    def note_lost(self, revision: int) -> None:
+        """Note that the log may lack the changes up to `revision`."""
+        self._known = max(self._known, revision)
+
+    def apply(self, record: LossReport | RevisionSkip) -> None:
+        """Apply a record of the log."""
+        if isinstance(record, LossReport):
+            self._reported = max(self._reported, record.revision)
+        elif record.revision >= self.skipped_to:
+            self.skip = record
+
+    def map_dropped(self, mark: ReadMark) -> None:
+        """Remember how far the dropped map had come. The next replay must find the same log up to there."""
+        if self._mark is None or mark.position > self._mark.position:
+            self._mark = mark
+        self.note_lost(self.pending)  # the report itself may be lost
+        self.skip, self._reported, self._is_replaying = None, 0, True
+
+    def check_end(self, end: Position) -> None:
+        """Compare the mark with the log's present end."""
+        if self._mark is not None and end < self._mark.position:
+            self._refute(self._mark)
+
+    def check_batch(self, batch: Batch) -> None:
+        """Compare the mark with a batch of a replay. A record that is missing may have been compacted."""
+        mark = self._mark
+        if mark is None or mark.last_record is None:
+            return
+        offset = mark.last_record[0]
+        found = batch.records[bisect_left(batch.records, offset, key=itemgetter(0)) :][:1]
+        if found and found[0][0] == offset and found[0] != mark.last_record:
+            self._refute(mark)
+
+    def end_replay(self, revision: Revision) -> None:
+        """Compare the mark with the revision of the complete map."""
+        if self._mark is not None and revision < self._mark.revision:
+            self._refute(self._mark)
+        self._mark, self._found, self._is_replaying = None, 0, False
+
+    def _refute(self, mark: ReadMark) -> None:
+        self._found = max(self._found, mark.revision, 1)
+        self.note_lost(self._found)
+        self._mark = None
+
+    def describe(self, *, now_ms: int) -> str:
+        """Return the warning about a pending or recent loss; empty if there is none."""
+        advice = "find the cause in Kafka, and write again what is missing"
+        if self.pending:
+            return f"the log has lost records, so writes up to revision {self.pending} may be missing; {advice}"
+        if self.skip is None or now_ms - self.skip.time_ms > WARNING_SECONDS * 1000:
+            return ""
+        moment = datetime.fromtimestamp(self.skip.time_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
+        return (
+            f"the log had lost records, so writes before {moment} may be missing; the store has skipped to revision "
+            f"{self.skip.revision}; {advice}"
+        )

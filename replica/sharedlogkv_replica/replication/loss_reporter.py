@@ -1,0 +1,42 @@
+"""Tells the other replicas of a loss through the log. `core/lost_revisions.py` has the rules.
+
+The report does not wait for the replay. Otherwise a replica that has not seen the loss could finish its replay first,
+and give the lost revisions to new writes.
+"""
+
+import asyncio
+import contextlib
+import logging
+from typing import Final
+
+from sharedlogkv_replica.errors import ReplicaError
+from sharedlogkv_replica.replication.committer import Committer
+from sharedlogkv_replica.replication.follower import Follower
+
+logger = logging.getLogger(__name__)
+
+RETRY_SECONDS: Final = 0.25
+
+
+async def report_losses(follower: Follower, committer: Committer, *, has_leader: bool) -> None:
+    """Report each loss until cancelled. `committer` appends without a claim.
+
+    A leader skips the revisions with its next heartbeat. Without a leader, this function also requests these batches.
+    """
+    state = follower.state
+    while True:
+        await follower.loss_found.wait()
+        logger.warning("the log has lost records", extra={"revision": state.lost.pending})
+        sent = None  # the last report, which the replay may not have reached yet
+        while state.lost.pending:
+            report, position = state.lost.missing_report(), state.position
+            with contextlib.suppress(ReplicaError):
+                if report is not None and report != sent and state.may_report_loss:
+                    await committer.report_loss(report)
+                    sent = report
+                elif not has_leader and state.has_map and state.ownership.may_write:
+                    await committer.barrier()
+                    await asyncio.sleep(0)
+            if has_leader or state.position == position:
+                await asyncio.sleep(RETRY_SECONDS)
+        follower.loss_found.clear()
