@@ -1220,7 +1220,6 @@ components:
             id: {description: "A new topic, a copy and a take-over each have another id.", type: string}
             name: {description: The owner of the log; empty if it has none., type: string}
             takenOverFrom: {description: The id before the last take-over., type: string}
-            firstRevision: {description: The revision at which the last restore ended., type: integer}
             restoredFrom:
               description: The restored backup. `store` and `id` are empty if it names none.
               type: object

@@ -50,8 +50,6 @@ class BackupEndpoints:
         store: JsonObject = {"id": identity.store_id, "name": identity.owner}
         if identity.previous_store_id:
             store["takenOverFrom"] = identity.previous_store_id
-        if restore is not None:
-            store["firstRevision"] = restore.revision
         if restore is not None and restore.backup_revision:
             origin = {"store": restore.backup_store, "id": restore.backup_id, "revision": restore.backup_revision}
             store["restoredFrom"] = origin

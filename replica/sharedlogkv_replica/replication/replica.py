@@ -542,6 +542,7 @@ class Replica:
             "load": state.load.status(applied_records=state.records),
             "store": {
                 "id": self.identity.store_id if state.has_map else None,
+                "name": self.identity.owner if state.has_map else None,
                 "revision": self.revision,
                 "skippedTo": state.lost.skipped_to,
                 "keys": len(self.store),
