@@ -88,7 +88,7 @@ def load_key_pair(context: ssl.SSLContext, chain: Content, key: Content, *, may_
     load_authorities(ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT), chain)  # so that a later error is about the key
     key_pem = key.parse(lambda data: parse_private_key(data, may_be_encrypted=may_ask_passphrase))
     try:
-        with _offer_as_file(chain.parse(parse_certificates) + key_pem) as path:
+        with offer_as_file(chain.parse(parse_certificates) + key_pem) as path:
             context.load_cert_chain(path)
     except OSError as error:
         reason = getattr(error, "reason", None) or ""
@@ -102,7 +102,7 @@ def load_key_pair(context: ssl.SSLContext, chain: Content, key: Content, *, may_
 @contextmanager
 def _offer_certificates(content: Content) -> Iterator[str]:
     """Yield a path with the certificates of `content`. An error of OpenSSL in the block becomes an `UnusableFile`."""
-    with _offer_as_file(content.parse(parse_certificates)) as path:
+    with offer_as_file(content.parse(parse_certificates)) as path:
         try:
             yield path
         except ssl.SSLError as error:
@@ -110,15 +110,15 @@ def _offer_certificates(content: Content) -> Iterator[str]:
 
 
 @contextmanager
-def _offer_as_file(text: str) -> Iterator[str]:
-    """Yield a path with `text`, because OpenSSL reads keys only from files. On Linux, the file is only in memory."""
+def offer_as_file(text: str) -> Iterator[str]:
+    """Yield a path with `text`, for a library that reads only files. On Linux, the file is only in memory."""
     if hasattr(os, "memfd_create"):
-        with os.fdopen(os.memfd_create("pem"), "w", encoding="ascii") as file:
+        with os.fdopen(os.memfd_create("pem"), "w", encoding="utf-8") as file:
             file.write(text)
             file.flush()
             yield f"/proc/self/fd/{file.fileno()}"
     else:
         with tempfile.TemporaryDirectory() as folder:
             path = Path(folder, "pem")
-            path.write_text(text, encoding="ascii")
+            path.write_text(text, encoding="utf-8")
             yield str(path)

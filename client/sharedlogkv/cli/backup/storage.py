@@ -1,4 +1,4 @@
-"""The places where backups are kept: files and pipes here, and object storage in `s3.py`."""
+"""The places where backups are kept: files and pipes here, and object storage in `s3/`."""
 
 import contextlib
 import errno
@@ -10,10 +10,10 @@ from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from pathlib import Path
 from typing import IO, Final, Protocol, TypeAlias
 
 from sharedlogkv.cli import streams
+from sharedlogkv.cli.backup.partial_files import replace_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.inputs.typed import parse_path
 
@@ -74,7 +74,7 @@ class LocalStorage:
         path = parse_path(location)
         with _explain_errors("write", location):
             is_special = path.exists() and not path.is_file()
-            with path.open("wb") if is_special else _replace_file(path.resolve()) as file:
+            with path.open("wb") if is_special else replace_file(path.resolve()) as file:
                 yield file.write
 
     @contextlib.contextmanager
@@ -134,26 +134,6 @@ def _describe_file(entry: os.DirEntry[str]) -> StoredFile | None:
         return StoredFile(entry.name, found.st_size, datetime.fromtimestamp(found.st_mtime, UTC))
     except (OverflowError, ValueError):
         return StoredFile(entry.name, found.st_size, None)
-
-
-@contextlib.contextmanager
-def _replace_file(path: Path) -> Iterator[IO[bytes]]:
-    """Yield a new file that replaces `path` once the disk has it."""
-    path.parent.mkdir(parents=True, exist_ok=True)
-    descriptor, partial = tempfile.mkstemp(prefix=f".{path.name}.", suffix=".partial", dir=path.parent)
-    try:
-        with os.fdopen(descriptor, "wb") as file:
-            yield file
-            file.flush()
-            os.fsync(descriptor)
-        Path(partial).replace(path)
-    finally:
-        Path(partial).unlink(missing_ok=True)
-    folder = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)
 
 
 @contextlib.contextmanager

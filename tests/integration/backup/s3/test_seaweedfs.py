@@ -5,7 +5,9 @@ from contextlib import closing
 
 import pytest
 
+from sharedlogkv.cli.backup.s3.upload import PART_BYTES
 from sharedlogkv.cli.errors import ExitStatus
+from tests.integration.backup.s3.transfers import connect, fail
 from tests.support.replica.contents import read_contents, with_store
 from tests.support.s3_server import s3_server
 
@@ -69,3 +71,48 @@ def test_a_wrong_secret_and_a_missing_backup_get_clear_errors(server, start_stor
     monkeypatch.delenv("AWS_ACCESS_KEY_ID")
     assert "set AWS_ACCESS_KEY_ID" in slkv(store.url, "backup", folder).notes
     assert list_keys(server, "none/") == []
+
+
+@pytest.mark.parametrize(
+    "variables",
+    [
+        {},
+        {"AWS_REQUEST_CHECKSUM_CALCULATION": "when_supported", "AWS_RESPONSE_CHECKSUM_VALIDATION": "when_supported"},
+        {"SLKV_S3_SERVER_SIDE_ENCRYPTION": "AES256", "SLKV_S3_ADDRESSING_STYLE": "path"},
+    ],
+    ids=["plain", "checksums", "encrypted"],
+)
+def test_objects_of_each_size_come_back_equal(server, monkeypatch, capfd, variables):
+    for name, value in variables.items():
+        monkeypatch.setenv(name, value)
+    storage, folder = connect(), f"s3://{server.bucket}/sizes+{'-'.join(variables)}/"
+    contents = {"empty": b"", "small & odd+name": b"abc", "parts": os.urandom(PART_BYTES + 1)}
+    for name, content in contents.items():
+        with storage.create(folder + name) as write:
+            write(content)
+        assert storage.read_head(folder + name, 5) == content[:5]
+        with storage.open(folder + name) as file:
+            assert file.read() == content
+    listed = {file.name: file.size_bytes for file in storage.list_files(folder)}
+    assert listed == {name: len(content) for name, content in contents.items()}
+    assert storage.read_head(f"{folder}missing", 5) is None
+    storage.delete(f"{folder}missing")
+    assert "does not confirm" not in capfd.readouterr().err
+
+
+def test_a_bucket_with_object_lock_takes_a_backup_and_keeps_it_as_a_version(server, capfd):
+    rule = {"ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}}
+    with closing(server.client()) as client:
+        client.create_bucket(Bucket="locked", ObjectLockEnabledForBucket=True)
+        client.put_object_lock_configuration(Bucket="locked", ObjectLockConfiguration=rule)
+    storage = connect()
+    with storage.create("s3://locked/backup") as write:
+        write(b"content")
+    assert storage.read_head("s3://locked/backup", 100) == b"content"
+    storage.delete("s3://locked/backup")
+    assert storage.read_head("s3://locked/backup", 100) is None
+    assert "keeps deleted backups as old versions" in capfd.readouterr().err
+
+
+def test_a_missing_bucket_is_no_empty_folder(server):
+    assert "NoSuchBucket" in fail(connect().list_files, "s3://missing/folder/")[1]
