@@ -173,7 +173,7 @@ def test_an_accepted_loss_ends_with_one_other_topic_after_any_faults(turns: dict
         assert world.status["topic"]["id"] == "id-2"
         assert world.kafka.created == 2
         assert "id-2" in str(world.deployment)
-        assert world.body["metadata"]["annotations"] == {}
+        assert world.requests == {}
         assert world.condition("Stalled").status is ConditionStatus.FALSE
 
     asyncio.run(scenario())

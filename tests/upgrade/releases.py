@@ -66,7 +66,6 @@ RELEASES = (
     Release("a98a1b3", has_etcd_api=False),
     Release("563ddf4"),
 )
-LAST_RELEASE = RELEASES[-1]
 EARLY_STATES = (Release("45c029e", has_etcd_api=False),)
 """Commits between two releases that already had the version and the formats of the later one. Only their replicas are
 tested."""
@@ -91,8 +90,7 @@ _WITH_REVISIONS = [release for release in RELEASES if release.has_revisions]
 _JOINING = [*_WITH_REVISIONS, *EARLY_STATES]
 
 each_release = for_each(RELEASES)
-each_release_with_revisions = for_each(_WITH_REVISIONS)
+each_release_with_revisions = for_each(_WITH_REVISIONS, slow=RELEASES[:-1])
 each_release_without_revisions = for_each([release for release in RELEASES if not release.has_revisions])
-each_release_that_rolls_out = for_each(_WITH_REVISIONS, slow=RELEASES[:-1])
 each_release_that_joins_a_store = for_each(_JOINING, slow=EARLY_STATES)
 each_release_without_etcd_api = for_each([each for each in _JOINING if not each.has_etcd_api], slow=EARLY_STATES)

@@ -165,6 +165,10 @@ class KubeClient(Protocol):
         """Remove an annotation of the store. Raise `KubeRefused` if it does not have this value."""
         ...
 
+    async def patch_resource(self, identity: Identity, patch: JsonObject) -> JsonObject | None:
+        """Apply a JSON merge patch if the version is unchanged. Return the store, or None if it no longer exists."""
+        ...
+
     async def write_status(self, identity: Identity, status: Mapping[str, object]) -> JsonObject | None:
         """Replace the status. Return the store, or None if it no longer exists."""
         ...
@@ -353,6 +357,11 @@ class ApiServer(KubeClient):
         await self._patch_store(identity, JSON_PATCH, operations)
 
     @override
+    async def patch_resource(self, identity: Identity, patch: JsonObject) -> JsonObject | None:
+        metadata = {**get_object(patch, "metadata"), "uid": identity.uid, "resourceVersion": identity.resource_version}
+        return await self._patch_store(identity, MERGE_PATCH, {**patch, "metadata": metadata})
+
+    @override
     async def write_status(self, identity: Identity, status: Mapping[str, object]) -> JsonObject | None:
         # The test fails if the store was deleted and created again.
         operations = [
@@ -363,8 +372,7 @@ class ApiServer(KubeClient):
 
     @override
     async def write_finalizers(self, identity: Identity, finalizers: Sequence[str]) -> JsonObject | None:
-        metadata = {"uid": identity.uid, "resourceVersion": identity.resource_version, "finalizers": list(finalizers)}
-        return await self._patch_store(identity, MERGE_PATCH, {"metadata": metadata})
+        return await self.patch_resource(identity, {"metadata": {"finalizers": list(finalizers)}})
 
     @override
     async def list_events(self, namespace: str, *, uid: str) -> Sequence[JsonObject]:

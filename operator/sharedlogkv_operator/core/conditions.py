@@ -26,6 +26,7 @@ CONDITION_TYPES: Final = (
     "Paused",
     "Open",
     "Deprecated",
+    "FieldsIgnored",
     "Oversized",
     "ScalingActive",
     "ScalingLimited",

@@ -56,7 +56,15 @@ NORMAL_REASONS: Final = frozenset(
 )
 """A change to any other reason is a warning."""
 
-CONDITIONS_WITH_EVENTS: Final = ("TopicReady", "LeaderElected", "Ready", "BackedUp", "Deprecated", "Oversized")
+CONDITIONS_WITH_EVENTS: Final = (
+    "TopicReady",
+    "LeaderElected",
+    "Ready",
+    "BackedUp",
+    "Deprecated",
+    "FieldsIgnored",
+    "Oversized",
+)
 
 SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value, Reason.BACKUP_PENDING.value})
 """A change to these reasons has no event."""

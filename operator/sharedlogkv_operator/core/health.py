@@ -25,6 +25,7 @@ from sharedlogkv_operator.core.conditions import (
     parse_conditions,
 )
 from sharedlogkv_operator.core.first_offset import describe_lost_beginning
+from sharedlogkv_operator.core.ignored_fields import describe_ignored_fields
 from sharedlogkv_operator.core.memory import describe_oversize
 from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS
@@ -138,6 +139,8 @@ def _notices(resource: PartialResource, replicas: Replicas | None) -> Iterator[C
         yield Finding(Reason.ACCESS_OPEN, message).to_condition("Open", TRUE)
     if resource.deprecations:
         yield Finding(Reason.DEPRECATED_FIELDS, "; ".join(resource.deprecations)).to_condition("Deprecated", TRUE)
+    if ignored := describe_ignored_fields(resource.ignored):
+        yield ignored.to_condition("FieldsIgnored", TRUE)
     if warning := describe_oversize(resource.spec, replicas.pods if replicas else ()):
         yield Finding(Reason.MAX_BYTES_ABOVE_MEMORY, warning).to_condition("Oversized", TRUE)
 

@@ -25,6 +25,7 @@ class Reason(Enum):
     ELECTED = "Elected"
     ACCESS_OPEN = "AccessOpen"
     DEPRECATED_FIELDS = "DeprecatedFields"
+    RELEASE_MISMATCH = "ReleaseMismatch"
     MAX_BYTES_ABOVE_MEMORY = "MaxBytesAboveMemory"
 
     # The state of the backups. It does not affect `Ready`.

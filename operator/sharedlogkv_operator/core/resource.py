@@ -429,6 +429,25 @@ class PartialResource:
 
 
 @dataclass(frozen=True, slots=True)
+class IgnoredFields:
+    """The paths of the fields that another release has written, and that have no effect now.
+
+    Attributes:
+        unknown: stored fields that this operator does not know.
+        pruned: fields that an older CRD has removed; see `core.saved_spec`.
+        error: the reason why the pruned fields were not written back; empty if the CRD still lacks them.
+    """
+
+    unknown: tuple[str, ...] = ()
+    pruned: tuple[str, ...] = ()
+    error: str = ""
+
+    def has_any_in(self, section: str) -> bool:
+        """Return True if a field below this path is ignored."""
+        return any(path.startswith(f"{section}.") for path in (*self.unknown, *self.pruned))
+
+
+@dataclass(frozen=True, slots=True)
 class Resource(PartialResource):
     """A SharedLogKV.
 
@@ -436,11 +455,13 @@ class Resource(PartialResource):
         spec: the desired state.
         binding: the topic that the resource is bound to; None if it is not bound yet.
         deprecations: advice for each deprecated field or value in the stored spec.
+        ignored: the fields that have no effect.
     """
 
     spec: Spec
     binding: TopicBinding | None
     deprecations: tuple[str, ...] = ()
+    ignored: IgnoredFields = IgnoredFields()
 
     @property
     def access_secret_names(self) -> list[str]:
@@ -503,4 +524,5 @@ def _convert(value: object, struct: type[T], *, path: str) -> T:
         return msgspec.convert(value, struct)
     except msgspec.ValidationError as error:
         problem = str(error).replace("`$", f"`{path}")
-        raise SpecInvalid(f"{path} can't be read ({problem}): install the CRD of this operator's version") from error
+        remedy = "change the value, or install the operator and the CRD of the release that knows it"
+        raise SpecInvalid(f"{path} can't be read ({problem}): {remedy}") from error

@@ -78,7 +78,8 @@ def normalize_spec(spec: object) -> object:
         try:
             spec = _convert(spec, path.split("."), parse)
         except ValueError as error:
-            raise SpecInvalid(f"spec.{path} {error}: install the CRD of this operator's version") from error
+            remedy = "change the value, or install the operator and the CRD of the release that knows it"
+            raise SpecInvalid(f"spec.{path} {error}: {remedy}") from error
     return spec
 
 

@@ -88,6 +88,8 @@ class StoreSecrets:
     @property
     def obsolete_names(self) -> list[str]:
         """The names of the users' Secrets that the store still owns, although no user gets them any more."""
+        if self.resource.ignored.has_any_in("spec.access"):  # A field of another release may ask for them.
+            return []
         return sorted(self._find_user_secrets().difference(self._select_users()))
 
     def is_foreign(self, name: str) -> bool:
@@ -168,7 +170,8 @@ class StoreSecrets:
     @property
     def input_version(self) -> object:
         """A value that changes with each input except the time."""
-        return self.resource.identity.generation, self.issuer, *map(self._get_version, self.live)
+        resource = self.resource
+        return resource.identity.generation, resource.ignored, self.issuer, *map(self._get_version, self.live)
 
     @property
     def is_rotating(self) -> bool:

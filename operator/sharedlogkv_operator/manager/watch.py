@@ -17,7 +17,7 @@ from kubernetes.aio.client import Configuration
 from sharedlogkv_operator.clients.cache import LISTED_KINDS, Cache, ObjectKey, ObjectMeta, parse_metadata
 from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, build_path
 from sharedlogkv_operator.clients.kube_connection import create_watch_session
-from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core import constants, saved_spec
 from sharedlogkv_operator.core.errors import OperatorError, SpecInvalid
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.resource import parse_resource
@@ -53,7 +53,9 @@ class ChangeFilter:
         state = {field: metadata.get(field) for field in ("uid", "generation", "deletionTimestamp", "finalizers")}
         annotations = metadata.get("annotations")
         items = annotations.items() if isinstance(annotations, Mapping) else ()
-        state["annotations"] = {name: value for name, value in items if name.startswith(f"{constants.GROUP}/")}
+        ours = {name: value for name, value in items if name.startswith(f"{constants.GROUP}/")}
+        ours.pop(saved_spec.ANNOTATION, None)  # A pass has written it.
+        state["annotations"] = ours
         previous, self._seen[key] = self._seen.get(key), state
         return state != previous
 

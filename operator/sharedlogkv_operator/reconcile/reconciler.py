@@ -26,6 +26,7 @@ from sharedlogkv_operator.core.errors import (
     ResourceGone,
     SpecInvalid,
 )
+from sharedlogkv_operator.core.ignored_fields import add_ignored_fields
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import (
@@ -47,6 +48,7 @@ from sharedlogkv_operator.reconcile.leader_transfer import LeaderTransfer
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.report import Reporter
 from sharedlogkv_operator.reconcile.restore import RestoreStep
+from sharedlogkv_operator.reconcile.saved_spec import keep_spec_whole
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS, Result, schedule
 from sharedlogkv_operator.reconcile.take_over import TakeOver
 from sharedlogkv_operator.reconcile.topic import TopicStep
@@ -123,10 +125,11 @@ class Reconciler:
         if raw is None:
             self._observer.forget(namespace, name)
             return Result(None)
+        stored, pruned = await keep_spec_whole(self._kube, parse_partial_resource(raw))
         try:
-            resource = legacy.translate(parse_resource(raw))
+            resource = add_ignored_fields(legacy.translate(parse_resource(stored.raw)), pruned)
         except SpecInvalid as error:
-            return await self._fail(parse_partial_resource(raw), Finding(Reason.SPEC_INVALID, str(error)))
+            return await self._fail(stored, Finding(Reason.SPEC_INVALID, str(error)))
         is_deleted = resource.identity.deletion_time is not None
         if not fresh and (is_deleted or may_bind(resource)):
             # Deleting or binding a topic can't be undone, so it must not follow a cached spec.

@@ -3,6 +3,7 @@
 from typing import Any
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
+from sharedlogkv_operator.core import saved_spec
 from sharedlogkv_operator.core.topic import CreateTopic, build_topic_config
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.schedule import Result
@@ -69,9 +70,9 @@ class Store:
         await self.api.patch("SharedLogKV", self.namespace, self.name, change)
 
     async def annotations(self) -> dict[str, str]:
-        """Returns the store's annotations."""
+        """Returns the store's annotations, without the operator's copy of the spec."""
         found: dict[str, str] = (await self.read())["metadata"].get("annotations", {})
-        return found
+        return {name: value for name, value in found.items() if name != saved_spec.ANNOTATION}
 
     async def delete(self) -> None:
         """Deletes the store. The garbage collector deletes its children."""

@@ -77,12 +77,15 @@ class FakeKube:
         self.calls: list[str] = []
         self.fresh_reads: list[str] = []
         self._cached = self
+        self._prune: Callable[[Manifest], object] = lambda _: None
+        self._read_specs: dict[tuple[str, int], Manifest] = {}  # by uid and generation
         self._versions = itertools.count(100)
 
     def put(self, body: Manifest) -> None:
         """Adds the resource, or replaces it."""
         metadata = body["metadata"]
         metadata["resourceVersion"] = str(next(self._versions))
+        self._read_specs.pop((metadata["uid"], metadata["generation"]), None)
         self.resources[metadata["namespace"], metadata["name"]] = copy.deepcopy(body)
 
     def put_secret(self, secret: Manifest) -> None:
@@ -96,6 +99,13 @@ class FakeKube:
         body["spec"].update(changes)
         body["metadata"]["generation"] += 1
         self._touch(body)
+
+    def install_crd(self, prune: Callable[[Manifest], object] = lambda _: None) -> None:
+        """Install another CRD. `prune` removes the fields that it lacks from a spec."""
+        self._prune = prune
+        self._read_specs.clear()
+        for body in self.resources.values():
+            prune(body["spec"])
 
     def delete(self, namespace: str, name: str, *, now: str = "2026-01-01T00:00:00Z") -> None:
         """Deletes the resource, as a user would."""
@@ -125,7 +135,16 @@ class FakeKube:
     async def get_resource(self, namespace: str, name: str, *, fresh: bool = False) -> Manifest | None:
         """See `KubeClient`."""
         with self._read("get_resource", fresh=fresh):
-            return copy.deepcopy(self.resources.get((namespace, name)))
+            if (body := self.resources.get((namespace, name))) is not None:
+                self._count_direct_change(body)
+            return copy.deepcopy(body)
+
+    def _count_direct_change(self, body: Manifest) -> None:
+        """Raise the generation if a test has changed the stored spec in place. Only pruning leaves it unchanged."""
+        metadata, spec = body["metadata"], body.get("spec")
+        if self._read_specs.get((metadata["uid"], metadata["generation"]), spec) != spec:
+            metadata["generation"] += 1
+        self._read_specs[metadata["uid"], metadata["generation"]] = copy.deepcopy(spec)
 
     async def list_resources(self, *, require_all: bool = False, fresh: bool = False) -> Sequence[Manifest]:
         """See `KubeClient`."""
@@ -314,6 +333,22 @@ class FakeKube:
                 raise KubeRefused("testing a value failed")
             del metadata["annotations"][key]
             self._touch(body)
+
+    async def patch_resource(self, identity: Identity, patch: Mapping[str, Any]) -> Manifest | None:
+        """See `KubeClient`."""
+        with self._call("patch_resource"):
+            body = self.resources.get((identity.namespace, identity.name))
+            if body is None:
+                return None
+            metadata, before = body["metadata"], copy.deepcopy(body)
+            if (metadata["uid"], metadata["resourceVersion"]) != (identity.uid, identity.resource_version):
+                raise KubeUnavailable("the object has been modified")
+            _merge(body, patch)
+            self._prune(body["spec"])
+            metadata["generation"] += body["spec"] != before["spec"]
+            if body != before:
+                self._touch(body)
+            return copy.deepcopy(body)
 
     async def write_status(self, identity: Identity, status: Mapping[str, object]) -> Manifest | None:
         """See `KubeClient`."""

@@ -294,6 +294,16 @@ class KubeContract:
         await site.kube.merge_patch("ReplicaSet", site.namespace, "absent", {"metadata": {"labels": {"a": "b"}}})
 
     @pytest.mark.asyncio
+    async def test_a_patch_of_the_store_needs_its_current_version(self, site: KubeSite) -> None:
+        stale = (await get(site)).identity
+        written = await site.kube.patch_resource(stale, {"metadata": {"annotations": {"a": "b"}}})
+        assert written is not None
+        assert written["metadata"]["annotations"] == {"a": "b"}
+        assert written["metadata"]["generation"] == stale.generation
+        with pytest.raises(KubeUnavailable):
+            await site.kube.patch_resource(stale, {"spec": {"replicas": 5}})
+
+    @pytest.mark.asyncio
     async def test_annotating_a_missing_pod_is_no_error(self, site: KubeSite) -> None:
         await site.kube.annotate_pod(site.namespace, "absent", {"a": "b", "c": None})
 

@@ -8,6 +8,7 @@ from typing import Any
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.config import Config
+from sharedlogkv_operator.core import saved_spec
 from sharedlogkv_operator.core.access_file import Entries
 from sharedlogkv_operator.core.conditions import Condition, ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.scaling import ScalingRegistry
@@ -141,6 +142,12 @@ class World:
     def annotate(self, annotations: dict[str, str]) -> None:
         """Annotates the resource, as a user would."""
         self.body["metadata"].setdefault("annotations", {}).update(annotations)
+
+    @property
+    def requests(self) -> dict[str, str]:
+        """The resource's annotations, without the operator's copy of the spec."""
+        annotations = self.body["metadata"].get("annotations", {})
+        return {name: value for name, value in annotations.items() if name != saved_spec.ANNOTATION}
 
     def read_secret(self, name: str) -> Entries:
         """Return the entries of a Secret, or none if it is missing."""

@@ -65,7 +65,7 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
         await api.create("SharedLogKV", manifest)
         body = await until(lambda: ready_topic(api, namespace), what="a topic and a Deployment")
         assert body["metadata"]["finalizers"] == ["sharedlog.dev/topic"]
-        assert "annotations" not in body["metadata"]
+        assert list(body["metadata"]["annotations"]) == ["sharedlog.dev/saved-spec"]
         await api.patch("SharedLogKV", namespace, "store", {"spec": {"replicas": 1}})
 
         async def budget_is_gone() -> bool:
@@ -179,7 +179,7 @@ async def test_changes_are_seen_at_once(
         body = await api.get("SharedLogKV", namespace, "store")
         assert body is not None
         assert "finalizers" not in body["metadata"]
-        assert "annotations" not in body["metadata"]
+        assert list(body["metadata"]["annotations"]) == ["sharedlog.dev/saved-spec"]
 
 
 @pytest.mark.slow

@@ -51,7 +51,7 @@ async def test_a_new_store_gets_its_topic_and_its_children(store: Store, admin: 
     assert await store.condition("Ready") == ("False", "ReplicasNotReady")
     assert {item["observedGeneration"] for item in body["status"]["conditions"]} == {1}
     assert "finalizers" not in body["metadata"]
-    assert "annotations" not in body["metadata"]
+    assert list(body["metadata"]["annotations"]) == ["sharedlog.dev/saved-spec"]
     assert "TopicCreated" in await store.events()
 
 

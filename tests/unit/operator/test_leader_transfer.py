@@ -44,7 +44,7 @@ async def test_the_leader_is_asked_with_the_secret_until_the_pod_leads_and_then_
     assert result.after_seconds == 1
     elect(world, "store-1-b", term=9)
     await world.reconcile()
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
     assert world.status["leader"] == {"name": "store-1-b", "term": 9}
     assert "LeaderTransferred" in world.event_reasons
     assert len(world.replicas.transfers) == 1
@@ -56,7 +56,7 @@ async def test_a_pod_that_leads_already_is_reported() -> None:
     await world.reconcile()
     assert world.event_reasons[-1] == "LeaderTransferred"
     assert world.replicas.transfers == []
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
 
 
 async def test_an_unknown_pod_is_reported_with_the_existing_pods() -> None:
@@ -65,7 +65,7 @@ async def test_an_unknown_pod_is_reported_with_the_existing_pods() -> None:
     await world.reconcile()
     assert "there is no such pod; the pods are: store-1-a, store-1-b" in world.last_event["message"]
     assert world.last_event["type"] == "Warning"
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
 
 
 async def test_a_store_without_a_leader_cannot_hand_over() -> None:
@@ -74,7 +74,7 @@ async def test_a_store_without_a_leader_cannot_hand_over() -> None:
     world.annotate({ANNOTATION: "store-1-a"})
     await world.reconcile()
     assert "LeaderTransferFailed" in world.event_reasons
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
 
 
 async def test_a_failed_transfer_is_retried_for_a_minute_and_then_reported() -> None:
@@ -89,7 +89,7 @@ async def test_a_failed_transfer_is_retried_for_a_minute_and_then_reported() -> 
     world.wait(2)
     await world.reconcile()
     assert "given up after 60 s: the leader says 409: I do not lead" in world.last_event["message"]
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
 
 
 async def test_a_pod_that_is_not_ready_yet_is_waited_for() -> None:

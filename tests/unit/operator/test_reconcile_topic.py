@@ -154,7 +154,7 @@ async def test_a_lost_topic_is_recreated_once_a_user_accepts_the_loss() -> None:
     await world.reconcile()
     assert world.status["topic"] == {"name": "demo.store", "id": "id-2", "origin": "Created", "firstOffset": 0}
     assert "id-2" in str(world.deployment)
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
     assert world.event_reasons[-3:] == ["TopicLossAccepted", "TopicCreated", "RollingOut"]
 
 
@@ -173,7 +173,7 @@ async def test_accepting_the_loss_of_an_intact_topic_has_no_effect_now_or_later(
     world.annotate({ACCEPT: "id-1"})
     await world.reconcile()
     assert world.status["topic"]["id"] == "id-1"
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
     del world.kafka.topics["demo.store"]
     await world.confirm_loss()
     assert world.condition("Stalled").reason == "TopicLost"
@@ -186,7 +186,7 @@ async def test_a_replaced_topic_that_does_not_fit_is_not_followed_even_so() -> N
     await world.reconcile()
     assert world.condition("Stalled").reason == "TopicIncompatible"
     assert world.status["topic"]["id"] == "id-1"
-    assert world.body["metadata"]["annotations"] == {ACCEPT: "id-1"}
+    assert world.requests == {ACCEPT: "id-1"}
 
 
 async def test_settings_that_drift_are_corrected_and_reported() -> None:

@@ -91,7 +91,7 @@ async def test_one_replica_is_asked_until_the_topic_belongs_to_the_resource() ->
     assert ANNOTATION in world.body["metadata"]["annotations"]
     report(world, OURS, OURS)
     await world.reconcile()
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
     assert world.condition("Ready").status is ConditionStatus.TRUE
     assert "TopicTakenOver" in world.event_reasons
 
@@ -102,7 +102,7 @@ async def test_a_take_over_ends_if_another_resource_was_faster() -> None:
     await world.reconcile()
     assert world.replicas.take_overs == []
     assert "the topic has the store s1 by now" in world.last_event["message"]
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
 
 
 async def test_a_take_over_that_a_replica_refuses_is_given_up_after_ten_minutes() -> None:
@@ -116,7 +116,7 @@ async def test_a_take_over_that_a_replica_refuses_is_given_up_after_ten_minutes(
     world.wait(2)
     await world.reconcile()
     assert "given up after 600 s: the replica says 409: stop the other store" in world.last_event["message"]
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
 
 
 async def test_the_ten_minutes_of_a_take_over_also_run_while_the_store_is_suspended() -> None:
@@ -185,7 +185,7 @@ async def test_a_copy_in_another_kafka_is_taken_over_with_one_annotation() -> No
     assert world.replicas.take_overs[-1][1] == "s1"
     report(world, OwnershipReport("cluster/demo/store", "id-2", "s2"))
     await world.reconcile()
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
     assert world.status["topic"]["storeId"] == "s2"
 
 
@@ -227,7 +227,7 @@ async def test_a_suspended_store_moves_to_a_copy_and_takes_it_over_when_it_start
     report(world, OwnershipReport("cluster/demo/store", "id-2", "s2"))
     await world.reconcile()
     assert world.condition("Ready").status is ConditionStatus.TRUE
-    assert world.body["metadata"]["annotations"] == {}
+    assert world.requests == {}
 
 
 async def test_a_take_over_of_a_replaced_topic_fails_without_allow_data_loss() -> None:
