@@ -7,6 +7,7 @@ saving time skips. Each difference would report a backup as overdue.
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, time, timedelta
+from functools import lru_cache
 from typing import Final
 from zoneinfo import ZoneInfo
 
@@ -32,6 +33,7 @@ class _Field:
     is_wildcard: bool
 
 
+@lru_cache(maxsize=4096)  # Each pass asks again, and a day has up to 1,440 times.
 def find_next_start(schedule: str, zone: ZoneInfo, *, after: datetime) -> datetime | None:
     """Return the first scheduled time after a moment, in UTC. Return None if the next years have no such time.
 
