@@ -3093,6 +3093,28 @@ spec:
                   type: string
                 maxItems: 64
                 type: array
+              progress:
+                description: A point that the topic has reached. If the topic lacks
+                  it later, it has lost writes.
+                properties:
+                  position:
+                    description: The next offset.
+                    format: int64
+                    type: integer
+                  revision:
+                    description: Revision of the store.
+                    format: int64
+                    type: integer
+                  term:
+                    description: Term of the leader.
+                    format: int64
+                    type: integer
+                  topicId:
+                    description: Id of the topic.
+                    type: string
+                required:
+                - topicId
+                type: object
               readyReplicas:
                 description: Number of ready replicas.
                 format: int32
@@ -3207,6 +3229,11 @@ spec:
                     description: Id that Kafka assigned to the topic. A recreated
                       topic has a new id.
                     type: string
+                  lostRevision:
+                    description: A lost revision that replicas know from their start.
+                      It stays after the skip.
+                    format: int64
+                    type: integer
                   name:
                     description: Name of the topic.
                     type: string
@@ -3218,6 +3245,15 @@ spec:
                     - Created
                     - Adopted
                     type: string
+                  pendingSkip:
+                    description: A lost revision that the replicas have not skipped
+                      yet.
+                    format: int64
+                    type: integer
+                  skipsAfterRollout:
+                    description: True after an accepted loss of the oldest records,
+                      until no replica has the old keys.
+                    type: boolean
                   storeId:
                     description: Id of the store in the topic's log. It changes with
                       each take-over.

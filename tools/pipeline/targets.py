@@ -24,7 +24,7 @@ VERSION_TESTS: Final = (
 """The tests that depend most on the versions of Kafka and of the API server."""
 
 WAITING_SYSTEM_TESTS: Final = tuple(
-    f"tests/system/operator/test_{name}.py" for name in ("move", "namespaces", "outages", "process")
+    f"tests/system/operator/test_{name}.py" for name in ("lost_revisions", "move", "namespaces", "outages", "process")
 )
 """The system tests that mostly wait, for leases and deadlines. They run beside the end-to-end tests."""
 

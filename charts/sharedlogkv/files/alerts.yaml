@@ -52,13 +52,21 @@ groups:
           runbook_url: docs/operations.md#sharedlogkvnearlyfull
       - alert: SharedLogKVTopicProblem
         expr: |
-          max by (namespace, store) (slkv_operator_store_condition{condition="TopicReady", status="True", reason!="TopicBound"})
+          max by (namespace, store) (slkv_operator_store_condition{condition="TopicReady", status="True", reason!~"TopicBound|WritesLost"})
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: Store {{ $labels.namespace }}/{{ $labels.store }} has a problem with its topic.
           runbook_url: docs/operations.md#sharedlogkvtopicproblem
+      - alert: SharedLogKVWritesLost
+        expr: |
+          max by (namespace, store) (slkv_operator_store_condition{condition="TopicReady", reason="WritesLost"})
+        labels:
+          severity: critical
+        annotations:
+          summary: Store {{ $labels.namespace }}/{{ $labels.store }} may have lost acknowledged writes.
+          runbook_url: docs/operations.md#sharedlogkvwriteslost
       - alert: SharedLogKVBackupFailing
         expr: |
           max by (namespace, store) (slkv_operator_store_condition{condition="BackedUp", status="False"})

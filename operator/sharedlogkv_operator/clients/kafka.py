@@ -108,6 +108,10 @@ class KafkaAdmin(Protocol):
         """Returns the offset at which partition 0 begins, or None if no leader of the partition tells it."""
         ...
 
+    async def read_end_offset(self, name: str) -> int | None:
+        """Returns the high watermark of partition 0, or None if no leader of the partition tells it."""
+        ...
+
     async def count_brokers(self) -> int:
         """Returns the number of live brokers."""
         ...
@@ -199,8 +203,15 @@ class ConfluentAdmin:
 
     async def read_first_offset(self, name: str) -> int | None:
         """See `KafkaAdmin`."""
+        return await self._read_offset(name, OffsetSpec.earliest())
+
+    async def read_end_offset(self, name: str) -> int | None:
+        """See `KafkaAdmin`."""
+        return await self._read_offset(name, OffsetSpec.latest())
+
+    async def _read_offset(self, name: str, which: OffsetSpec) -> int | None:
         partition = TopicPartition(name, 0)
-        request = {partition: OffsetSpec.earliest()}
+        request = {partition: which}
         try:
             answer = await self._call(
                 "list_offsets",

@@ -18,8 +18,10 @@ from sharedlogkv_operator.core.autoscaler.observation import Sample
 from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.leader import LeaderReport
+from sharedlogkv_operator.core.log_progress import LogReport, Progress
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.replica_warnings import WARNING_REASONS
+from sharedlogkv_operator.core.resource import WriteMode
 from sharedlogkv_operator.core.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.topic_owner import OwnershipReport
 
@@ -52,6 +54,7 @@ class ReplicaStatus:
         log_unavailable_seconds: time since Kafka stopped answering the replica; 0 while it answers.
         has_etcd_api: True if the replica's version can serve etcd's API.
         restore: the progress of a restore; None if the replica's version has no restores.
+        log: the replica's place in its log; None until it has opened the log.
     """
 
     is_ready: bool
@@ -67,6 +70,7 @@ class ReplicaStatus:
     log_unavailable_seconds: float = 0.0
     has_etcd_api: bool = False
     restore: RestoreStatus | None = None
+    log: LogReport | None = None
 
 
 class ReplicaClient(Protocol):
@@ -96,9 +100,18 @@ class ReplicaClient(Protocol):
         """
         ...
 
+    async def report_lost_revisions(self, ip: str, login: ReplicaLogin, *, through: int) -> None:
+        """Tell the replica at this address that the log may lack revisions up to `through`. This is idempotent.
+
+        Raises:
+            ReplicaUnreachable: the replica refuses, for the reason that the text gives, or there was no answer.
+        """
+        ...
+
 
 class _Log(msgspec.Struct, rename="camel"):
     lag_seconds: float
+    id: str | None = None
     position: int = 0
     end: int = 0
     unavailable_seconds: float = 0.0
@@ -141,6 +154,8 @@ class _Load(msgspec.Struct, rename="camel"):
 class _Store(msgspec.Struct, rename="camel"):
     size_bytes: int = 0
     max_bytes: int = 0
+    revision: int | None = None
+    skipped_to: int | None = None
 
 
 class _Ownership(msgspec.Struct, rename="camel"):
@@ -180,6 +195,22 @@ class _Document(msgspec.Struct, rename="camel"):
     warnings: tuple[_Warning, ...] = ()
     apis: tuple[str, ...] = ()
     restore: _Restore | None = None
+    write_mode: str = ""
+
+    def to_log_report(self) -> LogReport | None:
+        if self.log.id is None:
+            return None
+        store, leader = self.store or _Store(), self.leader.to_report() if self.leader else None
+        term = leader.term if leader is not None and leader.is_leader else None
+        writes = term is not None or self.write_mode == WriteMode.LEADERLESS.value
+        # Without a leader, a skip may be above the revision: the replicas do not fill a very large gap.
+        revision = max(store.revision or 0, store.skipped_to or 0)
+        return LogReport(
+            Progress(self.log.id, self.log.position, revision, term),
+            end=self.log.end,
+            is_writer=writes and self.ready and store.revision is not None,
+            skipped_to=store.skipped_to,
+        )
 
 
 def parse_replica_status(document: object) -> ReplicaStatus:
@@ -208,6 +239,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         log_unavailable_seconds=parsed.log.unavailable_seconds,
         has_etcd_api="etcd" in parsed.apis,
         restore=parsed.restore.to_status() if parsed.restore else None,
+        log=parsed.to_log_report(),
     )
 
 
@@ -247,6 +279,10 @@ class HttpReplicaClient:
     async def take_over(self, ip: str, login: ReplicaLogin, *, store_id: str) -> None:
         """See `ReplicaClient`."""
         await self._command(ip, login, "/take-over", {"store": store_id}, recipient="the replica")
+
+    async def report_lost_revisions(self, ip: str, login: ReplicaLogin, *, through: int) -> None:
+        """See `ReplicaClient`."""
+        await self._command(ip, login, "/revisions/lost", {"through": str(through)}, recipient="the replica")
 
     async def close(self) -> None:
         """Close the connections."""

@@ -9,6 +9,7 @@ from typing import Final
 from sharedlogkv_operator.core.backup_status import BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.leader import Leadership
+from sharedlogkv_operator.core.log_progress import LogReport, Progress
 from sharedlogkv_operator.core.pods import DeploymentView, PodView
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS, ReplicaWarning
@@ -111,6 +112,7 @@ class Replicas:
         lacks_etcd_api: True if the pod template has the etcd port, and a ready replica is too old to open it.
         restore: the progress of a restore; None if no ready replica reports it.
         lacks_restore_api: True if a ready replica is too old to wait for a restore.
+        logs: the place of each replica in its log, by pod.
     """
 
     wanted: int
@@ -130,6 +132,7 @@ class Replicas:
     lacks_etcd_api: bool = False
     restore: RestoreStatus | None = None
     lacks_restore_api: bool = False
+    logs: Mapping[str, LogReport] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +157,8 @@ class Outcome:
         backup_problem: the reason why the CronJob can't be applied, or its Jobs can't be read. Only `BackedUp` has it.
         restore: the state of a restore; None if it is not known.
         incomplete: set while the store may lack the data of a restore.
+        progress: a point that the log has reached; None if it was not observed.
+        pending_skip: set while the replicas have not skipped revisions that the operator knows to be lost.
     """
 
     topic: Finding | None
@@ -173,6 +178,8 @@ class Outcome:
     backup_problem: str | None = None
     restore: RestoreStatus | None = None
     incomplete: Finding | None = None
+    progress: Progress | None = None
+    pending_skip: Finding | None = None
 
     @property
     def is_beginning_lost(self) -> bool:

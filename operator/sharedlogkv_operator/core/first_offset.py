@@ -15,7 +15,7 @@ from sharedlogkv_operator.core.conditions import Event, Finding
 from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.pods import PodView
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Resource, TopicBinding
+from sharedlogkv_operator.core.resource import Resource, TopicBinding, WriteMode
 
 
 def check_first_offset(
@@ -31,6 +31,7 @@ def check_first_offset(
     accepted = resource.annotations.get(constants.ACCEPT_LOSS_ANNOTATION)
     if resource.spec.topic.allow_data_loss and accepted == _name_loss(binding, first_offset):
         text = f"the loss of the records before offset {first_offset} of topic {binding.name} was accepted"
+        recorded = structs.replace(recorded, skips_after_rollout=resource.spec.write_mode is not WriteMode.READ_ONLY)
         return recorded, (Event(True, EventReason.TOPIC_LOSS_ACCEPTED.value, text),)
     return structs.replace(binding, first_offset=binding.first_offset or 0, beginning_lost=True), ()
 

@@ -305,10 +305,13 @@ def _describe_topic(outcome: Outcome) -> Finding:
     refusal = replicas.topic_owner.refusal if replicas.topic_owner else None
     if refusal is not None and topic.reason in TOPIC_USABLE | NOT_OBSERVED:
         topic = Finding(Reason.TOPIC_OWNED_ELSEWHERE, refusal)
-    warnings = [warning for warning in replicas.warnings if warning.reason in LOG_WARNINGS]
-    reason = warnings[0].reason if warnings and topic.reason in TOPIC_USABLE else topic.reason
+    messages = {warning.reason: str(warning) for warning in replicas.warnings}
+    if outcome.pending_skip is not None:
+        messages[outcome.pending_skip.reason] = outcome.pending_skip.message
+    warnings = [reason for reason in LOG_WARNINGS if reason in messages]
+    reason = warnings[0] if warnings and topic.reason in TOPIC_USABLE else topic.reason
     # The warnings come first, because the topic's message may end with a command.
-    return Finding(reason, "; ".join([*map(str, warnings), topic.message]))
+    return Finding(reason, "; ".join([*(messages[each] for each in warnings), topic.message]))
 
 
 def _add_lost_beginning(outcome: Outcome, topic: Finding) -> Finding:

@@ -354,6 +354,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         environment.append({"name": constants.ENV_ZONE, "valueFrom": {"fieldRef": zone}})
     if resource.binding is not None and resource.binding.first_offset:
         environment.append({"name": constants.ENV_FIRST_OFFSET, "value": str(resource.binding.first_offset)})
+    if resource.binding is not None and resource.binding.lost_revision:
+        environment.append({"name": constants.ENV_LOST_REVISION, "value": str(resource.binding.lost_revision)})
     if spec.max_bytes is not None:
         environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
     if spec.history.retention_seconds is not None:

@@ -142,6 +142,12 @@ def is_ended(pod: JsonObject) -> bool:
     return get_object(pod, "status").get("phase") in ("Succeeded", "Failed")
 
 
+def may_serve(pod: JsonObject, *, now: datetime) -> bool:
+    """Return True if the pod runs. A deleted pod runs until its grace period ends, even if its node does not answer."""
+    deadline = _parse_time(get_object(pod, "metadata").get("deletionTimestamp"))
+    return find_address(pod) is not None and not is_ended(pod) and (deadline is None or now <= deadline)
+
+
 def read_variables(pod: JsonObject) -> Mapping[str, str]:
     """Return the replica's environment variables that have a literal value. `pod` may also be a pod template.
 
@@ -163,8 +169,13 @@ def read_template_variables(owner: JsonObject) -> Mapping[str, str]:
 
 def read_first_offset(pod: JsonObject) -> int:
     """Return the offset at which the replica expects its topic to begin. `pod` may also be a pod template."""
-    text = read_variables(pod).get(constants.ENV_FIRST_OFFSET, "")
-    return int(text) if text.isdecimal() else 0
+    return read_number(pod, constants.ENV_FIRST_OFFSET) or 0
+
+
+def read_number(pod: JsonObject, variable: str) -> int | None:
+    """Return the number in a variable of the replica, or None. `pod` may also be a pod template."""
+    text = read_variables(pod).get(variable, "")
+    return int(text) if text.isdecimal() else None
 
 
 def _view_pod(pod: JsonObject) -> PodView:

@@ -40,6 +40,7 @@ class Reason(Enum):
     DELETIONS_MAY_BE_MISSING = "DeletionsMayBeMissing"
     FOREIGN_TRANSACTION = "ForeignTransaction"
     COPY_INCOMPLETE = "CopyIncomplete"
+    WRITES_LOST = "WritesLost"
     WRITES_THROTTLED = "WritesThrottled"
     RECORDS_LEFT_OUT = "RecordsLeftOut"
 

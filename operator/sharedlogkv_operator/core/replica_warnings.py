@@ -11,6 +11,7 @@ LOG_WARNINGS: Final = (
     Reason.DELETIONS_MAY_BE_MISSING,
     Reason.FOREIGN_TRANSACTION,
     Reason.COPY_INCOMPLETE,
+    Reason.WRITES_LOST,  # It stays for a day, so it must not hide the problems above.
     Reason.WRITES_THROTTLED,
     Reason.RECORDS_LEFT_OUT,
 )

@@ -365,6 +365,9 @@ class TopicBinding(ApiStruct, frozen=True):
     exempt_from_prefixes: bool = False  # True if the namespace's topic prefixes do not apply to this topic
     first_offset: int | None = None  # None until the operator has recorded it; see `core.first_offset`
     beginning_lost: bool = False
+    skips_after_rollout: bool = False  # For these three fields, see `core.lost_revisions`.
+    pending_skip: int | None = None
+    lost_revision: int | None = None
 
     @property
     def is_created(self) -> bool:

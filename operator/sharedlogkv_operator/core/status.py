@@ -36,6 +36,7 @@ KEPT_FIELDS: Final = (
     "endpoint",
     "etcdEndpoint",
     "topic",
+    "progress",
     "replicas",
     "readyReplicas",
     "replicaSummary",
@@ -88,6 +89,8 @@ def build_status(
         _update_backup_fields(status, resource, outcome)
     if outcome.binding is not None:
         status["topic"] = outcome.binding.to_json()
+    if outcome.progress is not None:
+        status["progress"] = outcome.progress.to_json()
     if outcome.replicas is not None:
         status |= _build_replica_fields(outcome.replicas, previous)
     if outcome.plan is not None:

@@ -25,7 +25,7 @@ from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.adoption import is_owned_or_adoptable, names_topic
 from sharedlogkv_operator.core.constants import MIN_COMPACTION_LAG
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.pods import read_first_offset, read_template_variables
+from sharedlogkv_operator.core.pods import read_first_offset, read_number, read_template_variables
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import (
     AdoptionPolicy,
@@ -157,9 +157,15 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     has_owner = bool(get_objects(deployment, "metadata", "ownerReferences"))
     if has_owner and not is_owned_or_adoptable(deployment, resource):
         return None
-    first_offset = read_first_offset(get_object(deployment, "spec", "template"))
-    is_paused = constants.PAUSE_LABEL in get_object(deployment, "metadata", "labels")
-    return TopicBinding(name, topic_id, TopicOrigin.ADOPTED, first_offset=first_offset, beginning_lost=is_paused)
+    template = get_object(deployment, "spec", "template")
+    return TopicBinding(
+        name,
+        topic_id,
+        TopicOrigin.ADOPTED,
+        first_offset=read_first_offset(template),
+        beginning_lost=constants.PAUSE_LABEL in get_object(deployment, "metadata", "labels"),
+        lost_revision=read_number(template, constants.ENV_LOST_REVISION),
+    )
 
 
 def may_bind(resource: Resource) -> bool:

@@ -45,6 +45,7 @@ from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
 from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
 from sharedlogkv_operator.reconcile.leader_transfer import LeaderTransfer
+from sharedlogkv_operator.reconcile.lost_revisions import LostRevisionsStep
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.report import Reporter
 from sharedlogkv_operator.reconcile.restore import RestoreStep
@@ -90,6 +91,7 @@ class Reconciler:
             kube, scaling_registry=scaling_registry, instance=instance, now=now, lease=config.lease
         )
         self._topic = TopicStep(kube, access, self._observer, prefixes=self._prefixes, now=now)
+        self._lost_revisions = LostRevisionsStep(kube, access, self._observer, replica_client, now=now)
         self._leader_transfer = LeaderTransfer(self._observer, replica_client, now=now)
         self._take_over = TakeOver(self._observer, replica_client, now=now)
         self._deletion = Deletion(kube, access, self._observer, self._reporter, prefixes=self._prefixes, now=now)
@@ -124,6 +126,7 @@ class Reconciler:
         raw = await self._kube.get_resource(namespace, name, fresh=fresh)
         if raw is None:
             self._observer.forget(namespace, name)
+            self._lost_revisions.forget(namespace, name)
             return Result(None)
         stored, pruned = await keep_spec_whole(self._kube, parse_partial_resource(raw))
         try:
@@ -143,7 +146,8 @@ class Reconciler:
             if (refusal := self._prefixes.find_refusal(resource)) is not None:
                 return await self._refuse(resource, refusal)
             if pause is not None:
-                return await self._report(resource, await self._dry_run.plan(resource, pause))
+                outcome = await self._dry_run.plan(resource, pause)
+                return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
             resource = await self._reporter.acknowledge(resource)
             return await self._converge(resource)
         except FinalizerRefused as error:
@@ -162,6 +166,7 @@ class Reconciler:
         resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
         outcome = await self._children.reconcile(resource, outcome)
         outcome = await self._observer.check(resource, outcome)
+        outcome = await self._lost_revisions.reconcile(resource, outcome)
         outcome = await self._restore.reconcile(resource, outcome)
         outcome = await self._migration.stop_old_replicas(resource, outcome)
         outcome = await self._leader_transfer.advance(resource, outcome)
@@ -184,7 +189,7 @@ class Reconciler:
         if outcome.replicas is not None and outcome.pause is None:
             access = await self._access.reconcile(resource)
             outcome = await self._children.reconcile(resource, access.add_to(outcome))
-        return await self._report(resource, outcome)
+        return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
 
     async def _fail(self, resource: PartialResource, problem: Finding) -> Result:
         """Report a problem that prevents the whole pass."""

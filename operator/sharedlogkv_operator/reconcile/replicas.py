@@ -111,6 +111,7 @@ class ReplicaObserver:
             lacks_etcd_api=has_etcd_port and not all(status.has_etcd_api for status in ready.values()),
             restore=merge_reports(status.restore for status in ready.values()),
             lacks_restore_api=any(status.restore is None for status in ready.values()),
+            logs={name: status.log for name, status in statuses.items() if status.log is not None},
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:

@@ -27,6 +27,7 @@ from sharedlogkv_operator.core.errors import (
 )
 from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.first_offset import check_first_offset
+from sharedlogkv_operator.core.lost_revisions import find_lost_revision
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.resource import Resource, TopicBinding, TopicOrigin, WriteMode
 from sharedlogkv_operator.core.reverted_settings import CorrectionLog, describe_reverted
@@ -190,7 +191,14 @@ class TopicStep:
             origin = TopicOrigin.ADOPTED if decision.adopted else TopicOrigin.CREATED
             is_exempt = binding is not None and binding.exempt_from_prefixes  # the exemption is for the name
             first_offset = await _require_first_offset(admin, name) if decision.adopted else 0
-            binding = TopicBinding(name, decision.id, origin, exempt_from_prefixes=is_exempt, first_offset=first_offset)
+            binding = TopicBinding(
+                name,
+                decision.id,
+                origin,
+                exempt_from_prefixes=is_exempt,
+                first_offset=first_offset,
+                lost_revision=find_lost_revision(resource),
+            )
             events += _build_binding_events(resource, binding)
         is_new_topic = binding != resource.binding and binding.is_created
         if decision.missing_acls:

@@ -437,6 +437,7 @@ class FakeKafka:
         self.interfere = interfere
         self.topics: dict[str, ObservedTopic] = {}
         self.first_offsets: dict[str, int | None] = {}  # by topic id; None for a partition without a leader
+        self.end_offsets: dict[str, int | None] = {}  # the same
         self.created = 0
         self.shows_topics = True  # False for a broker with outdated metadata
         self.defaults = BROKER_DEFAULTS
@@ -462,6 +463,11 @@ class FakeKafka:
         """See `KafkaAdmin`."""
         with self._call("read_first_offset"):
             return self.first_offsets.get(self.topics[name].id, 0) if name in self.topics else None
+
+    async def read_end_offset(self, name: str) -> int | None:
+        """See `KafkaAdmin`."""
+        with self._call("read_end_offset"):
+            return self.end_offsets.get(self.topics[name].id, 0) if name in self.topics else None
 
     async def count_brokers(self) -> int:
         """See `KafkaAdmin`."""
@@ -534,6 +540,8 @@ class FakeReplicas:
         self.transfer_error = ""
         self.take_overs: list[tuple[str, str, str]] = []
         self.take_over_error = ""
+        self.loss_reports: list[tuple[str, int]] = []
+        self.loss_report_error = ""
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
         """See `ReplicaClient`."""
@@ -553,6 +561,12 @@ class FakeReplicas:
         self.take_overs.append((ip, store_id, login.token))
         if self.take_over_error:
             raise ReplicaUnreachable(self.take_over_error)
+
+    async def report_lost_revisions(self, ip: str, login: ReplicaLogin, *, through: int) -> None:
+        """See `ReplicaClient`."""
+        self.loss_reports.append((ip, through))
+        if self.loss_report_error:
+            raise ReplicaUnreachable(self.loss_report_error)
 
 
 class _Interfered:

@@ -19,6 +19,7 @@ class KafkaAdminContract:
     @pytest.mark.asyncio
     async def test_a_missing_topic_is_none_and_can_be_deleted(self, admin: KafkaAdmin, topic: str) -> None:
         assert await admin.read_first_offset(topic) is None
+        assert await admin.read_end_offset(topic) is None
         assert await admin.describe_topic(topic) is None
         await admin.delete_topic(topic)
 
@@ -36,6 +37,7 @@ class KafkaAdminContract:
             return await admin.read_first_offset(topic) == 0
 
         await until(begins_at_zero, what="the first offset")
+        assert await admin.read_end_offset(topic) == 0
 
     @pytest.mark.asyncio
     async def test_creating_an_existing_topic_returns_false_and_changes_nothing(

@@ -156,6 +156,23 @@ tests:
               runbook_url: docs/operations.md#sharedlogkvtopicproblem
     promql_expr_test: *alone
 
+  - name: SharedLogKVWritesLost fires at once, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="TopicReady", status="True", reason="WritesLost"}
+        values: _x2 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVWritesLost, eval_time: 1m, exp_alerts: []}
+      - alertname: SharedLogKVWritesLost
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: shop, store: prices}
+            exp_annotations:
+              summary: Store shop/prices may have lost acknowledged writes.
+              runbook_url: docs/operations.md#sharedlogkvwriteslost
+    promql_expr_test: *alone
+
   - name: SharedLogKVScalingBlocked fires in time, and alone
     interval: 1m
     input_series:

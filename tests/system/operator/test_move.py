@@ -18,11 +18,10 @@ from sharedlogkv_replica.core.records import Entry
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, connect, until
 from tests.support.cluster.live_store import NO_NODE
-from tests.support.cluster.local_pods import local_pods, read_admin_credentials
 from tests.support.log import kafka_broker
 from tests.support.log.kafka import KafkaCluster
-from tests.support.operator.process import running
 from tests.support.replica.client import ReplicaClient
+from tests.system.operator.local_stores import START_SECONDS, LocalStores
 from tests.system.operator.second_cluster import second_cluster
 from tools.commands import run
 from tools.environment import Environment
@@ -30,12 +29,10 @@ from tools.project import REPOSITORY
 
 pytestmark = [pytest.mark.asyncio, pytest.mark.timeout(400)]
 
-Manifest = dict[str, Any]
 Items = list[dict[str, Any]]
 
 PAGE = REPOSITORY / "docs/moving.md"
 KEYS = 200
-START_SECONDS = 60
 SKIPPED_REVISIONS = 1_000_000_000
 
 
@@ -80,28 +77,10 @@ def fill(client: ReplicaClient) -> Items:
 
 
 @dataclass(frozen=True, slots=True)
-class Stores:
-    """The stores in the namespace of one test. The first store has the name `store`.
+class Stores(LocalStores):
+    """The first store has the name `store`. With `environ`, kubectl uses the namespace of the stores."""
 
-    Attributes:
-        environ: environment variables with which kubectl uses this namespace.
-        folder: gets the replicas' logs.
-    """
-
-    environment: Environment
-    api: KubeApi
-    namespace: str
     environ: dict[str, str]
-    folder: Path
-
-    @asynccontextmanager
-    async def run(self) -> AsyncIterator[None]:
-        """Run the operator and the pods."""
-        async with (
-            running(self.environment.kubeconfig, namespaces=self.namespace, resync_seconds=1),
-            local_pods(self.api, self.namespace, self.folder),
-        ):
-            yield
 
     @asynccontextmanager
     async def run_first(self, topic: str, **topic_fields: object) -> AsyncIterator[Items]:
@@ -121,33 +100,6 @@ class Stores:
         fields = {"name": topic, "replicationFactor": 1, "minInSyncReplicas": 1, **topic_fields}
         store = build_store(self.namespace, name, servers=servers, topic=fields, replicas=1, podTemplate=NO_NODE)
         await self.api.create("SharedLogKV", store)
-
-    async def get(self, name: str) -> Manifest:
-        """Return the resource of a store."""
-        body = await self.api.get("SharedLogKV", self.namespace, name)
-        assert body is not None
-        return body
-
-    async def find_address(self, name: str) -> str:
-        """Return the address of the store's only pod."""
-        pods = await self.api.list("Pod", self.namespace)
-        (pod,) = [pod for pod in pods if pod["metadata"]["name"].startswith(f"{name}-")]
-        return str(pod["status"]["podIP"])
-
-    async def connect(self, name: str) -> ReplicaClient:
-        """Return a client of the store's only pod, with the admin's credentials."""
-        credentials = await read_admin_credentials(self.api, self.namespace, name)
-        return ReplicaClient(await self.find_address(name), constants.HTTP_PORT, credentials)
-
-    async def await_condition(self, name: str, type_: str, reason: str) -> None:
-        """Wait until the condition of the store has this reason."""
-
-        async def has_reason() -> bool:
-            body = await self.get(name)
-            found = condition(body, type_)
-            return (found.get("observedGeneration"), found.get("reason")) == (body["metadata"]["generation"], reason)
-
-        await until(has_reason, what=f"{type_} of {name} with the reason {reason}", timeout_seconds=START_SECONDS)
 
     async def follow(self, command: str, name: str = "store") -> str:
         """Run a command of the page for a store, and return its output."""
@@ -198,7 +150,7 @@ def stores(environment: Environment, cluster: Cluster, api: KubeApi, namespace: 
     kubeconfig.write_text(cluster.kubectl("config", "view", "--raw", "--flatten"))
     environ = {**os.environ, "KUBECONFIG": str(kubeconfig)}
     run("kubectl", "config", "set-context", "--current", f"--namespace={namespace}", environ=environ)
-    return Stores(environment, api, namespace, environ, tmp_path)
+    return Stores(environment, api, namespace, tmp_path, environ)
 
 
 @pytest_asyncio.fixture
@@ -220,7 +172,7 @@ async def second(environment: Environment, namespace: str, tmp_path: Path) -> As
                 return bool(crd["status"].get("conditions")) and condition(crd, "Established").get("status") == "True"
 
             await until(serves_stores, what="the CRD", timeout_seconds=START_SECONDS)
-            yield Stores(cluster.environment, api, namespace, {**os.environ, "KUBECONFIG": kubeconfig}, folder)
+            yield Stores(cluster.environment, api, namespace, folder, {**os.environ, "KUBECONFIG": kubeconfig})
 
 
 async def test_a_store_moves_to_another_kafka_with_all_versions_and_leaves_the_original_as_it_was(

@@ -152,7 +152,13 @@ async def test_a_lost_topic_is_recreated_once_a_user_accepts_the_loss() -> None:
     assert world.condition("Stalled").reason == "TopicLost", "that is the id of another topic"
     world.annotate({ACCEPT: "id-1"})
     await world.reconcile()
-    assert world.status["topic"] == {"name": "demo.store", "id": "id-2", "origin": "Created", "firstOffset": 0}
+    assert world.status["topic"] == {
+        "name": "demo.store",
+        "id": "id-2",
+        "origin": "Created",
+        "firstOffset": 0,
+        "lostRevision": 100_001,
+    }
     assert "id-2" in str(world.deployment)
     assert world.requests == {}
     assert world.event_reasons[-3:] == ["TopicLossAccepted", "TopicCreated", "RollingOut"]
@@ -164,7 +170,13 @@ async def test_a_replaced_topic_is_adopted_once_a_user_accepts_the_loss_of_the_f
     world.kafka.add_topic("demo.store", replication_factor=3, config=config)
     world.annotate({ACCEPT: "id-1"})
     await world.reconcile()
-    assert world.status["topic"] == {"name": "demo.store", "id": "id-2", "origin": "Adopted", "firstOffset": 0}
+    assert world.status["topic"] == {
+        "name": "demo.store",
+        "id": "id-2",
+        "origin": "Adopted",
+        "firstOffset": 0,
+        "lostRevision": 100_001,
+    }
     assert "TopicLossAccepted" in world.event_reasons
 
 

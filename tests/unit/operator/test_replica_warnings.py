@@ -30,7 +30,9 @@ async def store(*documents: dict[str, object], serves: bool = True) -> World:
     return world
 
 
-@pytest.mark.parametrize("reason", ["RecordLost", "DeletionsMayBeMissing", "ForeignTransaction", "CopyIncomplete"])
+@pytest.mark.parametrize(
+    "reason", ["RecordLost", "DeletionsMayBeMissing", "ForeignTransaction", "CopyIncomplete", "WritesLost"]
+)
 async def test_a_warning_is_shown_with_its_pod_and_one_event_until_it_ends(reason: str) -> None:
     world = await store({}, {})
     world.replicas.statuses["10.0.0.1"] = parse_replica_status({**SERVING, **warn(reason)})

@@ -17,6 +17,7 @@ from sharedlogkv_operator.clients.replicas import HttpReplicaClient, ReplicaStat
 from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.leader import LeaderReport
+from sharedlogkv_operator.core.log_progress import LogReport, Progress
 from sharedlogkv_operator.core.store_secrets import ReplicaLogin
 from tests.support.certificates import create_authority, issue
 
@@ -33,7 +34,8 @@ DOCUMENT: dict[str, Any] = {
 
 
 def test_unknown_fields_are_ignored() -> None:
-    assert parse_replica_status(DOCUMENT) == ReplicaStatus(True, "Serving", "serving", 1.5)
+    log = LogReport(Progress("t", position=12), end=12, is_writer=False, skipped_to=None)
+    assert parse_replica_status(DOCUMENT) == ReplicaStatus(True, "Serving", "serving", 1.5, log=log)
 
 
 @pytest.mark.parametrize(

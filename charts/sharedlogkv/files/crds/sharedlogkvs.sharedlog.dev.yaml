@@ -1735,6 +1735,37 @@ spec:
                     beginningLost:
                       type: boolean
                       description: True if Kafka has deleted the oldest records, until a person accepts the loss.
+                    skipsAfterRollout:
+                      type: boolean
+                      description: True after an accepted loss of the oldest records, until no replica has the old keys.
+                    pendingSkip:
+                      type: integer
+                      format: int64
+                      description: A lost revision that the replicas have not skipped yet.
+                    lostRevision:
+                      type: integer
+                      format: int64
+                      description: A lost revision that replicas know from their start. It stays after the skip.
+                progress:
+                  type: object
+                  description: A point that the topic has reached. If the topic lacks it later, it has lost writes.
+                  required: [topicId]
+                  properties:
+                    topicId:
+                      type: string
+                      description: Id of the topic.
+                    position:
+                      type: integer
+                      format: int64
+                      description: The next offset.
+                    revision:
+                      type: integer
+                      format: int64
+                      description: Revision of the store.
+                    term:
+                      type: integer
+                      format: int64
+                      description: Term of the leader.
                 leader:
                   type: object
                   description: The leader, as last reported by the replicas. Unset if there is no leader.

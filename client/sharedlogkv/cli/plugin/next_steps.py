@@ -57,6 +57,7 @@ STEPS: Final = {
     "DeletionsMayBeMissing": Step("Raise the topic's delete.retention.ms. Then restart the pod in the message."),
     "ForeignTransaction": Step("End the other program's open transaction on the topic, or wait for its timeout."),
     "CopyIncomplete": Step("Let the tool that copies the topic continue until the copy is complete."),
+    "WritesLost": Step("Find out which writes the topic has lost, and why. Write them again, or restore a backup."),
     "WritesThrottled": Step("Raise the producer quota of the store's Kafka user or client id, or write less."),
     "RecordsLeftOut": Step("Check that no client needs the records in the message. The store serves all other keys."),
     "BeginningLost": Step(
