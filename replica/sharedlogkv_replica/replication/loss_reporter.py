@@ -35,8 +35,7 @@ async def report_losses(follower: Follower, committer: Committer, *, has_leader:
                     await committer.report_loss(report)
                     sent = report
                 elif not has_leader and state.has_map and state.ownership.may_write:
-                    await committer.barrier()
-                    await asyncio.sleep(0)
+                    await state.offset_waiters.wait(await committer.barrier(), timeout_seconds=RETRY_SECONDS)
             if has_leader or state.position == position:
                 await asyncio.sleep(RETRY_SECONDS)
         follower.loss_found.clear()
