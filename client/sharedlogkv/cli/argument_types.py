@@ -1,10 +1,12 @@
 """The types of arguments. Each function converts the text of one, or raises `argparse.ArgumentTypeError`."""
 
 import argparse
+import math
 import os
+import re
 from collections.abc import Callable
 from datetime import UTC, datetime
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from sharedlogkv.cli import serve
 from sharedlogkv.cli.points import Point, parse_point
@@ -13,6 +15,16 @@ from sharedlogkv.inputs.typed import parse_seconds, parse_whole_seconds, parse_w
 
 _T = TypeVar("_T")
 _KIND_NAMES: Final = ("slkv", "sharedlogkv", "sharedlogkvs")
+_DAYS_BY_UNIT: Final = {"day": 1, "w": 7, "week": 7, "mo": 31, "month": 31, "y": 366, "year": 366}
+_LONG_DURATION: Final = re.compile(rf"([0-9]{{1,9}}) ?({'|'.join(_DAYS_BY_UNIT)})s?")
+_AMBIGUOUS_DURATION: Final = re.compile(r"([0-9.]+(?:e[0-9]+)?) ?(m?)")
+
+
+class KeepFor(NamedTuple):
+    """The time for which backups stay. If it is ambiguous, `ambiguity` says why, and `seconds` is infinite."""
+
+    seconds: float
+    ambiguity: str = ""
 
 
 def parse_urls(text: str) -> list[str]:
@@ -78,6 +90,23 @@ def parse_ttl(text: str) -> int:
 def parse_duration(text: str) -> float:
     """Return a duration in seconds."""
     return _convert(text, parse_seconds)
+
+
+def parse_keep_for(text: str) -> KeepFor:
+    """Return a retention. An ambiguous one is no error, because the backup must still be taken."""
+    lower = text.strip().lower()
+    if match := _AMBIGUOUS_DURATION.fullmatch(lower):
+        number, problem = match[1], "may mean minutes or months" if match[2] else "has no unit"
+        examples = f"{number}min or {number}mo" if match[2] else f"{number}d or {number}s"
+        return KeepFor(math.inf, f"{text.strip()} {problem}; write {examples}")
+    if match := _LONG_DURATION.fullmatch(lower):
+        return KeepFor(int(match[1]) * _DAYS_BY_UNIT[match[2]] * 86_400.0)
+    try:
+        if not lower[-1:].isalpha():
+            raise ValueError(text)
+        return KeepFor(parse_seconds(text.strip().replace("min", "m")))
+    except ValueError:
+        raise argparse.ArgumentTypeError(f"{text!r} must be a duration such as 12h, 30d, 4w or 6mo") from None
 
 
 def parse_timeout(text: str) -> float:

@@ -44,7 +44,11 @@ _LOCATIONS: Final = "a file, `-` for a pipe, s3://BUCKET/KEY, or a folder that e
 _LOCATION_OPTIONS: Final = {
     "--at": "at",
     "--keep": "keep_count",
-    "--keep-for": "keep_seconds",
+    "--keep-for": "keep_for",
+    "--replace": "replace",
+    "--store": "of_store",
+    "--before": "before",
+    "--allow-empty": "allow_empty",
     "--result-file": "result_file",
     "--verify": "verify",
 }
@@ -80,6 +84,9 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
         for option, name in _LOCATION_OPTIONS.items():
             if getattr(arguments, name, None) not in (None, False):
                 parser.error(f"{option} needs the location of a backup")
+    chooses_backup = any(getattr(arguments, name, None) is not None for name in ("of_store", "before"))
+    if arguments.command == "backup" and chooses_backup and not arguments.verify:
+        parser.error("--store and --before choose an existing backup; use them with `restore` or --verify")
     if getattr(arguments, "program", None) is not None:
         arguments.program = _find_program(parser, words, arguments.program)
     if getattr(arguments, "escaped", False):
@@ -161,6 +168,10 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
     add_backup = functools.partial(_add_backup, is_plugin=is_plugin)
     add(commands, "backup", "save all keys and leases of one revision", add_backup, _add_backup_results)
     add(commands, "restore", "load a backup into an empty store", _add_restore, _add_backup_results)
+    summary = "list the backups in a folder; needs no store"
+    backups = commands.add_parser("backups", help=summary, description=summary, parents=[common])
+    backups.set_defaults(command="backups")
+    backups.add_argument("folder", metavar="FOLDER", type=types.parse_location, help="a path, or s3://BUCKET/FOLDER/")
     add_import = functools.partial(_add_migration, etcd_option="--from", store_option=None if is_plugin else "--to")
     add_export = functools.partial(_add_migration, etcd_option="--to", store_option=None if is_plugin else "--from")
     add(commands, "import-etcd", "copy all keys and leases of an etcd into an empty store", add_import)
@@ -361,19 +372,26 @@ def _add_backup(command: argparse.ArgumentParser, *, is_plugin: bool) -> None:
     summary = _LOCATIONS + (" (default: let the operator take a backup as in spec.backup)" if is_plugin else "")
     add("location", metavar="TARGET", nargs="?" if is_plugin else None, type=types.parse_location, help=summary)
     add("--at", **_POINT, help=f"save a past state: {_POINT_FORMS}")
-    add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the N newest in the folder")
-    summary = "keep the backups of this time in the folder; with --keep, those that either option keeps"
-    add("--keep-for", dest="keep_seconds", metavar="DURATION", type=types.parse_duration, help=summary)
+    add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the store's N newest backups")
+    summary = "keep the backups of this time, such as 30d; with --keep, those that either option keeps"
+    add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
+    add("--replace", action="store_true", help="replace the file even if it is a backup of another store")
+    command.set_defaults(allow_empty=False)
 
 
 def _add_restore(command: argparse.ArgumentParser) -> None:
     add = command.add_mutually_exclusive_group(required=True).add_argument
     add("location", metavar="SOURCE", nargs="?", type=types.parse_location, help=f"{_LOCATIONS}, for its newest backup")
     add("--cancel", action="store_true", help="delete an unfinished restore, and let the store serve without keys")
+    summary = "if the folder can be read and has no backup, let the store serve without keys"
+    command.add_argument("--allow-empty", action="store_true", help=summary)
 
 
 def _add_backup_results(command: argparse.ArgumentParser) -> None:
     command.add_argument("--verify", action="store_true", help="only check an existing backup; needs no store")
+    summary = "in a folder, take a backup of the store with this id or name; `slkv backups` lists them"
+    command.add_argument("--store", dest="of_store", metavar="ID|NAME", type=types.parse_location, help=summary)
+    command.add_argument("--before", **_POINT, help=f"in a folder, take the last backup before this: {_POINT_FORMS}")
     command.add_argument("--result-file", metavar="FILE", help="also write the result to this file, as JSON")
 
 

@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.arguments import MIGRATION_COMMANDS
+from sharedlogkv.cli.backup.listing import list_backups
 from sharedlogkv.cli.backup.restore import verify_backup
 from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.connection import parse_connection, translate_error
@@ -27,6 +28,9 @@ def run_command(arguments: argparse.Namespace, environ: Mapping[str, str], *, is
     Raises:
         CommandFailed: the exit status is not 0.
     """
+    if arguments.command == "backups":
+        list_backups(arguments)
+        return
     if is_plugin and arguments.store is None:
         run_until_signalled(show_stores(arguments))
         return

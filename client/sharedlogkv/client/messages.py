@@ -24,6 +24,7 @@ class Request:
     headers: Mapping[str, str] = field(default_factory=dict)
     body: bytes | None = None
     is_write: bool = False
+    answer_has_token: bool = True
 
     def with_idempotency_key(self) -> Self:
         """Return this request as a write that the store carries out at most once."""

@@ -222,7 +222,7 @@ class Transport:
                 )
                 attempt.has_header = True
                 try:
-                    self._read_state(response, url)
+                    self._read_state(response, url, needs_token=request.answer_has_token)
                     if response.status >= 300:
                         raise await _read_error(response)
                     return response, await (_read_first_line(response) if is_stream else response.read())
@@ -239,10 +239,10 @@ class Transport:
         except (aiohttp.ClientError, OSError) as cause:
             raise OutcomeUnknown(f"no answer from {url}: {str(cause) or 'timeout'}") from cause
 
-    def _read_state(self, response: aiohttp.ClientResponse, url: str) -> None:
+    def _read_state(self, response: aiohttp.ClientResponse, url: str, *, needs_token: bool) -> None:
         if "SLKV-Token" in response.headers:
             self.observe(response.headers["SLKV-Token"])
-        elif response.status < 300:  # for example the login page of a proxy
+        elif response.status < 300 and needs_token:  # for example the login page of a proxy
             raise OutcomeUnknown(f"the answer of {url} has no SLKV-Token; check the URL and any proxy")
         if (lag_ms := response.headers.get("SLKV-Lag-Ms", "")).isdecimal():
             self.lag_seconds = int(lag_ms) / 1000

@@ -3,7 +3,9 @@
 import errno
 import gzip
 import itertools
+import lzma
 import re
+import resource
 import stat
 import subprocess
 import urllib.error
@@ -13,8 +15,11 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter
+from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.client import HistoryGone
+from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
+from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ
@@ -40,6 +45,10 @@ def read_file(path):
     with path.open("rb") as file:
         pages = list(BackupReader(file, "the backup").read_pages())
     return tuple([each for kind, page in pages if kind == wanted for each in page] for wanted in ("items", "leases"))
+
+
+def first_line(backup):
+    return gzip.decompress(backup).splitlines(keepends=True)[0]
 
 
 def test_a_restored_store_equals_the_original_and_continues_above_all_its_revisions(start_store, slkv, tmp_path):
@@ -137,6 +146,11 @@ def test_a_backup_passes_through_a_pipe(start_store, output):
         (lambda data: gzip.compress(gzip.decompress(data).replace(b":9,", b":1e999,", 1)), "in its first line"),
         (lambda _: b"key,value\n", "is not a backup"),
         (lambda _: b"", "is empty"),
+        (gzip.compress, "unpack it first"),
+        (lzma.compress, "unpack it first"),
+        (lambda _: b"SLKVLOG3 file-1", "is a store's log"),
+        (lambda data: first_line(data) + b'{"items":' + b"[" * 100_000 + b"]" * 100_000 + b"}\n", "is damaged"),
+        (lambda data: first_line(data) + b'{"items":[1]}\n', "is damaged"),
     ],
 )
 def test_a_bad_file_is_refused_before_the_store_changes(start_store, slkv, tmp_path, change, message):
@@ -147,6 +161,84 @@ def test_a_bad_file_is_refused_before_the_store_changes(start_store, slkv, tmp_p
         assert result.status == ExitStatus.FAILED
         assert re.search(message, result.notes), result.notes
     assert read_contents(target.url) == ([], [])
+
+
+def test_a_line_that_exceeds_the_memory_is_refused_without_a_traceback(tmp_path):
+    (path := tmp_path / "backup").write_bytes(
+        gzip.compress(first_line(SAMPLE.read_bytes())) + gzip.compress(b"a" * (1 << 20)) * 600
+    )
+    done = subprocess.run(
+        ["slkv", "backup", "--verify", path],
+        env=build_environ(),
+        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_AS, (384 << 20, 384 << 20)),
+        capture_output=True,
+        text=True,
+        check=False,
+    )
+    assert (done.returncode, done.stderr.splitlines()[-1].endswith("needs more memory")) == (1, True), done.stderr
+
+
+def test_an_unpacked_backup_is_restored(start_store, slkv, tmp_path):
+    target, path = start_store(), tmp_path / "backup.slkv"
+    path.write_bytes(gzip.decompress(SAMPLE.read_bytes()))
+    assert slkv(target.url, "restore", path).status == 0
+    assert read_contents(target.url) == read_file(SAMPLE)
+
+
+def test_a_value_above_the_limit_of_the_target_is_named_before_the_store_closes(start_store, slkv, tmp_path):
+    source, target = start_store(), start_store(value_limit_bytes=1000)
+    with_store(source.url, lambda store: store.put("large", bytes(10_000)))
+    slkv(source.url, "backup", tmp_path)
+    result = slkv(target.url, "restore", tmp_path)
+    assert (result.status, "'large'" in result.notes, "--value-limit-bytes" in result.notes) == (1, True, True)
+    assert read_contents(target.url) == ([], [])
+
+
+def test_the_extremes_of_etcds_api_are_restored(start_store, slkv, tmp_path):
+    source, target = start_store(), start_store()
+    largest = request_limit_bytes(source.service.replica.value_limit_bytes) - KEY_LIMIT_BYTES
+    source.service.broker.batch_limit_bytes = target.service.broker.batch_limit_bytes = 2 << 20
+    items = [{"key": "\x01" * KEY_LIMIT_BYTES, "value": "\x01" * largest, "version": 2**52 + 1}]
+    with (path := tmp_path / "backup").open("wb") as file:
+        writer = BackupWriter(file.write, Header(2**52 + 1, "2026-03-01T13:30:00Z", 1))
+        writer.add_page("items", items)
+        writer.finish()
+    assert slkv(source.url, "restore", path).status == 0
+    assert slkv(source.url, "backup", path).status == 0
+    assert slkv(target.url, "restore", path).status == 0
+    assert read_contents(target.url) == (items, [])
+
+
+def test_a_store_that_has_grown_beyond_its_size_limit_fits_an_equal_one(start_store, slkv, tmp_path):
+    source, target = start_store(), start_store()
+    fill(source.url, 100)
+    target.service.replica.store.max_bytes = source.service.replica.store.size_bytes * 100 // 109
+    slkv(source.url, "backup", tmp_path)
+    assert slkv(target.url, "restore", tmp_path).status == 0
+
+
+@pytest.mark.parametrize("option", [(), ("--replace",)])
+def test_a_file_that_is_no_backup_is_never_replaced(start_store, slkv, tmp_path, option):
+    url, path = start_store().url, tmp_path / "default.slkv"
+    path.write_bytes(b"SLKVLOG3 file-1")
+    assert slkv(url, "backup", path, *option).status == ExitStatus.CONDITION_FAILED
+    assert slkv(url, "backup", tmp_path / "new", "--result-file", path, *option).status == ExitStatus.USAGE
+    assert [(each, each.read_bytes()) for each in tmp_path.iterdir()] == [(path, b"SLKVLOG3 file-1")]
+
+
+def test_only_its_own_store_or_a_restored_one_replaces_a_backup(start_store, slkv, tmp_path):
+    first, other, restored, path = start_store().url, start_store().url, start_store().url, tmp_path / "backup"
+    path.touch()
+    fill(first, 2)
+    fill(other, 3)
+    assert "replaced" not in slkv(first, "backup", path).notes
+    assert "replaced the backup of" in slkv(first, "backup", path).notes
+    assert slkv(other, "backup", path).status == ExitStatus.CONDITION_FAILED
+    assert [slkv(restored, "restore", path).status, slkv(restored, "backup", path).status] == [0, 0]
+    slkv(restored, "del", "--prefix", "key/")
+    assert "would have none" in slkv(restored, "backup", path).notes
+    assert len(read_file(path)[0]) == 2
+    assert slkv(other, "backup", path, "--replace", "-o", "json").json()["keys"] == 3
 
 
 def test_a_store_with_keys_is_refused(start_store, slkv):
@@ -177,17 +269,6 @@ def test_a_cancel_without_a_restore_leaves_the_past_of_an_emptied_store(start_st
     assert "2 deleted" in slkv(url, "diff", "--from", revision).notes
 
 
-def test_a_store_that_has_lost_its_data_displaces_no_backup_until_it_is_restored(start_store, slkv, tmp_path):
-    old, new = start_store(), start_store()
-    fill(old.url, 1)
-    slkv(old.url, "backup", tmp_path)
-    [good] = tmp_path.iterdir()
-    assert slkv(new.url, "backup", tmp_path, "--keep=1").status == ExitStatus.CONDITION_FAILED
-    assert list(tmp_path.iterdir()) == [good]
-    assert [slkv(new.url, "restore", tmp_path).status, slkv(new.url, "backup", tmp_path, "--keep=1").status] == [0, 0]
-    assert [path != good for path in tmp_path.iterdir()] == [True]
-
-
 def test_a_past_state_never_becomes_the_newest_backup_of_a_folder(start_store, slkv, tmp_path):
     assert slkv(start_store().url, "backup", tmp_path, "--at=1").status == ExitStatus.USAGE
     assert list(tmp_path.iterdir()) == []
@@ -216,14 +297,15 @@ def test_a_store_with_small_limits_gets_the_backup_in_smaller_parts(start_store,
 
 def test_a_failed_backup_leaves_the_earlier_file_and_no_other(start_store, slkv, tmp_path, monkeypatch):
     source, path = start_store(), tmp_path / "backup"
-    path.write_bytes(b"earlier")
+    path.write_bytes(SAMPLE.read_bytes())
+    fill(source.url, 1)
 
     def fail(_writer):
         raise OSError(errno.ENOSPC, "No space left on device")
 
     monkeypatch.setattr(BackupWriter, "finish", fail)
     assert "No space left" in slkv(source.url, "backup", path).notes
-    assert [(each, each.read_bytes()) for each in tmp_path.iterdir()] == [(path, b"earlier")]
+    assert [(each, each.read_bytes()) for each in tmp_path.iterdir()] == [(path, SAMPLE.read_bytes())]
 
 
 def test_a_backup_needs_read_on_all_keys_and_a_restore_needs_admin(start_store, slkv, tmp_path):

@@ -2,7 +2,8 @@
 
 import pytest
 
-from sharedlogkv.cli.backup.file_format import BackupWriter, Header
+from sharedlogkv.cli.backup.file_format import BackupWriter
+from sharedlogkv.cli.backup.header import Header
 from tests.chaos.backups import check_backup
 from tests.chaos.robustness.topic import TopicHistory
 

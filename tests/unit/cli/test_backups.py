@@ -1,13 +1,13 @@
-"""Moments as people type them, the retention of a folder, and the reader of backups."""
+"""Moments as people type them, and the reader of backups."""
 
 import io
 import time
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 
 import pytest
 
-from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter, Header
-from sharedlogkv.cli.backup.locations import build_name, select_expired
+from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter
+from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.points import format_moment, parse_point
 
@@ -58,19 +58,6 @@ def test_a_number_is_a_revision():
 def test_other_texts_and_the_future_are_refused(text):
     with pytest.raises(ValueError, match=r"must be a revision|in the future"):
         parse_point(text, now=NOW)
-
-
-@pytest.mark.parametrize(("count", "days", "kept"), [(1, None, 1), (3, None, 3), (None, 1, 2), (3, 1, 3), (2, 3, 4)])
-def test_a_backup_stays_if_either_rule_keeps_it(count, days, kept):
-    names = [build_name(NOW - timedelta(days=age), 100 - age) for age in range(6)]
-    since = None if days is None else NOW - timedelta(days=days)
-    expired = select_expired(["notes.txt", *reversed(names)], new_name=names[0], keep_count=count, keep_since=since)
-    assert expired == names[kept:]
-
-
-def test_the_new_backup_stays_although_another_clock_was_ahead():
-    new, future = build_name(NOW, 9), build_name(NOW + timedelta(days=1), 5)
-    assert new not in select_expired([new, future], new_name=new, keep_count=1, keep_since=None)
 
 
 def test_no_cut_and_no_changed_bit_yields_other_content():

@@ -2,7 +2,7 @@
 
 | line | members |
 |---|---|
-| first | `format`, `version`, `revision`, `time`, `expectedKeys` |
+| first | `format`, `version`, and those of `header.py` |
 | then any number | `leases`, a page of `GET /v1/backup/leases` |
 | then any number | `items`, a page of `GET /v1/backup/keys` |
 | last | `totals`, and `sha256` of all earlier lines |
@@ -10,38 +10,29 @@
 
 import gzip
 import hashlib
+import io
 import json
 import zlib
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
 from typing import IO, Any, Final
 
+from sharedlogkv.cli.backup.header import FORMAT, VERSION, Header
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.client.model import Json
 
-FORMAT: Final = "sharedlogkv-backup"
-VERSION: Final = 1
+HEAD_BYTES: Final = 16 << 10
+"""This much of a file contains its first line."""
 
 _COMPRESSION_LEVEL: Final = 1
 _GZIP_WINDOW_BITS: Final = 31
 _GZIP_MAGIC: Final = b"\x1f\x8b"
+_OTHER_ARCHIVES: Final = (_GZIP_MAGIC, b"PK\x03\x04", b"\xfd7zXZ", b"BZh", b"\x28\xb5\x2f\xfd", b"age-encryption")
 _HEADER_LIMIT_BYTES: Final = 4096
 _LINE_LIMIT_BYTES: Final = 1 << 30  # more than the JSON of the largest value that a store can be set to accept
 
 
-@dataclass(frozen=True, slots=True)
-class Header:
-    """The first line.
-
-    Attributes:
-        revision: the store's revision that the backup has.
-        time: start of the backup, in RFC 3339.
-        expected_keys: the number of keys, for a progress bar. The last line has the exact number.
-    """
-
-    revision: int
-    time: str
-    expected_keys: int
+class NotABackup(CommandFailed):
+    """A file is not a backup, or is cut or damaged."""
 
 
 class BackupWriter:
@@ -58,8 +49,7 @@ class BackupWriter:
         self._write = write
         self._compressor = zlib.compressobj(_COMPRESSION_LEVEL, wbits=_GZIP_WINDOW_BITS)
         self._digest = hashlib.sha256()
-        members = {"revision": header.revision, "time": header.time, "expectedKeys": header.expected_keys}
-        self._add_line({"format": FORMAT, "version": VERSION, **members})
+        self._add_line(header.build_json())
 
     def add_page(self, kind: str, page: list[Json]) -> None:
         """Add `items` or `leases`."""
@@ -88,7 +78,9 @@ def encode_json(document: object) -> bytes:
 
 
 class BackupReader:
-    """Reads a backup from the beginning of `file`. All methods raise `CommandFailed` if it is not a whole backup.
+    """Reads a backup from the beginning of `file`, also an unpacked one.
+
+    All methods raise `NotABackup` if it is not a whole backup, and `CommandFailed` if this program can't read it.
 
     Attributes:
         header: the first line.
@@ -103,10 +95,10 @@ class BackupReader:
         self._digest = hashlib.sha256()
         file.seek(0)
         magic = file.read(len(_GZIP_MAGIC))
-        if magic != _GZIP_MAGIC:
-            raise self._build_error("is not a backup of SharedLogKV" if len(magic) > 1 else "is empty or cut")
+        if len(magic) < len(_GZIP_MAGIC):
+            raise self._build_error("is empty or cut")
         file.seek(0)
-        self._lines = gzip.GzipFile(fileobj=file, mode="rb")
+        self._lines = gzip.GzipFile(fileobj=file, mode="rb") if magic == _GZIP_MAGIC else file
         self.header = self._read_header()
 
     @property
@@ -118,11 +110,14 @@ class BackupReader:
         """Yield `leases` or `items` with each page. The pages are valid only if the iteration ends without an error."""
         while True:
             checksum = self.checksum
-            document = self._parse(self._read_line(_LINE_LIMIT_BYTES))
+            try:
+                document = self._parse(self._read_line(_LINE_LIMIT_BYTES))
+            except MemoryError:
+                raise CommandFailed(f"{self._name} is damaged, or has a line that needs more memory") from None
             if "sha256" in document:
                 break
             kind = next((kind for kind in self.totals if isinstance(document.get(kind), list)), None)
-            if kind is None:
+            if kind is None or not all(isinstance(each, dict) for each in document[kind]):
                 raise self._build_error("is damaged: a line has an unknown form")
             self.totals[kind] += len(document[kind])
             yield kind, document[kind]
@@ -131,14 +126,14 @@ class BackupReader:
 
     def _read_header(self) -> Header:
         line = self._read_line(_HEADER_LIMIT_BYTES)
-        if FORMAT.encode() not in line:
-            raise self._build_error("is not a backup of SharedLogKV")
+        if FORMAT.encode() not in line or not line.startswith(b"{"):
+            raise NotABackup(f"{self._name} is not a backup of SharedLogKV; {_advise(line)}")
         document = self._parse(line)
         if document.get("version") != VERSION:
             found = f"has the format version {document.get('version')}, and this release reads {VERSION}"
             raise CommandFailed(f"{self._name} {found}; use a later release")
         try:
-            return Header(int(document["revision"]), str(document["time"]), int(document["expectedKeys"]))
+            return Header.parse(document)
         except (KeyError, OverflowError, TypeError, ValueError):
             raise self._build_error("is damaged in its first line") from None
 
@@ -156,11 +151,31 @@ class BackupReader:
     def _parse(self, line: bytes) -> dict[str, Any]:
         try:
             document = json.loads(line)
-        except ValueError:
+        except (RecursionError, ValueError):
             document = None
         if not isinstance(document, dict):
             raise self._build_error("is damaged: a line is not JSON" if line.endswith(b"\n") else "is cut")
         return document
 
-    def _build_error(self, problem: str) -> CommandFailed:
-        return CommandFailed(f"{self._name} {problem}; use another backup")
+    def _build_error(self, problem: str) -> NotABackup:
+        return NotABackup(f"{self._name} {problem}; use another backup")
+
+
+def _advise(line: bytes) -> str:
+    """Return the remedy for a file that begins with `line`, after gzip was undone."""
+    if line.startswith(b"SLKVLOG"):
+        return "it is a store's log, so serve it with `slkv serve --log`"
+    if line.startswith(_OTHER_ARCHIVES) or line[257:262] == b"ustar":
+        return "it is an archive, or compressed or encrypted once more, so unpack it first"
+    return "use another backup"
+
+
+def parse_head(head: bytes, name: str) -> Header:
+    """Return the first line of a backup that begins with `head`. Raises the errors of `BackupReader`."""
+    return BackupReader(io.BytesIO(head), name).header
+
+
+def parse_first_items(head: bytes) -> list[Json]:
+    """Return the first page of items of a backup that begins with `head`. Raises the errors of `BackupReader`."""
+    pages = BackupReader(io.BytesIO(head), "the backup").read_pages()
+    return next((page for kind, page in pages if kind == "items"), [])

@@ -1,18 +1,14 @@
-"""The location that a user names: its storage, and in a folder the names and the retention of backups."""
+"""The location that a user names, and its storage."""
 
 import os
 import re
-from collections.abc import Iterable
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Final
 
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM, LocalStorage, Storage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.inputs.typed import parse_path
 
-_TIME_FORMAT: Final = "%Y%m%dT%H%M%SZ"
-_NAME: Final = re.compile(r"(?P<time>[0-9]{8}T[0-9]{6}Z)-(?P<revision>[0-9]+)\.slkv\.gz")
 _URL: Final = re.compile(r"(?P<scheme>[A-Za-z][A-Za-z0-9+]*)://(?P<bucket>[^/]*)(?P<key>.*)", re.DOTALL)
 
 
@@ -25,8 +21,13 @@ class Location:
 
     @property
     def is_folder(self) -> bool:
-        """True if the backups in it have names by `build_name`."""
+        """True if each new backup gets a name of its own in it."""
         return self.text.endswith("/")
+
+    @property
+    def is_local(self) -> bool:
+        """False for an object storage."""
+        return isinstance(self.storage, LocalStorage)
 
     @property
     def is_standard_output(self) -> bool:
@@ -36,52 +37,38 @@ class Location:
         except OSError:
             return False
 
-    def find_newest(self) -> str:
-        """Return the location of the newest backup in a folder, or else this location."""
-        if not self.is_folder:
-            return self.text
-        names = sort_backups(file.name for file in self.storage.list_files(self.text))
-        if not names:
-            raise CommandFailed(f"the folder {self.text} has no backup; name another folder, or a file")
-        return self.text + names[0]
 
+def parse_location(text: str, *, timeout_seconds: float, expects_folder: bool = False) -> Location:
+    """Return the location of a path, `-` or an `s3://` URL. A bucket and an existing folder need no final `/`.
 
-def parse_location(text: str, *, timeout_seconds: float) -> Location:
-    """Return the location of a path, `-` or an `s3://` URL. A bucket and an existing folder need no final `/`."""
+    In an object storage, a folder exists if it has files. With `expects_folder`, it need not have any.
+    """
     url = _URL.fullmatch(text)
     if url is None:
         is_folder = text != STANDARD_STREAM and parse_path(text).is_dir()
         return Location(LocalStorage(), text.rstrip("/") + "/" if is_folder else text)
     if url["scheme"].lower() != "s3" or not url["bucket"]:
-        raise CommandFailed(f"{text} is neither a path nor a URL of the form s3://BUCKET/KEY", ExitStatus.USAGE)
+        shown = f"{url['scheme']}://..."  # the rest may have a password
+        raise CommandFailed(f"{shown} is neither a path nor a URL of the form s3://BUCKET/KEY", ExitStatus.USAGE)
     try:
         from sharedlogkv.cli.backup.s3 import S3Storage  # noqa: PLC0415 -- the client alone does not install boto3
     except ModuleNotFoundError as error:
         raise CommandFailed("s3:// needs boto3; install it with `pip install boto3`") from error
-    return Location(S3Storage(timeout_seconds=timeout_seconds), f"s3://{url['bucket']}{url['key'] or '/'}")
+    storage, text = S3Storage(timeout_seconds=timeout_seconds), f"s3://{url['bucket']}{url['key'] or '/'}"
+    if text.endswith(("/", ".gz")):
+        return Location(storage, text)
+    return Location(storage, f"{text}/" if _is_folder(storage, text, expects_folder=expects_folder) else text)
 
 
-def build_name(moment: datetime, revision: int) -> str:
-    """Return the name of a new backup in a folder."""
-    return f"{moment.astimezone(UTC).strftime(_TIME_FORMAT)}-{revision}.slkv.gz"
-
-
-def sort_backups(names: Iterable[str]) -> list[str]:
-    """Return the names that `build_name` has made, the newest first."""
-    matches = [match for name in names if (match := _NAME.fullmatch(name))]
-    return [match[0] for match in sorted(matches, key=lambda each: (each["time"], int(each["revision"])), reverse=True)]
-
-
-def find_newest_revision(names: Iterable[str]) -> int:
-    """Return the revision of the newest backup; 0 if there is none."""
-    newest = sort_backups(names)[:1]
-    return int(newest[0].partition("-")[2].partition(".")[0]) if newest else 0
-
-
-def select_expired(
-    names: Iterable[str], *, new_name: str, keep_count: int | None, keep_since: datetime | None
-) -> list[str]:
-    """Return the backups that neither rule keeps. The new backup always stays, and counts as the first."""
-    older = [name for name in sort_backups(names) if name != new_name][(keep_count or 1) - 1 :]
-    oldest_name = None if keep_since is None else build_name(keep_since, 0)
-    return [name for name in older if oldest_name is None or name < oldest_name]
+def _is_folder(storage: Storage, url: str, *, expects_folder: bool) -> bool:
+    try:
+        is_folder = expects_folder or bool(storage.list_files(f"{url}/"))
+        is_object = is_folder and storage.read_head(url, 1) is not None
+    except CommandFailed as error:
+        if error.status is not ExitStatus.ACCESS_DENIED:
+            raise
+        return expects_folder
+    if is_object and not expects_folder:
+        problem = f"{url} is both an object and a folder; end it with / for the folder, or rename the object"
+        raise CommandFailed(problem, ExitStatus.CONDITION_FAILED)
+    return is_folder and not is_object

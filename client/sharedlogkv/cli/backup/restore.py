@@ -1,18 +1,26 @@
 """The command `restore`, and `--verify`. A backup is read twice: the store is changed only after it has passed."""
 
 import base64
+import math
 import os
 import secrets
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
 from typing import IO, Final
 
 from sharedlogkv.cli import streams
-from sharedlogkv.cli.backup.file_format import BackupReader, encode_json
-from sharedlogkv.cli.backup.locations import parse_location
+from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup, encode_json
+from sharedlogkv.cli.backup.folder import read_folder
+from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.backup.locations import Location, parse_location
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM
-from sharedlogkv.cli.backup.summary import Summary
+from sharedlogkv.cli.backup.summary import Summary, check_result_file, show_result
+from sharedlogkv.cli.backup.target import Target
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.points import format_moment
 from sharedlogkv.cli.progress_bar import show_phase
+from sharedlogkv.cli.results import format_key
 from sharedlogkv.client import Refused, Store
 from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member
@@ -23,9 +31,13 @@ PART_BYTES: Final = 512 << 10
 
 
 def verify_backup(arguments: Namespace) -> None:
-    """Run `slkv backup --verify`."""
-    source = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds)
-    location = source.find_newest()
+    """Run `slkv backup --verify` and `slkv restore --verify`."""
+    source = _parse_source(arguments)
+    location = (
+        read_folder(source).choose(store=arguments.of_store, before=arguments.before)
+        if source.is_folder
+        else source.text
+    )
     with source.storage.open(location) as file:
         summary, _ = _verify(file, location)
     summary.show("verified", arguments)
@@ -33,15 +45,25 @@ def verify_backup(arguments: Namespace) -> None:
 
 async def restore_backup(store: Store, arguments: Namespace) -> None:
     """Run `slkv restore`."""
-    if arguments.cancel:
+    source = None if arguments.cancel else _parse_source(arguments)
+    target = await Target.ask(store.transport)
+    if source is None:
         await _cancel(store.transport)
+        streams.note(f"deleted {target.describe_content()}; the store is empty, and serves its clients")
         return
-    source = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds)
-    location = source.find_newest()
+    location = source.text
+    if source.is_folder:
+        folder = read_folder(source)
+        if folder.is_empty and arguments.allow_empty:
+            await _start_empty(store.transport, target, location, arguments)
+            return
+        location = folder.choose(store=arguments.of_store, target_name=target.name, before=arguments.before)
     with source.storage.open(location) as file:
-        summary, checksum = _verify(file, location)
+        summary, checksum = _verify(file, location, item_limit_bytes=target.item_limit_bytes)
         run = _Run(store.transport)
-        await run.begin(summary.header.revision, checksum)
+        await run.begin(summary.header, checksum, names_origin=target.records_origin)
+        if target.leases or (target.keys and target.restore_state == "Running"):
+            streams.note(f"the restore replaces {target.describe_content()}")
         try:
             with show_phase("restoring", summary.totals["items"]) as advance:
                 for kind, page in _join_pages(BackupReader(file, location)):
@@ -54,21 +76,60 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
     summary.show("restored", arguments)
 
 
+def _parse_source(arguments: Namespace) -> Location:
+    check_result_file(arguments)
+    chooses = arguments.of_store is not None or arguments.before is not None
+    timeout_seconds, expects_folder = arguments.timeout_seconds, chooses or arguments.allow_empty
+    source = parse_location(arguments.location, timeout_seconds=timeout_seconds, expects_folder=expects_folder)
+    if chooses and not source.is_folder:
+        raise CommandFailed("--store and --before choose among the backups of a folder; name one", ExitStatus.USAGE)
+    return source
+
+
 async def _cancel(transport: Transport) -> None:
     """Restore an empty backup, which removes an unfinished restore."""
     run = _Run(transport)
-    await run.begin(0, "0", cancels=True)
+    await run.begin(Header(0, "", 0), "0", cancels=True)
     await run.finish(0)
-    streams.note("the store is empty, and serves its clients")
 
 
-def _verify(file: IO[bytes], location: str) -> tuple[Summary, str]:
+async def _start_empty(transport: Transport, target: Target, folder: str, arguments: Namespace) -> None:
+    """Open a store that awaits a backup, because the folder has none."""
+    if target.keys or target.restore_state == "Running":
+        found = f"has {target.describe_content()}" if target.keys else "has begun to restore one"
+        raise CommandFailed(f"the folder {folder} has no backup, but the store {found}", ExitStatus.CONDITION_FAILED)
+    if target.restore_state == "Awaited":
+        await _cancel(transport)
+    document = {"location": folder, "revision": 0, "time": format_moment(datetime.now(UTC))}
+    document |= {"keys": 0, "leases": 0, "sizeBytes": 0, "empty": True}
+    show_result(document, f"the folder {folder} has no backup, so the store starts empty", arguments)
+
+
+def _verify(file: IO[bytes], location: str, *, item_limit_bytes: float = math.inf) -> tuple[Summary, str]:
     """Read a whole backup, and return its summary and its checksum."""
     reader = BackupReader(file, "the input" if location == STANDARD_STREAM else location)
     with show_phase("verifying", reader.header.expected_keys) as advance:
+        line_start = reader.read_bytes
         for kind, page in reader.read_pages():
+            if kind == "items" and reader.read_bytes - line_start > item_limit_bytes:
+                _check_sizes(page, item_limit_bytes)
             advance(len(page) if kind == "items" else 0)
+            line_start = reader.read_bytes
     return Summary(location, reader.header, reader.totals, file.seek(0, os.SEEK_END)), reader.checksum
+
+
+def _check_sizes(items: Sequence[Json], limit_bytes: float) -> None:
+    for item in items:
+        try:
+            key, value = parse_member(item, "key"), parse_member(item, "value")
+        except (AttributeError, KeyError, TypeError, ValueError):
+            raise NotABackup("the backup is damaged: an item has an unknown form; use another backup") from None
+        if len(key) + len(value) > limit_bytes:
+            raise CommandFailed(
+                f"the key '{format_key(key)}' has {len(key) + len(value):,} bytes with its value, and the store "
+                f"accepts {limit_bytes:,}; nothing was changed; raise the store's --value-limit-bytes, or its "
+                "topic's max.message.bytes"
+            )
 
 
 def _join_pages(reader: BackupReader) -> Iterator[tuple[str, list[Json]]]:
@@ -93,11 +154,10 @@ class _Run:
         self._path = f"/v1/restores/{secrets.token_hex(8)}"
         self._revision = 0  # of the store, after `begin`
 
-    async def begin(self, backup_revision: int, checksum: str, *, cancels: bool = False) -> None:
-        body = encode_json({"backupRevision": backup_revision, "checksum": checksum, "cancel": cancels})
+    async def begin(self, header: Header, checksum: str, *, cancels: bool = False, names_origin: bool = False) -> None:
+        origin = {"backupStore": header.store, "backupId": header.id} if names_origin else {}
+        body = encode_json({"backupRevision": header.revision, "checksum": checksum, "cancel": cancels, **origin})
         answer = await self._send("begin", body)
-        if not answer["done"]:
-            streams.note("deleting what an earlier restore or client has left")
         while not answer["done"]:
             answer = await self._send("begin", body)
         self._revision = answer["revision"]

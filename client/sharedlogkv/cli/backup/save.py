@@ -1,71 +1,104 @@
 """The command `backup`: streams one revision of a store to its location."""
 
+import secrets
 from argparse import Namespace
 from collections.abc import AsyncIterator
-from datetime import UTC, datetime, timedelta
+from dataclasses import replace
+from datetime import UTC, datetime
+from typing import Final
 
 from sharedlogkv.cli import streams
-from sharedlogkv.cli.backup.file_format import BackupWriter, Header
-from sharedlogkv.cli.backup.locations import Location, build_name, find_newest_revision, parse_location, select_expired
-from sharedlogkv.cli.backup.summary import Summary
+from sharedlogkv.cli.backup.adoption import find_adopted_revision
+from sharedlogkv.cli.backup.catalog import build_name, find_store_id
+from sharedlogkv.cli.backup.clean_up import clean_up
+from sharedlogkv.cli.backup.file_format import HEAD_BYTES, BackupWriter, NotABackup, parse_head
+from sharedlogkv.cli.backup.folder import Folder, read_folder_if_allowed
+from sharedlogkv.cli.backup.header import NO_STORE, Header, Origin
+from sharedlogkv.cli.backup.locations import Location, parse_location
+from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.past.states import ListedState, Present, State, read_pages
 from sharedlogkv.cli.points import format_moment
 from sharedlogkv.cli.progress_bar import show_phase
+from sharedlogkv.cli.text import format_count, shorten
 from sharedlogkv.client import Store
 from sharedlogkv.client.model import Json
+from sharedlogkv.client.transport import Transport
+
+_NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
 
 
 async def save_backup(store: Store, arguments: Namespace) -> None:
     """Run `slkv backup`."""
-    target = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds)
-    has_retention = arguments.keep_count is not None or arguments.keep_seconds is not None
-    if has_retention and not target.is_folder:
-        raise CommandFailed("--keep and --keep-for need a folder; end the target with /", ExitStatus.USAGE)
-    if target.is_folder and arguments.at is not None:
-        raise CommandFailed(
-            "--at needs a file: in a folder, the past state would count as the newest", ExitStatus.USAGE
-        )
-    names = _list_folder(target) if target.is_folder else []
-    transport, now = store.transport, datetime.now(UTC)
+    target = _parse_target(arguments)
+    # The folder comes first. So a backup in it that is above the present revision proves a loss.
+    folder = read_folder_if_allowed(target) if target.is_folder else None
+    transport = store.transport
     present = await Present.ask(transport, "/v1/backup", {})
     present.require_reached(arguments.at)
-    if (newest := find_newest_revision(names)) > present.revision:
-        problem = f"{target.text} has a backup of revision {newest}, and the store is only at {present.revision}"
-        advice = "if this store has lost its data, restore it; otherwise give it another folder"
-        raise CommandFailed(f"{problem}; {advice}", ExitStatus.CONDITION_FAILED)
+    header = _build_header(present, now=datetime.now(UTC))
+    if folder is not None and header.store != NO_STORE:
+        header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
     if arguments.at is None:
         listed = ListedState(transport, "/v1/backup/keys", b"", present.revision)
         leases = (
             page["leases"]
             async for page in read_pages(transport, "/v1/backup/leases", {"consistency": present.consistency})
         )
-        summary = await _write(target, listed, leases, expected_keys=present.document["keys"], now=now)
+        summary = await _write(target, header, listed, leases, arguments)
     else:
         async with open_log_state(transport, b"", arguments.at, consistency=present.consistency) as past:
-            summary = await _write(target, past, past.read_leases(), expected_keys=past.count_keys(), now=now)
+            header = replace(header, revision=past.revision, expected_keys=past.count_keys())
+            summary = await _write(target, header, past, past.read_leases(), arguments)
+    if target.is_folder:
+        summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
-    if has_retention:
-        _delete_expired(target, summary, arguments, now)
 
 
-def _list_folder(folder: Location) -> list[str]:
-    """Return the names in a folder; none if the credentials may only write."""
-    try:
-        return [file.name for file in folder.storage.list_files(folder.text)]
-    except CommandFailed as error:
-        if error.status not in (ExitStatus.ACCESS_DENIED, ExitStatus.NOT_FOUND):
-            raise
-        return []
+def _parse_target(arguments: Namespace) -> Location:
+    check_result_file(arguments)
+    has_retention = arguments.keep_count is not None or arguments.keep_for is not None
+    target = parse_location(arguments.location, timeout_seconds=arguments.timeout_seconds, expects_folder=has_retention)
+    if has_retention and not target.is_folder:
+        raise CommandFailed("--keep and --keep-for need a folder; end the target with /", ExitStatus.USAGE)
+    if target.is_folder and arguments.at is not None:
+        raise CommandFailed("--at needs a file: in a folder, the past state would soon expire", ExitStatus.USAGE)
+    return target
+
+
+def _build_header(present: Present, *, now: datetime) -> Header:
+    header = Header(present.revision, format_moment(now), present.document["keys"])
+    store = present.document.get("store")
+    if store is None:  # the replica is of version 0.2
+        return header
+    return replace(
+        header,
+        id=secrets.token_hex(8),
+        store=store["id"],
+        store_name=shorten(store["name"], _NAME_CHARACTERS),
+        store_time=format_moment(datetime.fromisoformat(present.document["time"]), timespec="milliseconds"),
+        restored_from=Origin.parse(store.get("restoredFrom")),
+        taken_over_from=store.get("takenOverFrom", ""),
+    )
+
+
+async def _place_in_folder(transport: Transport, folder: Folder, header: Header, *, is_latest: bool) -> Header:
+    """Return the header with the members that depend on the folder's other backups."""
+    store_id = find_store_id(folder.backups, header.store, header.revision if is_latest else None)
+    sequence = 1 + max((each.header.sequence for each in folder.backups if each.header.store == store_id), default=0)
+    adopted = await find_adopted_revision(transport, folder, store_id=store_id, revision=header.revision)
+    return replace(header, store=store_id, sequence=sequence, adopted_revision=adopted)
 
 
 async def _write(
-    target: Location, state: State, leases: AsyncIterator[list[Json]], *, expected_keys: int, now: datetime
+    target: Location, header: Header, state: State, leases: AsyncIterator[list[Json]], arguments: Namespace
 ) -> Summary:
-    location = target.text + build_name(now, state.revision) if target.is_folder else target.text
-    header = Header(state.revision, format_moment(now), expected_keys)
-    with target.storage.create(location) as write, show_phase("saving", expected_keys) as advance:
+    location = target.text + build_name(header) if target.is_folder else target.text
+    replaced = None if target.is_folder else _find_replaced(target)
+    if replaced is not None and not arguments.replace and (doubt := _doubt_replacement(replaced, header)):
+        raise CommandFailed(f"{location} {doubt}; name another file, or add --replace", ExitStatus.CONDITION_FAILED)
+    with target.storage.create(location) as write, show_phase("saving", header.expected_keys) as advance:
         writer = BackupWriter(write, header)
         async for page in leases:
             writer.add_page("leases", page)
@@ -73,14 +106,31 @@ async def _write(
             writer.add_page("items", page)
             advance(len(page))
         writer.finish()
+    if replaced is not None:
+        streams.note(f"replaced the backup of {replaced.time}, which had {format_count(replaced.expected_keys, 'key')}")
     return Summary(location, header, writer.totals, writer.size_bytes)
 
 
-def _delete_expired(folder: Location, new: Summary, arguments: Namespace, now: datetime) -> None:
-    keep_seconds = arguments.keep_seconds
-    keep_since = None if keep_seconds is None else now - timedelta(seconds=min(keep_seconds, now.timestamp()))
-    names = [file.name for file in folder.storage.list_files(folder.text)]
-    new_name = new.location.removeprefix(folder.text)
-    for name in select_expired(names, new_name=new_name, keep_count=arguments.keep_count, keep_since=keep_since):
-        folder.storage.delete(folder.text + name)
-        streams.note(f"deleted the expired backup {name}")
+def _find_replaced(target: Location) -> Header | None:
+    """Return the first line of the backup at `target`, if there is one. Raises `CommandFailed` for another file."""
+    try:
+        head = target.storage.read_head(target.text, HEAD_BYTES)
+    except CommandFailed as error:
+        if error.status is ExitStatus.ACCESS_DENIED and not target.is_local:  # the credentials may only write
+            return None
+        raise
+    try:
+        return parse_head(head, target.text) if head else None
+    except NotABackup:
+        problem = f"{target.text} exists, and is not a backup; name another file, or delete it first"
+        raise CommandFailed(problem, ExitStatus.CONDITION_FAILED) from None
+
+
+def _doubt_replacement(old: Header, new: Header) -> str:
+    """Return why a new backup should not replace an old one; empty if there is no reason."""
+    if old.expected_keys and not new.expected_keys:
+        return f"has {format_count(old.expected_keys, 'key')}, and the new backup would have none"
+    is_origin = new.restored_from is not None and new.restored_from.id == old.id
+    if old.store not in (NO_STORE, new.store, new.taken_over_from) and not is_origin:
+        return f"is a backup of {old.describe_store()}, and this is {new.describe_store()}"
+    return ""

@@ -2,40 +2,76 @@
 
 import json
 from argparse import Namespace
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any, Final
 
 from sharedlogkv.cli import streams
-from sharedlogkv.cli.backup.file_format import Header
-from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.cli.text import escape_text, format_count, format_size
+from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.backup.storage import LocalStorage
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.text import escape_text, format_count, format_size, shorten
 from sharedlogkv.inputs.typed import parse_path
+
+_WARNINGS: Final = 5
+_WARNING_CHARACTERS: Final = 400
+"""Limits of the warnings in the result, because Kubernetes keeps only 4 KiB of it."""
 
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """A whole backup. `totals` has its numbers of `items` and `leases`."""
+    """A whole backup.
+
+    Attributes:
+        location: the path or URL.
+        header: the first line.
+        totals: the numbers of `items` and `leases`.
+        size_bytes: the size of the file.
+        deleted: the number of expired backups that were deleted after it.
+        warnings: all that the user should know about the folder.
+    """
 
     location: str
     header: Header
     totals: Mapping[str, int]
     size_bytes: int
+    deleted: int = 0
+    warnings: Sequence[str] = ()
 
     def show(self, verb: str, arguments: Namespace, *, is_output_taken: bool = False) -> None:
         """Print the summary, and write it to `--result-file`. If the backup takes the output, it becomes a note."""
         header, keys, leases = self.header, self.totals["items"], self.totals["leases"]
-        document = {"location": self.location, "revision": header.revision, "time": header.time}
-        document |= {"keys": keys, "leases": leases, "sizeBytes": self.size_bytes}
+        document: dict[str, Any] = {"location": self.location, "revision": header.revision, "time": header.time}
+        document |= {"keys": keys, "leases": leases, "sizeBytes": self.size_bytes, "store": header.store or None}
+        warnings = [shorten(each, _WARNING_CHARACTERS) for each in self.warnings[:_WARNINGS]]
+        document |= {"deleted": self.deleted, "warnings": warnings}
         content = f"{format_count(keys, 'key')} and {format_count(leases, 'lease')} of revision {header.revision}"
         line = f"{verb} {content}: {self.location} ({format_size(self.size_bytes)}, {header.time})"
-        if is_output_taken:
-            streams.note(line)
-        elif arguments.output == "json":
-            streams.write_json(document)
-        else:
-            streams.write_lines([escape_text(line)])
-        if arguments.result_file is not None:
-            try:
-                parse_path(arguments.result_file).write_text(json.dumps(document) + "\n")
-            except OSError as error:
-                raise CommandFailed(f"can't write {arguments.result_file}: {error.strerror}") from error
+        for warning in self.warnings:
+            streams.note(warning)
+        show_result(document, line, arguments, is_output_taken=is_output_taken)
+
+
+def show_result(document: Mapping[str, Any], line: str, arguments: Namespace, *, is_output_taken: bool = False) -> None:
+    """Print a result as `line` or as `document`, and write the document to `--result-file`."""
+    if is_output_taken:
+        streams.note(line)
+    elif arguments.output == "json":
+        streams.write_json(dict(document))
+    else:
+        streams.write_lines([escape_text(line)])
+    if arguments.result_file is not None:
+        check_result_file(arguments)  # it may be the new backup itself
+        try:
+            parse_path(arguments.result_file).write_text(json.dumps(document) + "\n")
+        except OSError as error:
+            raise CommandFailed(f"can't write {arguments.result_file}: {error.strerror}") from error
+
+
+def check_result_file(arguments: Namespace) -> None:
+    """Raise `CommandFailed` if `--result-file` would replace a file that is no earlier result."""
+    path, beginning = arguments.result_file, b'{"location"'
+    if path is None or path.startswith("/dev/"):
+        return
+    if LocalStorage().read_head(path, len(beginning)) not in (None, b"", beginning):
+        raise CommandFailed(f"--result-file would replace {path}, which is no result; name another", ExitStatus.USAGE)

@@ -23,7 +23,7 @@ No point after a damaged record is in reach. Neither is a moment that the log's 
 
 A point before a take-over or before the end of a restore is never in reach, because those records are a copy. A
 moment before the first record is refused too, because an undo to a mistyped date would delete all keys. So is a
-revision before a skip, because a client may know it from the records that were lost.
+point before a skip, because its state may have had the records that were lost.
 """
 
 import enum
@@ -265,9 +265,7 @@ class PastScan:
                 if self._headers_since_gap == 1 and self._intact.position > START:
                     self._intact = _Place(self._batch_end, control.revision, time_ms)
             is_take_over = isinstance(control, Ownership) and self._store_id not in (None, control.store_id)
-            if is_take_over or isinstance(control, Restore):
-                self._beginning = _Place(max(self.position, self._batch_end), self._find_revision(), time_ms)
-            if isinstance(control, RevisionSkip) and self._target.revision is not None:
+            if is_take_over or isinstance(control, (Restore, RevisionSkip)):
                 self._beginning = _Place(max(self.position, self._batch_end), self._find_revision(), time_ms)
             if isinstance(control, Ownership):
                 self._store_id = control.store_id

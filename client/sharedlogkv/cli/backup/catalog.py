@@ -1,0 +1,185 @@
+"""The backups of one folder: their names, their order, and the choice of one to restore (docs/adr/0022).
+
+A folder may have the backups of several stores. A store *continues* another one if it has the same name, and was
+restored from that store's newest backup or has taken it over. The newest backup of a folder is that of:
+
+1. the only store that no other one continues, or else
+2. the only such store with the name of the restore's target.
+
+Otherwise the user must choose.
+"""
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Final, NamedTuple, Self
+
+from sharedlogkv.cli.backup.header import NO_STORE, Header
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.points import Point, format_moment
+from sharedlogkv.cli.text import format_count
+
+UNKNOWN_STORE: Final = "unknown"
+"""The word for `NO_STORE` in lists and in `--store`."""
+
+_SHOWN_CHOICES: Final = 5
+_NAME: Final = re.compile(
+    r"[0-9]{8}T[0-9]{6}Z-(?P<revision>[0-9]+)(?:-(?P<store>[0-9a-f.]+))?(?:-[0-9a-f]{8})?\.slkv\.gz"
+)
+
+
+class NameParts(NamedTuple):
+    """The claims of a name that `build_name` may have made. They can raise a doubt, but prove nothing."""
+
+    revision: int
+    store: str
+
+    @classmethod
+    def parse(cls, name: str) -> Self | None:
+        """Return None if the name has another form."""
+        match = _NAME.fullmatch(name)
+        return None if match is None else cls(int(match["revision"]), match["store"] or NO_STORE)
+
+
+def build_name(header: Header) -> str:
+    """Return the name of a backup in a folder. No two backups get the same name."""
+    parts = [re.sub("[-:]", "", header.time), str(header.revision)]
+    return "-".join(parts if header.store == NO_STORE else [*parts, header.store, header.id[:8]]) + ".slkv.gz"
+
+
+@dataclass(frozen=True, slots=True)
+class Backup:
+    """A file that begins as a backup does. `modified` is by the storage's clock, and None if it is not known."""
+
+    name: str
+    header: Header
+    size_bytes: int = 0
+    modified: datetime | None = None
+
+    @property
+    def order(self) -> tuple[int, int, str, str]:
+        """Sorts the backups of one store, the oldest first. The last two members only break ties."""
+        return self.header.revision, self.header.sequence, self.header.time, self.name
+
+    def is_before(self, point: Point) -> bool:
+        """Return whether the backup is below a revision, or began before a moment by both clocks."""
+        if isinstance(point, int):
+            return self.header.revision < point
+        times = [time for time in self.header.times if time is not None]
+        return bool(times) and max(times) < point
+
+
+def find_store_id(backups: Iterable[Backup], store_id: str, revision: int | None) -> str:
+    """Return the id for the next backup of a store, which is at `revision` now. None skips the check.
+
+    If the store is below one of its backups, it has lost records unnoticed, and its revisions may recur. It then goes
+    on as `ID.2`, `ID.3` and so on.
+    """
+    pattern = re.compile(rf"{re.escape(store_id)}(?:\.([0-9]{{1,9}}))?")
+    places = [(int(m[1] or 1), each.header.revision) for each in backups if (m := pattern.fullmatch(each.header.store))]
+    timeline, highest = max(places, default=(1, 0))
+    timeline += revision is not None and highest > revision
+    return store_id if timeline == 1 else f"{store_id}.{timeline}"
+
+
+def group_by_store(backups: Sequence[Backup]) -> dict[str, list[Backup]]:
+    """Return the backups of each store, the oldest first. An adopted backup counts for the store that adopted it."""
+    adopter = max((each.header for each in backups), key=lambda header: header.adopted_revision, default=None)
+    groups: dict[str, list[Backup]] = {}
+    for backup in sorted(backups, key=lambda each: each.order):
+        store = backup.header.store
+        if store == NO_STORE and adopter is not None and backup.header.revision <= adopter.adopted_revision:
+            store = adopter.store
+        groups.setdefault(store, []).append(backup)
+    return groups
+
+
+def choose_backup(
+    backups: Sequence[Backup], *, store: str | None = None, target_name: str = "", before: Point | None = None
+) -> Backup:
+    """Return the backup to restore from a folder that has some.
+
+    Args:
+        backups: all backups of the folder.
+        store: the id or the name of the store that the user has chosen.
+        target_name: the name of the store that gets the data; empty if it has none.
+        before: take the last backup before this point. It may be of a store from which the chosen one descends.
+
+    Raises:
+        CommandFailed: no backup fits, or several do. The message has one line, because a condition may show it.
+    """
+    groups = group_by_store(backups)
+    newest = [group[-1].header for group in groups.values()]
+    named = [each for each in newest if store is None or _is_called(each, store)]
+    if not named:
+        raise CommandFailed(f"the folder has no backup of {store}; it has {_describe(newest)}", ExitStatus.NOT_FOUND)
+    living = [each for each in named if not any(_continues(other, each) for other in named)] or named
+    choices = _prefer_target(living, target_name)
+    if len(choices) > 1:
+        problem = "the folder has backups of several stores; choose one with --store, or name a file"
+        raise CommandFailed(f"{problem}: {_describe(choices)}", ExitStatus.CONDITION_FAILED)
+    line = _trace(groups, choices[0].store)
+    found = next((each for each in reversed(line) if before is None or each.is_before(before)), None)
+    if found is None:
+        wanted = format_moment(before) if isinstance(before, datetime) else f"revision {before}"
+        oldest = f"the oldest one is of {line[0].header.time}, revision {line[0].header.revision}"
+        raise CommandFailed(f"the store has no backup before {wanted}; {oldest}", ExitStatus.NOT_FOUND)
+    return found
+
+
+def _is_called(header: Header, text: str) -> bool:
+    is_name = bool(header.store_name) and f"/{header.store_name}".endswith(f"/{text}")
+    return is_name or text.lower() == (header.store or UNKNOWN_STORE)
+
+
+def _descends(child: Header, parent: Header) -> bool:
+    """Return whether the store of `child` began with the backup `parent`, or has taken its store over."""
+    origin = child.restored_from
+    if child.store == parent.store:
+        return False
+    if child.taken_over_from:
+        return child.taken_over_from == parent.store
+    if origin is None:
+        return False
+    return origin.id == parent.id if origin.id else origin.revision == parent.revision
+
+
+def _continues(child: Header, parent: Header) -> bool:
+    return child.store_name == parent.store_name and _descends(child, parent)
+
+
+def _prefer_target(choices: Sequence[Header], target_name: str) -> Sequence[Header]:
+    """Return the choices with the target's namespace and name, if there are any. Its cluster decides among them."""
+    path = target_name.split("/")[-2:]
+    namesakes = [each for each in choices if target_name and each.store_name.split("/")[-2:] == path]
+    local = [each for each in namesakes if each.store_name == target_name]
+    has_moved = any(_descends(other, each) for each in local for other in namesakes)  # or there was a drill elsewhere
+    return (namesakes if has_moved else local) or namesakes or choices
+
+
+def _trace(groups: Mapping[str, Sequence[Backup]], store: str) -> list[Backup]:
+    """Return the backups of a store, after those of its ancestors up to the points at which they were left."""
+    line, others = list(groups[store]), {name: group for name, group in groups.items() if name != store}
+    while True:
+        first = next((each.header for each in line if each.header.store != NO_STORE), line[0].header)
+        links = [
+            (name, at)
+            for name, group in others.items()
+            for at, each in enumerate(group)
+            if _descends(first, each.header)
+        ]
+        if not links:
+            return line
+        name, at = links[-1]
+        line[:0] = others.pop(name)[: at + 1]
+
+
+def _describe(newest: Sequence[Header]) -> str:
+    shown = sorted(newest, key=lambda header: header.time, reverse=True)[:_SHOWN_CHOICES]
+    texts = [
+        f"{each.store or UNKNOWN_STORE} ({each.store_name or 'no name'}, {each.time}, "
+        f"{format_count(each.expected_keys, 'key')})"
+        for each in shown
+    ]
+    return ", ".join(texts) + (", and more; `slkv backups` lists all" if len(newest) > len(shown) else "")

@@ -1,0 +1,88 @@
+"""Looks after a folder once a new backup is complete: deletes the expired backups, and warns of all that is amiss.
+
+Nothing here fails the command. The backup is good, and a Job that failed would only take further ones.
+"""
+
+import contextlib
+from argparse import Namespace
+from dataclasses import replace
+
+from sharedlogkv.cli import streams
+from sharedlogkv.cli.backup.catalog import Backup, choose_backup
+from sharedlogkv.cli.backup.folder import Folder
+from sharedlogkv.cli.backup.header import NO_STORE
+from sharedlogkv.cli.backup.retention import select_expired
+from sharedlogkv.cli.backup.summary import Summary
+from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.text import format_count
+
+
+def clean_up(folder: Folder | None, summary: Summary, arguments: Namespace, *, problem: str) -> Summary:
+    """Return the summary of the new backup with the deletions and the warnings.
+
+    Args:
+        folder: the content before the backup; None if it may not be listed.
+        summary: the new backup.
+        arguments: the options.
+        problem: the reason of the store's warning that it may lack keys; empty if there is none.
+    """
+    has_retention = arguments.keep_count is not None or arguments.keep_for is not None
+    if folder is None:
+        return replace(summary, warnings=["deleted nothing: the folder may not be listed"] if has_retention else [])
+    new = Backup(summary.location.removeprefix(folder.location.text), summary.header)
+    warnings, deleted = _check_folder(folder, new), 0
+    if has_retention and (doubt := _find_doubt(summary, arguments, problem)):
+        warnings.insert(0, f"deleted nothing: {doubt}")
+    elif has_retention:
+        deleted, notes = _delete_expired(folder, new, arguments)
+        warnings += notes
+    return replace(summary, deleted=deleted, warnings=warnings)
+
+
+def _check_folder(folder: Folder, new: Backup) -> list[str]:
+    """Return the problems that a restore from this folder would meet."""
+    header, warnings = new.header, []
+    if "." in header.store and header.sequence == 1:
+        warnings.append(f"the store is below the revision of its last backup, so it goes on as {header.store}")
+    try:
+        choose_backup([*folder.backups, new], target_name=header.store_name)
+    except CommandFailed:
+        warnings.append(f"the folder also has backups of other stores, so a restore needs --store {header.store}")
+    if folder.unreadable:
+        first = folder.unreadable[min(folder.unreadable)]
+        warnings.append(f"kept {format_count(len(folder.unreadable), 'file')} that can't be read as a backup: {first}")
+    return warnings
+
+
+def _find_doubt(summary: Summary, arguments: Namespace, problem: str) -> str:
+    """Return the reason to delete nothing; empty if there is none."""
+    if arguments.keep_for is not None and arguments.keep_for.ambiguity:
+        return f"--keep-for {arguments.keep_for.ambiguity}"
+    if summary.header.store == NO_STORE:
+        return "the replica is too old to name its store; upgrade it"
+    if problem:
+        return f"the store reports {problem}, so it may lack keys that the older backups have"
+    if summary.totals["items"] < summary.header.expected_keys:
+        return f"the backup has {summary.totals['items']:,} keys, and the store had {summary.header.expected_keys:,}"
+    return ""
+
+
+def _delete_expired(folder: Folder, new: Backup, arguments: Namespace) -> tuple[int, list[str]]:
+    """Return the number of deleted backups, and the warnings."""
+    storage, keep_seconds = folder.location.storage, arguments.keep_for and arguments.keep_for.seconds
+    if keep_seconds is not None:
+        with contextlib.suppress(CommandFailed, StopIteration):  # then the other two clocks decide
+            stored = next(each for each in storage.list_files(folder.location.text) if each.name == new.name)
+            new = replace(new, modified=stored.modified)
+    expired, warnings = select_expired(folder.backups, new, keep_count=arguments.keep_count, keep_seconds=keep_seconds)
+    refusals = []
+    for backup in expired:
+        try:
+            storage.delete(folder.location.text + backup.name)
+        except CommandFailed as error:
+            refusals.append(error)
+        else:
+            streams.note(f"deleted the expired backup {backup.name}")
+    if refusals:
+        warnings.append(f"kept {format_count(len(refusals), 'expired backup')}: {refusals[0]}")
+    return len(expired) - len(refusals), warnings

@@ -1,0 +1,105 @@
+"""Reads the first lines of the backups in a folder, and finds the backup that a command means."""
+
+from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import Final
+
+from sharedlogkv.cli import streams
+from sharedlogkv.cli.backup.catalog import Backup, NameParts, choose_backup, group_by_store
+from sharedlogkv.cli.backup.file_format import HEAD_BYTES, NotABackup, parse_head
+from sharedlogkv.cli.backup.header import NO_STORE, Header
+from sharedlogkv.cli.backup.locations import Location
+from sharedlogkv.cli.backup.storage import StoredFile
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.points import Point
+
+_THREADS: Final = 8
+
+
+@dataclass(frozen=True, slots=True)
+class Folder:
+    """The content of a folder.
+
+    Attributes:
+        location: the folder.
+        backups: the files that begin as backups do.
+        unreadable: the errors of the files that may be backups, by name.
+    """
+
+    location: Location
+    backups: Sequence[Backup]
+    unreadable: Mapping[str, CommandFailed]
+
+    @property
+    def is_empty(self) -> bool:
+        """True if no file is or may be a backup."""
+        return not self.backups and not self.unreadable
+
+    def choose(self, *, store: str | None, target_name: str = "", before: Point | None) -> str:
+        """Return the location of the backup to restore. See `choose_backup`, also for the errors."""
+        if self.is_empty:
+            raise CommandFailed(f"the folder {self.location.text} has no backup; name another folder, or a file")
+        if not self.backups:
+            raise self.unreadable[max(self.unreadable)]
+        chosen = choose_backup(self.backups, store=store, target_name=target_name, before=before)
+        for name, error in self.unreadable.items():
+            if before is None and _may_be_newer(name, chosen.header, error, is_store_given=store is not None):
+                advice = f"it may be the newest backup; the newest readable one is {self.location.text}{chosen.name}"
+                raise CommandFailed(f"{error} ({advice})", error.status)
+            streams.note(f"left out: {error}")
+        if len(group_by_store(self.backups)) > 1:
+            streams.note(f"the folder has backups of several stores; taking one of {chosen.header.describe_store()}")
+        return self.location.text + chosen.name
+
+
+def _may_be_newer(name: str, chosen: Header, error: CommandFailed, *, is_store_given: bool) -> bool:
+    parts = NameParts.parse(name)
+    if parts is None:
+        return not isinstance(error, NotABackup)
+    if parts.store not in (chosen.store, NO_STORE):
+        return not is_store_given
+    return parts.revision >= chosen.revision
+
+
+def read_folder(location: Location) -> Folder:
+    """Return the content of a folder. Raises `CommandFailed` if it can't be listed."""
+    files = [each for each in location.storage.list_files(location.text) if _may_be_backup(each.name)]
+    backups, unreadable = [], {}
+    pool = ThreadPoolExecutor(_THREADS)
+    try:
+        for file, found in zip(files, pool.map(lambda each: _read_header(location, each), files), strict=True):
+            if isinstance(found, Header):
+                backups.append(Backup(file.name, found, file.size_bytes, file.modified))
+            elif found is not None and (".slkv" in file.name or not isinstance(found, NotABackup)):
+                unreadable[file.name] = found
+    finally:
+        pool.shutdown(wait=False, cancel_futures=True)  # a signal must not wait for the other files
+    return Folder(location, backups, unreadable)
+
+
+def read_folder_if_allowed(location: Location) -> Folder | None:
+    """Return the content of a folder that may not exist yet; None if the credentials may not list it."""
+    try:
+        return read_folder(location)
+    except CommandFailed as error:
+        if error.status is ExitStatus.NOT_FOUND:
+            return Folder(location, [], {})
+        if error.status is ExitStatus.ACCESS_DENIED:
+            return None
+        raise
+
+
+def _may_be_backup(name: str) -> bool:
+    """Return False for unfinished backups, which are hidden, and for the files of other programs."""
+    return not name.startswith(".") and (".slkv" in name or name.endswith(".gz"))
+
+
+def _read_header(folder: Location, file: StoredFile) -> Header | CommandFailed | None:
+    """Return None if another command has deleted the file meanwhile."""
+    location = folder.text + file.name
+    try:
+        head = folder.storage.read_head(location, HEAD_BYTES)
+        return None if head is None else parse_head(head, location)
+    except CommandFailed as error:
+        return error

@@ -1,0 +1,107 @@
+"""The first line of a backup. It says which store wrote the backup, and where it stands in that store's history."""
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, Final, NamedTuple, Self
+
+from sharedlogkv.client.model import Json
+
+FORMAT: Final = "sharedlogkv-backup"
+VERSION: Final = 1
+NO_STORE: Final = ""
+"""The store of a backup that names none, as those of version 0.2."""
+
+
+class Origin(NamedTuple):
+    """The backup from which a store was restored. `store` and `id` are empty if they are not known."""
+
+    store: str
+    id: str
+    revision: int
+
+    @classmethod
+    def parse(cls, document: Json | None) -> Self | None:
+        """Parse the member `restoredFrom`, which may be missing."""
+        return None if document is None else cls(str(document["store"]), str(document["id"]), int(document["revision"]))
+
+
+@dataclass(frozen=True, slots=True)
+class Header:
+    """The members of the first line. Backups that name no store have only the first three.
+
+    Attributes:
+        revision: the store's revision that the backup has.
+        time: start of the backup by the command's clock, in RFC 3339.
+        expected_keys: the number of keys. The last line has the exact number.
+        id: random id of the backup.
+        store: id of the store.
+        store_name: `<cluster>/<namespace>/<name>` of the store; empty if it has none.
+        store_time: start of the backup by the replica's clock, in RFC 3339.
+        sequence: one more than in the store's earlier backups of the folder.
+        restored_from: the backup from which the store was restored.
+        taken_over_from: id of the store before its last take-over.
+        adopted_revision: the folder's backups without a store, up to this revision, are of this store too.
+    """
+
+    revision: int
+    time: str
+    expected_keys: int
+    id: str = ""
+    store: str = NO_STORE
+    store_name: str = ""
+    store_time: str = ""
+    sequence: int = 0
+    restored_from: Origin | None = None
+    taken_over_from: str = ""
+    adopted_revision: int = 0
+
+    @classmethod
+    def parse(cls, document: Json) -> Self:
+        """Parse the first line. Raises `KeyError`, `OverflowError`, `TypeError` or `ValueError` if it is damaged."""
+        return cls(
+            revision=int(document["revision"]),
+            time=str(document["time"]),
+            expected_keys=int(document["expectedKeys"]),
+            id=str(document.get("id", "")),
+            store=str(document.get("store", NO_STORE)),
+            store_name=str(document.get("storeName", "")),
+            store_time=str(document.get("storeTime", "")),
+            sequence=int(document.get("sequence", 0)),
+            restored_from=Origin.parse(document.get("restoredFrom")),
+            taken_over_from=str(document.get("takenOverFrom", "")),
+            adopted_revision=int(document.get("adoptedRevision", 0)),
+        )
+
+    def build_json(self) -> dict[str, Any]:
+        """Return the first line, without the members that are empty."""
+        required = {"revision": self.revision, "time": self.time, "expectedKeys": self.expected_keys}
+        optional = {
+            "id": self.id,
+            "store": self.store,
+            "storeName": self.store_name,
+            "storeTime": self.store_time,
+            "sequence": self.sequence,
+            "restoredFrom": self.restored_from and self.restored_from._asdict(),
+            "takenOverFrom": self.taken_over_from,
+            "adoptedRevision": self.adopted_revision,
+        }
+        return {"format": FORMAT, "version": VERSION, **required, **{k: v for k, v in optional.items() if v}}
+
+    @property
+    def times(self) -> tuple[datetime | None, datetime | None]:
+        """The start by the command's clock and by the replica's. None stands for an unknown time."""
+        return _parse_time(self.time), _parse_time(self.store_time)
+
+    def describe_store(self) -> str:
+        """Return the store for a message."""
+        if self.store == NO_STORE:
+            return "an unknown store"
+        return f"store {self.store} ({self.store_name})" if self.store_name else f"store {self.store}"
+
+
+def _parse_time(text: str) -> datetime | None:
+    try:
+        moment = datetime.fromisoformat(text)
+    except ValueError:
+        return None
+    return moment if moment.tzinfo else None
