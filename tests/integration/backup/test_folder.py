@@ -118,7 +118,9 @@ def test_a_backup_expires_by_its_age(start_store, back_up, tmp_path):
     url = start_store().url
     back_up(url)
     assert back_up(url, "--keep-for=1d")["deleted"] == 0
-    wait_until(lambda: back_up(url, "--keep-for=0s")["deleted"], what="an expiry", every_seconds=0.3)
+    wait_until(
+        lambda: back_up(url, "--keep-for=0s")["deleted"], what="an expiry", timeout_seconds=60, every_seconds=0.3
+    )
 
 
 def test_a_refused_deletion_stops_neither_the_retention_nor_the_backup(start_store, back_up, tmp_path, monkeypatch):
@@ -134,6 +136,22 @@ def test_a_refused_deletion_stops_neither_the_retention_nor_the_backup(start_sto
     new = back_up(url, "--keep=1")
     assert (names(tmp_path), new["deleted"]) == ({locked["name"], new["name"]}, 2)
     assert new["warnings"] == ["kept 1 expired backup: it is locked"]
+
+
+def test_a_backup_that_replaces_the_only_one_during_a_restore_is_found(
+    start_store, slkv, back_up, tmp_path, monkeypatch
+):
+    url, new, read_head = start_store().url, start_store(awaits_restore=True).url, LocalStorage.read_head
+    fill(url, 1)
+    old = tmp_path / back_up(url)["name"]
+
+    def replace_and_read(storage, location, limit_bytes):
+        if old.exists():
+            old.rename(tmp_path / "newer.slkv.gz")
+        return read_head(storage, location, limit_bytes)
+
+    monkeypatch.setattr(LocalStorage, "read_head", replace_and_read)
+    assert slkv(new, "restore", tmp_path, "--allow-empty", "-o", "json").json()["keys"] == 1
 
 
 def test_a_store_that_has_lost_writes_deletes_nothing(start_store, back_up):

@@ -158,7 +158,7 @@ class BackupReader:
         return document
 
     def _build_error(self, problem: str) -> NotABackup:
-        return NotABackup(f"{self._name} {problem}; use another backup")
+        return NotABackup(f"{self._name} {problem}; use another backup, from the list of `slkv backups`")
 
 
 def _advise(line: bytes) -> str:

@@ -10,7 +10,6 @@ from sharedlogkv.cli.backup.catalog import Backup, NameParts, choose_backup, gro
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES, NotABackup, parse_head
 from sharedlogkv.cli.backup.header import NO_STORE, Header
 from sharedlogkv.cli.backup.locations import Location
-from sharedlogkv.cli.backup.storage import StoredFile
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.points import Point
 
@@ -63,18 +62,29 @@ def _may_be_newer(name: str, chosen: Header, error: CommandFailed, *, is_store_g
 
 
 def read_folder(location: Location) -> Folder:
-    """Return the content of a folder. Raises `CommandFailed` if it can't be listed."""
-    files = [each for each in location.storage.list_files(location.text) if _may_be_backup(each.name)]
-    backups, unreadable = [], {}
+    """Return the content of a folder. Raises `CommandFailed` if it can't be listed.
+
+    If a file vanishes meanwhile, a newer backup has replaced it. So the folder is listed again, or its store would seem
+    to have no backup.
+    """
+    found: dict[str, Header | CommandFailed | None] = {}
     pool = ThreadPoolExecutor(_THREADS)
     try:
-        for file, found in zip(files, pool.map(lambda each: _read_header(location, each), files), strict=True):
-            if isinstance(found, Header):
-                backups.append(Backup(file.name, found, file.size_bytes, file.modified))
-            elif found is not None and (".slkv" in file.name or not isinstance(found, NotABackup)):
-                unreadable[file.name] = found
+        while True:
+            files = [each for each in location.storage.list_files(location.text) if _may_be_backup(each.name)]
+            unread = [each.name for each in files if each.name not in found]
+            found.update(zip(unread, pool.map(lambda name: _read_header(location, name), unread), strict=True))
+            if all(found[name] is not None for name in unread):
+                break
     finally:
         pool.shutdown(wait=False, cancel_futures=True)  # a signal must not wait for the other files
+    backups, unreadable = [], {}
+    for file in files:
+        result = found[file.name] or CommandFailed(f"{location.text}{file.name} is listed, but can't be found")
+        if isinstance(result, Header):
+            backups.append(Backup(file.name, result, file.size_bytes, file.modified))
+        elif ".slkv" in file.name or not isinstance(result, NotABackup):
+            unreadable[file.name] = result
     return Folder(location, backups, unreadable)
 
 
@@ -95,9 +105,9 @@ def _may_be_backup(name: str) -> bool:
     return not name.startswith(".") and (".slkv" in name or name.endswith(".gz"))
 
 
-def _read_header(folder: Location, file: StoredFile) -> Header | CommandFailed | None:
+def _read_header(folder: Location, name: str) -> Header | CommandFailed | None:
     """Return None if another command has deleted the file meanwhile."""
-    location = folder.text + file.name
+    location = folder.text + name
     try:
         head = folder.storage.read_head(location, HEAD_BYTES)
         return None if head is None else parse_head(head, location)
