@@ -1,4 +1,4 @@
-"""The operator writes neither an unchanged store nor its children.
+"""The operator writes neither an unchanged store nor its children. Writes of clients only advance `status.progress`.
 
 The test watches for QUIET_SECONDS, by default a minute. Before a release, watch for ten minutes:
     QUIET_SECONDS=600 make e2e ARGS="-k unchanged_stores"
@@ -31,8 +31,14 @@ def read_all(cluster: Cluster, namespace: str) -> dict[str, Manifest]:
     return {f"{item['kind']} {item['metadata']['name']}": item for item in found}
 
 
-def versions(objects: dict[str, Manifest]) -> dict[str, str]:
-    return {key: item["metadata"]["resourceVersion"] for key, item in objects.items()}
+def versions(objects: dict[str, Manifest]) -> dict[str, object]:
+    """Return the version of each object. For a store with `status.progress`, return the rest of its content."""
+    return {
+        key: (item["metadata"]["generation"], item["metadata"].get("annotations"), item["status"] | {"progress": None})
+        if "progress" in item.get("status", {})
+        else item["metadata"]["resourceVersion"]
+        for key, item in objects.items()
+    }
 
 
 def describe_changes(before: dict[str, Manifest], after: dict[str, Manifest]) -> str:
@@ -62,6 +68,13 @@ def test_unchanged_stores_under_light_load_cause_no_writes(
         return (active.get("reason"), suspended.get("reason")) == ("Steady", "Suspended")
 
     wait_until(is_settled, what="the scaling is steady", timeout_seconds=180, every_seconds=1)
+    with plain.through_service()() as client:
+        client.put(b"key", b"value")  # The log of a store without a leader may be empty until now.
+    wait_until(
+        lambda: all("progress" in store.get()["status"] for store in (scaled, plain)),
+        what="the progress is recorded",
+        timeout_seconds=60,
+    )
     before = read_all(cluster, scaled.namespace)
     deadline = time.monotonic() + QUIET_SECONDS
     with scaled.through_service()() as some, plain.through_service()() as other:
