@@ -5,6 +5,7 @@ python -m tests.upgrade.images
 
 import shutil
 import subprocess
+import sys
 import tempfile
 from pathlib import Path
 
@@ -27,4 +28,7 @@ if __name__ == "__main__":
             Path(folder, "Dockerfile").write_text(DOCKERFILE)
             for package in release.unpack().glob("*/sharedlogkv*/__init__.py"):
                 shutil.copytree(package.parent, Path(folder, "release", package.parent.name))
+            if release.former_dependencies:
+                install = ("install", "--quiet", "--no-deps", "--no-compile", f"--target={folder}/release")
+                subprocess.run([sys.executable, "-m", "pip", *install, *release.former_dependencies], check=True)
             subprocess.run([layout.PROGRAM, "image", "--tag", release.image, folder], check=True)

@@ -22,11 +22,13 @@ class Release:
         has_revisions: False for the release without revisions, leases, access control and a Python client. Its replicas
             can't serve a store together with later ones.
         has_etcd_api: False for the releases before etcd's API.
+        former_dependencies: The pure Python packages that its operator needs, and that today's image lacks.
     """
 
     commit: str
     has_revisions: bool = True
     has_etcd_api: bool = True
+    former_dependencies: tuple[str, ...] = ()
 
     def __str__(self):
         return self.commit
@@ -64,7 +66,7 @@ class Release:
 RELEASES = (
     Release("b693092", has_revisions=False, has_etcd_api=False),
     Release("a98a1b3", has_etcd_api=False),
-    Release("563ddf4"),
+    Release("563ddf4", former_dependencies=("croniter==8.0.1",)),
 )
 EARLY_STATES = (Release("45c029e", has_etcd_api=False),)
 """Commits between two releases that already had the version and the formats of the later one. Only their replicas are
