@@ -109,7 +109,7 @@ def _fill(site: Site, keys: int) -> str:
 def _copy(site: Site, source: Replica, keys: int) -> dict[str, Cost]:
     site.say("a backup and a restore")
     path = str(site.folder / "backup")
-    saved = run_slkv(source, "backup", path)
+    saved = run_slkv(source, "backup", path, "--replace")
     with leading(site, site.create_topic(), name="target") as target:
         restored = run_slkv(target, "restore", path)
         if target.status()["store"]["keys"] != keys:
@@ -125,7 +125,7 @@ def _measure_delay(site: Site, replica: Replica, connections: int) -> Figure:
 
     def back_up(stop: threading.Event) -> None:
         while not stop.is_set():
-            run_slkv(replica, "backup", str(site.folder / "backup"))
+            run_slkv(replica, "backup", str(site.folder / "backup"), "--replace")
 
     during, without = [], []
     for _ in range(PAIRS):

@@ -375,7 +375,7 @@ def _add_backup(command: argparse.ArgumentParser, *, is_plugin: bool) -> None:
     add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the store's N newest backups")
     summary = "keep the backups of this time, such as 30d; with --keep, those that either option keeps"
     add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
-    add("--replace", action="store_true", help="replace the file even if it is a backup of another store")
+    add("--replace", action="store_true", help="replace a backup of another store, or one with far more keys")
     command.set_defaults(allow_empty=False)
 
 

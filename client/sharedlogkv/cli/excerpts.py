@@ -1,6 +1,6 @@
 """Shows the successive values of a key on one line each, so that a reader sees where they differ.
 
-Two different values never get the same text. A long value is cut down to the places that differ from its neighbours.
+Different neighbours never get the same text. A long value is cut down to the places that differ from its neighbours.
 """
 
 import bisect

@@ -226,7 +226,7 @@ def test_a_file_that_is_no_backup_is_never_replaced(start_store, slkv, tmp_path,
     assert [(each, each.read_bytes()) for each in tmp_path.iterdir()] == [(path, b"SLKVLOG3 file-1")]
 
 
-def test_only_its_own_store_or_a_restored_one_replaces_a_backup(start_store, slkv, tmp_path):
+def test_only_its_own_store_replaces_a_backup_unasked(start_store, slkv, tmp_path):
     first, other, restored, path = start_store().url, start_store().url, start_store().url, tmp_path / "backup"
     path.touch()
     fill(first, 2)
@@ -234,9 +234,9 @@ def test_only_its_own_store_or_a_restored_one_replaces_a_backup(start_store, slk
     assert "replaced" not in slkv(first, "backup", path).notes
     assert "replaced the backup of" in slkv(first, "backup", path).notes
     assert slkv(other, "backup", path).status == ExitStatus.CONDITION_FAILED
-    assert [slkv(restored, "restore", path).status, slkv(restored, "backup", path).status] == [0, 0]
-    slkv(restored, "del", "--prefix", "key/")
-    assert "would have none" in slkv(restored, "backup", path).notes
+    assert [slkv(restored, "restore", path).status, slkv(restored, "backup", path).status] == [0, 4]
+    slkv(first, "del", "--prefix", "key/")
+    assert "would have 0" in slkv(first, "backup", path).notes
     assert len(read_file(path)[0]) == 2
     assert slkv(other, "backup", path, "--replace", "-o", "json").json()["keys"] == 3
 

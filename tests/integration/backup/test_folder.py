@@ -171,8 +171,9 @@ def test_a_file_with_the_name_of_a_backup_is_neither_deleted_nor_passed_over(sta
     assert (old.exists(), old.name in first["warnings"][0]) == (True, True)
     assert slkv(NO_STORE, "backup", "--verify", tmp_path).status == 0
     (tmp_path / back_up(url)["name"]).write_bytes(b"")
-    refused = slkv(NO_STORE, "backup", "--verify", tmp_path)
-    assert (refused.status, first["name"] in refused.notes) == (ExitStatus.FAILED, True)
+    for options in ((), ("--before=99",)):
+        refused = slkv(NO_STORE, "backup", "--verify", tmp_path, *options)
+        assert (refused.status, first["name"] in refused.notes) == (ExitStatus.FAILED, True)
 
 
 def test_a_backup_under_any_name_is_found_and_never_expires(start_store, slkv, back_up, tmp_path):
@@ -245,7 +246,7 @@ def test_a_backup_creates_its_folder(start_store, slkv, tmp_path):
 def test_a_store_starts_empty_only_if_its_folder_is_readable_and_has_no_backup(start_store, slkv, back_up, tmp_path):
     store, result = start_store(awaits_restore=True), tmp_path / "result"
     assert slkv(store.url, "restore", f"{tmp_path}/missing/", "--allow-empty").status == ExitStatus.NOT_FOUND
-    (damaged := tmp_path / "settings.slkv.gz").write_bytes(b"")
+    (damaged := tmp_path / "nightly.gz").write_bytes(b"")
     assert slkv(store.url, "restore", tmp_path, "--allow-empty").status == ExitStatus.FAILED
     assert store.service.replica.state.is_restoring
     damaged.unlink()

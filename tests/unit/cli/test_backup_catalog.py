@@ -66,7 +66,7 @@ def test_one_clock_that_has_not_jumped_keeps_a_backup(clock):
 
 
 @pytest.mark.parametrize(
-    ("keys", "kept"), [((9, 10, 0, 0), [10]), ((1000, 10, 0), [1000, 10]), ((10, 5, 5), [10]), ((10, 6, 4, 0, 0), [4])]
+    ("keys", "kept"), [((9, 10, 0, 0), [10]), ((1000, 10, 0), [1000, 10]), ((10, 5, 5), [10]), ((10, 7, 4, 3), [10])]
 )
 def test_the_last_backup_before_each_large_loss_stays(keys, kept):
     backups = [backup("a", number, keys=count) for number, count in enumerate(keys)]
@@ -104,6 +104,7 @@ def test_a_store_that_was_taken_over_under_its_name_is_continued():
     before = backup("a", 5, name="c/n/s")
     assert choose_backup([before, moved := backup("b", RESTORED, name="c/n/s", taken_over_from="a")]) == moved
     assert refusal([before, backup("b", RESTORED, name="c/n/clone", taken_over_from="a")])
+    assert refusal([before, moved, backup("a", 6, name="c/n/s", on=1)])
 
 
 @pytest.mark.parametrize("target", ["one/shop/invoices", "two/shop/invoices"])
@@ -120,7 +121,12 @@ def test_a_store_that_returns_to_its_first_cluster_does_not_get_its_outdated_bac
     first = backup("a", 5, name="one/shop/invoices")
     backups = [first, moved := backup("b", RESTORED, name="two/shop/invoices", origin=first)]
     assert choose_backup(backups, target_name="two/shop/invoices") == moved
-    assert refusal(backups, target_name="one/shop/invoices").status is ExitStatus.CONDITION_FAILED
+    for later in (
+        backup("c", 2 * RESTORED, name="two/shop/invoices", origin=moved),
+        backup("a", 6, name="one/shop/invoices"),
+    ):
+        backups.append(later)
+        assert refusal(backups, target_name="one/shop/invoices").status is ExitStatus.CONDITION_FAILED
 
 
 def test_the_last_backup_before_a_moment_may_be_of_an_ancestor_but_of_no_stranger():
@@ -146,18 +152,27 @@ def test_a_store_below_its_own_backup_goes_on_under_another_id():
 
 def test_a_name_tells_its_revision_and_store():
     names = [backup("0123456789abcdef.2", 7).name, backup("", 7).name, "notes.slkv.gz"]
-    assert list(map(NameParts.parse, names)) == [(7, "0123456789abcdef.2"), (7, ""), None]
+    time = "20260301T000000Z"
+    assert list(map(NameParts.parse, names)) == [(7, "0123456789abcdef.2", time), (7, "", time), None]
 
 
 @pytest.mark.parametrize(
     ("text", "seconds"),
-    [("90s", 90), ("7min", 420), ("1h30m", 5400), ("30 days", 30 * DAY), ("4w", 28 * DAY), ("1y", 366 * DAY)],
+    [
+        ("90s", 90),
+        ("7min", 420),
+        ("30mins", 1800),
+        ("1h30m", 5400),
+        ("30 days", 30 * DAY),
+        ("4w", 28 * DAY),
+        ("1y", 366 * DAY),
+    ],
 )
 def test_a_retention_has_a_unit(text, seconds):
     assert parse_keep_for(text) == (seconds, "")
 
 
-@pytest.mark.parametrize("text", ["30", " 0", "1.5", "1e3", "7m", "7M", "7 m"])
+@pytest.mark.parametrize("text", ["30", " 0", "1.5", "1e3", "7m", "7M", "7 m", "6ms"])
 def test_a_bare_number_and_a_lone_m_are_ambiguous(text):
     assert "write" in parse_keep_for(text).ambiguity
 

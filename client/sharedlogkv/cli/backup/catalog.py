@@ -25,7 +25,7 @@ UNKNOWN_STORE: Final = "unknown"
 
 _SHOWN_CHOICES: Final = 5
 _NAME: Final = re.compile(
-    r"[0-9]{8}T[0-9]{6}Z-(?P<revision>[0-9]+)(?:-(?P<store>[0-9a-f.]+))?(?:-[0-9a-f]{8})?\.slkv\.gz"
+    r"(?P<time>[0-9]{8}T[0-9]{6}Z)-(?P<revision>[0-9]+)(?:-(?P<store>[0-9a-f.]+))?(?:-[0-9a-f]{8})?\.slkv\.gz"
 )
 
 
@@ -34,17 +34,26 @@ class NameParts(NamedTuple):
 
     revision: int
     store: str
+    time: str
 
     @classmethod
     def parse(cls, name: str) -> Self | None:
         """Return None if the name has another form."""
         match = _NAME.fullmatch(name)
-        return None if match is None else cls(int(match["revision"]), match["store"] or NO_STORE)
+        return None if match is None else cls(int(match["revision"]), match["store"] or NO_STORE, match["time"])
+
+    def is_before(self, point: Point) -> bool:
+        """Return whether the name claims a revision or a time before `point`."""
+        return self.revision < point if isinstance(point, int) else self.time <= _compact(format_moment(point))
+
+
+def _compact(time: str) -> str:
+    return re.sub("[-:]", "", time)
 
 
 def build_name(header: Header) -> str:
     """Return the name of a backup in a folder. No two backups get the same name."""
-    parts = [re.sub("[-:]", "", header.time), str(header.revision)]
+    parts = [_compact(header.time), str(header.revision)]
     return "-".join(parts if header.store == NO_STORE else [*parts, header.store, header.id[:8]]) + ".slkv.gz"
 
 
@@ -111,24 +120,24 @@ def choose_backup(
     """
     groups = group_by_store(backups)
     newest = [group[-1].header for group in groups.values()]
-    named = [each for each in newest if store is None or _is_called(each, store)]
+    named = [each for each in newest if store is None or _matches_store(each, store)]
     if not named:
         raise CommandFailed(f"the folder has no backup of {store}; it has {_describe(newest)}", ExitStatus.NOT_FOUND)
-    living = [each for each in named if not any(_continues(other, each) for other in named)] or named
-    choices = _prefer_target(living, target_name)
+    latest = [each for each in named if not any(_continues(other, each) for other in named)] or named
+    choices = _prefer_target(latest, target_name, newest)
     if len(choices) > 1:
         problem = "the folder has backups of several stores; choose one with --store, or name a file"
         raise CommandFailed(f"{problem}: {_describe(choices)}", ExitStatus.CONDITION_FAILED)
-    line = _trace(groups, choices[0].store)
-    found = next((each for each in reversed(line) if before is None or each.is_before(before)), None)
+    lineage = _trace(groups, choices[0].store)
+    found = next((each for each in reversed(lineage) if before is None or each.is_before(before)), None)
     if found is None:
         wanted = format_moment(before) if isinstance(before, datetime) else f"revision {before}"
-        oldest = f"the oldest one is of {line[0].header.time}, revision {line[0].header.revision}"
+        oldest = f"the oldest one is of {lineage[0].header.time}, revision {lineage[0].header.revision}"
         raise CommandFailed(f"the store has no backup before {wanted}; {oldest}", ExitStatus.NOT_FOUND)
     return found
 
 
-def _is_called(header: Header, text: str) -> bool:
+def _matches_store(header: Header, text: str) -> bool:
     is_name = bool(header.store_name) and f"/{header.store_name}".endswith(f"/{text}")
     return is_name or text.lower() == (header.store or UNKNOWN_STORE)
 
@@ -139,7 +148,8 @@ def _descends(child: Header, parent: Header) -> bool:
     if child.store == parent.store:
         return False
     if child.taken_over_from:
-        return child.taken_over_from == parent.store
+        # A later backup shows that the store which was taken over has returned.
+        return child.taken_over_from == parent.store and parent.store_time <= child.store_time
     if origin is None:
         return False
     return origin.id == parent.id if origin.id else origin.revision == parent.revision
@@ -149,20 +159,32 @@ def _continues(child: Header, parent: Header) -> bool:
     return child.store_name == parent.store_name and _descends(child, parent)
 
 
-def _prefer_target(choices: Sequence[Header], target_name: str) -> Sequence[Header]:
-    """Return the choices with the target's namespace and name, if there are any. Its cluster decides among them."""
+def _prefer_target(choices: Sequence[Header], target_name: str, newest: Sequence[Header]) -> Sequence[Header]:
+    """Return the choices with the target's namespace and name, if there are any.
+
+    Among them, the target's cluster decides, unless its store is the ancestor of another one. It may have moved there.
+    """
     path = target_name.split("/")[-2:]
     namesakes = [each for each in choices if target_name and each.store_name.split("/")[-2:] == path]
     local = [each for each in namesakes if each.store_name == target_name]
-    has_moved = any(_descends(other, each) for each in local for other in namesakes)  # or there was a drill elsewhere
+    has_moved = any(each.store in _list_ancestors(other, newest) for each in local for other in namesakes)
     return (namesakes if has_moved else local) or namesakes or choices
+
+
+def _list_ancestors(header: Header, newest: Sequence[Header]) -> set[str]:
+    """Return the ids of the stores from which a store descends. `newest` has a backup of each store."""
+    parents = {each.store: each.taken_over_from or (each.restored_from and each.restored_from.store) for each in newest}
+    ancestors, store = set[str](), header.store
+    while (parent := parents.get(store)) and parent not in ancestors:
+        ancestors.add(store := parent)
+    return ancestors - {header.store}
 
 
 def _trace(groups: Mapping[str, Sequence[Backup]], store: str) -> list[Backup]:
     """Return the backups of a store, after those of its ancestors up to the points at which they were left."""
-    line, others = list(groups[store]), {name: group for name, group in groups.items() if name != store}
+    lineage, others = list(groups[store]), {name: group for name, group in groups.items() if name != store}
     while True:
-        first = next((each.header for each in line if each.header.store != NO_STORE), line[0].header)
+        first = next((each.header for each in lineage if each.header.store != NO_STORE), lineage[0].header)
         links = [
             (name, at)
             for name, group in others.items()
@@ -170,9 +192,9 @@ def _trace(groups: Mapping[str, Sequence[Backup]], store: str) -> list[Backup]:
             if _descends(first, each.header)
         ]
         if not links:
-            return line
+            return lineage
         name, at = links[-1]
-        line[:0] = others.pop(name)[: at + 1]
+        lineage[:0] = others.pop(name)[: at + 1]
 
 
 def _describe(newest: Sequence[Header]) -> str:

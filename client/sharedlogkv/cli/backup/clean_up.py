@@ -1,4 +1,4 @@
-"""Looks after a folder once a new backup is complete: deletes the expired backups, and warns of all that is amiss.
+"""Applies the retention once a new backup is complete, and warns about problems in the folder.
 
 Nothing here fails the command. The backup is good, and a Job that failed would only take further ones.
 """

@@ -35,6 +35,10 @@ class NotABackup(CommandFailed):
     """A file is not a backup, or is cut or damaged."""
 
 
+class ForeignFile(NotABackup):
+    """A file has other content than a backup."""
+
+
 class BackupWriter:
     """Passes the bytes of a backup to `write`. Add all leases before the first item.
 
@@ -127,7 +131,7 @@ class BackupReader:
     def _read_header(self) -> Header:
         line = self._read_line(_HEADER_LIMIT_BYTES)
         if FORMAT.encode() not in line or not line.startswith(b"{"):
-            raise NotABackup(f"{self._name} is not a backup of SharedLogKV; {_advise(line)}")
+            raise ForeignFile(f"{self._name} is not a backup of SharedLogKV; {_advise(line)}")
         document = self._parse(line)
         if document.get("version") != VERSION:
             found = f"has the format version {document.get('version')}, and this release reads {VERSION}"

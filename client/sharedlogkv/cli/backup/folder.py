@@ -7,7 +7,7 @@ from typing import Final
 
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.catalog import Backup, NameParts, choose_backup, group_by_store
-from sharedlogkv.cli.backup.file_format import HEAD_BYTES, NotABackup, parse_head
+from sharedlogkv.cli.backup.file_format import HEAD_BYTES, ForeignFile, NotABackup, parse_head
 from sharedlogkv.cli.backup.header import NO_STORE, Header
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -43,21 +43,26 @@ class Folder:
             raise self.unreadable[max(self.unreadable)]
         chosen = choose_backup(self.backups, store=store, target_name=target_name, before=before)
         for name, error in self.unreadable.items():
-            if before is None and _may_be_newer(name, chosen.header, error, is_store_given=store is not None):
-                advice = f"it may be the newest backup; the newest readable one is {self.location.text}{chosen.name}"
+            if _may_be_newer(name, chosen.header, error, is_store_certain=store == chosen.header.store, before=before):
+                advice = f"it may be the wanted backup; the best readable one is {self.location.text}{chosen.name}"
                 raise CommandFailed(f"{error} ({advice})", error.status)
             streams.note(f"left out: {error}")
-        if len(group_by_store(self.backups)) > 1:
-            streams.note(f"the folder has backups of several stores; taking one of {chosen.header.describe_store()}")
+        others = "; the folder has those of several stores" if len(group_by_store(self.backups)) > 1 else ""
+        streams.note(f"taking a backup of {chosen.header.describe_store()}{others}")
         return self.location.text + chosen.name
 
 
-def _may_be_newer(name: str, chosen: Header, error: CommandFailed, *, is_store_given: bool) -> bool:
+def _may_be_newer(
+    name: str, chosen: Header, error: CommandFailed, *, is_store_certain: bool, before: Point | None
+) -> bool:
+    """Return whether an unreadable file might have been chosen instead."""
     parts = NameParts.parse(name)
     if parts is None:
         return not isinstance(error, NotABackup)
+    if before is not None and not parts.is_before(before):
+        return False
     if parts.store not in (chosen.store, NO_STORE):
-        return not is_store_given
+        return not is_store_certain
     return parts.revision >= chosen.revision
 
 
@@ -83,7 +88,7 @@ def read_folder(location: Location) -> Folder:
         result = found[file.name] or CommandFailed(f"{location.text}{file.name} is listed, but can't be found")
         if isinstance(result, Header):
             backups.append(Backup(file.name, result, file.size_bytes, file.modified))
-        elif ".slkv" in file.name or not isinstance(result, NotABackup):
+        elif ".slkv" in file.name or not isinstance(result, ForeignFile):
             unreadable[file.name] = result
     return Folder(location, backups, unreadable)
 

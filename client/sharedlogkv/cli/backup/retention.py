@@ -7,6 +7,7 @@ A backup expires only if all of this holds:
 - It is older than the new backup by `Backup.order`. So the newest of several overlapping runs deletes the others.
 - Neither `--keep` nor `--keep-for` keeps it. For its age, the clock that shows the least counts.
 - The next backup has more than half as many keys. So the last backup before a large loss stays while keys are missing.
+  A slow loss may span several backups, so the backup with the most keys is compared with the new one.
 """
 
 import itertools
@@ -36,9 +37,12 @@ def select_expired(
     own = [each for each in backups if _is_own(each.header, new.header) and each.name == build_name(each.header)]
     older = sorted((each for each in own if each.order < new.order), key=lambda each: each.order)
     due_count = max(0, len(older) - ((keep_count or 1) - 1))
+    fullest = max(reversed(older), key=lambda each: each.header.expected_keys, default=None)
     expired, warnings, disputed = [], [], []
     for backup, following in itertools.islice(itertools.pairwise([*older, new]), due_count):
         keys, keys_after = backup.header.expected_keys, following.header.expected_keys
+        if backup is fullest:
+            keys_after = min(keys_after, new.header.expected_keys)
         ages = _measure_ages(backup, new)
         if keep_seconds is not None and min(ages, default=0) <= keep_seconds:
             if max(ages, default=0) > keep_seconds + _CLOCK_TOLERANCE_SECONDS:

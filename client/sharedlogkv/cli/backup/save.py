@@ -63,7 +63,7 @@ def _parse_target(arguments: Namespace) -> Location:
     if has_retention and not target.is_folder:
         raise CommandFailed("--keep and --keep-for need a folder; end the target with /", ExitStatus.USAGE)
     if target.is_folder and arguments.at is not None:
-        raise CommandFailed("--at needs a file: in a folder, the past state would soon expire", ExitStatus.USAGE)
+        raise CommandFailed("--at needs a file: in a folder, it would count as an old backup", ExitStatus.USAGE)
     return target
 
 
@@ -116,7 +116,8 @@ def _find_replaced(target: Location) -> Header | None:
     try:
         head = target.storage.read_head(target.text, HEAD_BYTES)
     except CommandFailed as error:
-        if error.status is ExitStatus.ACCESS_DENIED and not target.is_local:  # the credentials may only write
+        if error.status is ExitStatus.ACCESS_DENIED and not target.is_local:
+            streams.note(f"the credentials may not read {target.text}, so any object there is replaced unchecked")
             return None
         raise
     try:
@@ -128,9 +129,8 @@ def _find_replaced(target: Location) -> Header | None:
 
 def _doubt_replacement(old: Header, new: Header) -> str:
     """Return why a new backup should not replace an old one; empty if there is no reason."""
-    if old.expected_keys and not new.expected_keys:
-        return f"has {format_count(old.expected_keys, 'key')}, and the new backup would have none"
-    is_origin = new.restored_from is not None and new.restored_from.id == old.id
-    if old.store not in (NO_STORE, new.store, new.taken_over_from) and not is_origin:
+    if old.expected_keys > 10 * new.expected_keys:
+        return f"has {format_count(old.expected_keys, 'key')}, and the new backup would have {new.expected_keys:,}"
+    if old.store not in (NO_STORE, new.store):
         return f"is a backup of {old.describe_store()}, and this is {new.describe_store()}"
     return ""

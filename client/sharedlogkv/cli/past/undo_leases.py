@@ -7,7 +7,7 @@ brought such a key back, nobody would release it. If an undo removed it, two cli
 |---|---|---|
 | the key is a place in the queue of a lock or an election | left out | left out |
 | a new value under the same lease | undone | undone |
-| a lasting key was overwritten with a time to live of its own | undone | undone |
+| a key without a lease was overwritten with its own time to live | undone | undone |
 | the key's former lease has ended | left out | undone if it was the key's own, and time is left |
 | any other | left out | undone |
 
