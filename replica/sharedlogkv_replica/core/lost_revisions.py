@@ -35,11 +35,15 @@ class ReadMark(NamedTuple):
         position: the log had all offsets below this position.
         revision: the highest revision that this replica may have shown.
         last_record: the last record of the map; None if it had none.
+        is_complete: False for an interrupted replay. Amid compacted records, its revision may be too high.
+        skipped_to: the revision of the map's last skip; 0 if it had none.
     """
 
     position: Position
     revision: Revision
     last_record: LogRecord | None
+    is_complete: bool
+    skipped_to: Revision
 
 
 @final
@@ -52,9 +56,9 @@ class LostRevisions:
 
     def __init__(self) -> None:
         self.skip: RevisionSkip | None = None
-        self._found = 0  # the highest lost revision that this replica has found since its last complete map
-        self._known = 0  # the same for its whole life, with those that it was told of
-        self._reported = 0  # the same for the reports in the log
+        self._lost_in_replay = 0  # found since the last complete map
+        self._highest_lost = 0  # of all losses that this replica has found, or was told of
+        self._reported = 0  # the highest revision in the reports of the log
         self._is_replaying = True
         self._mark: ReadMark | None = None  # None once a replay has confirmed or refuted it
 
@@ -67,7 +71,7 @@ class LostRevisions:
     def pending(self) -> Revision:
         """The highest lost revision that the store has yet to skip; 0 if there is none."""
         # A replay may not have reached the skip that answers an earlier loss.
-        lost = self._found if self._is_replaying else max(self._known, self._reported)
+        lost = self._lost_in_replay if self._is_replaying else max(self._highest_lost, self._reported)
         return Revision(lost if lost >= self.skipped_to else 0)
 
     def missing_report(self) -> LossReport | None:
@@ -76,7 +80,7 @@ class LostRevisions:
 
     def note_lost(self, revision: int) -> None:
         """Note that the log may lack the changes up to `revision`."""
-        self._known = max(self._known, revision)
+        self._highest_lost = max(self._highest_lost, revision)
 
     def apply(self, record: LossReport | RevisionSkip) -> None:
         """Apply a record of the log."""
@@ -95,7 +99,7 @@ class LostRevisions:
     def check_end(self, end: Position) -> None:
         """Compare the mark with the log's present end."""
         if self._mark is not None and end < self._mark.position:
-            self._refute(self._mark)
+            self._record_loss(self._mark)
 
     def check_batch(self, batch: Batch) -> None:
         """Compare the mark with a batch of a replay. A record that is missing may have been compacted."""
@@ -105,28 +109,28 @@ class LostRevisions:
         offset = mark.last_record[0]
         found = batch.records[bisect_left(batch.records, offset, key=itemgetter(0)) :][:1]
         if found and found[0][0] == offset and found[0] != mark.last_record:
-            self._refute(mark)
+            self._record_loss(mark)
 
     def end_replay(self, revision: Revision) -> None:
         """Compare the mark with the revision of the complete map."""
-        if self._mark is not None and revision < self._mark.revision:
-            self._refute(self._mark)
-        self._mark, self._found, self._is_replaying = None, 0, False
+        if self._mark is not None and self._mark.is_complete and revision < self._mark.revision:
+            self._record_loss(self._mark)
+        self._mark, self._lost_in_replay, self._is_replaying = None, 0, False
 
-    def _refute(self, mark: ReadMark) -> None:
-        self._found = max(self._found, mark.revision, 1)
-        self.note_lost(self._found)
+    def _record_loss(self, mark: ReadMark) -> None:
+        self._lost_in_replay = max(self._lost_in_replay, mark.revision, mark.skipped_to, 1)
+        self.note_lost(self._lost_in_replay)
         self._mark = None
 
-    def describe(self, *, now_ms: int) -> str:
-        """Return the warning about a pending or recent loss; empty if there is none."""
+    def describe(self, revision: Revision, *, now_ms: int) -> str:
+        """Return the warning about a pending or recent loss; empty if there is none. `revision` is the map's."""
         advice = "find the cause in Kafka, and write again what is missing"
         if self.pending:
             return f"the log has lost records, so writes up to revision {self.pending} may be missing; {advice}"
         if self.skip is None or now_ms - self.skip.time_ms > WARNING_SECONDS * 1000:
             return ""
         moment = datetime.fromtimestamp(self.skip.time_ms / 1000, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
-        return (
-            f"the log had lost records, so writes before {moment} may be missing; the store has skipped to revision "
-            f"{self.skip.revision}; {advice}"
-        )
+        outcome = f"the store has skipped to revision {self.skip.revision}"
+        if revision < self.skip.revision:
+            outcome = "a store without a leader can't skip so many revisions, so let clients discard their ETags"
+        return f"the log had lost records, so writes before {moment} may be missing; {outcome}; {advice}"

@@ -91,7 +91,7 @@ class AppliedState:
         self.compact_revision = self.previous_compact_revision = Revision(0)
         self.lost = LostRevisions()
         self._last_record: LogRecord | None = None
-        self._has_had_right_to_write = False  # when the last complete map was dropped
+        self._could_write_before_drop = False  # when the last complete map was dropped
         self.restore: Restore | None = None
         self.is_restoring = self._awaits_restore = False
         self.term = Term(0)
@@ -155,7 +155,7 @@ class AppliedState:
     @property
     def may_report_loss(self) -> bool:
         """True if the log belongs to this replica's store. During a replay, the dropped map tells this."""
-        return self.ownership.may_write if self.has_map else self._has_had_right_to_write
+        return self.ownership.may_write if self.has_map else self._could_write_before_drop
 
     def drop_map(self, readiness: Readiness, error: ReplicaError, *, acknowledged_end: Position = START) -> None:
         """Forget all applied records, and take the given `readiness`. Waiting reads fail with `error`.
@@ -164,8 +164,8 @@ class AppliedState:
         """
         position = max(self.position, acknowledged_end)
         revision = self.revisions.revision if self.revisions.is_numbered_by_leader else Revision(position)
-        self.lost.map_dropped(ReadMark(position, revision, self._last_record))
-        self._last_record, self._has_had_right_to_write = None, self.may_report_loss
+        self.lost.map_dropped(ReadMark(position, revision, self._last_record, self.has_map, self.lost.skipped_to))
+        self._last_record, self._could_write_before_drop = None, self.may_report_loss
         self.has_map = self.has_skipped_records = False
         self.readiness = readiness
         self.store.clear()

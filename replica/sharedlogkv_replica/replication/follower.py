@@ -176,7 +176,7 @@ class Follower:
         skipped = self._log.counters.undecodable_records - self._skipped_at_start
         lost = f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
         problems = {
-            "WritesLost": self.state.lost.describe(now_ms=self._now().wall_ms),
+            "WritesLost": self.state.lost.describe(self.state.revisions.revision, now_ms=self._now().wall_ms),
             "RecordLost": lost if skipped else "",
             "DeletionsMayBeMissing": self._replay_time_check.problem,
             "ForeignTransaction": self.open_transaction.reason,

@@ -56,7 +56,7 @@ class LogMonitor:
         return self._first_offset
 
     @property
-    def has_replayed_too_little(self) -> bool:
+    def has_replay_missed_beginning(self) -> bool:
         """True if the log had already lost its beginning when the current map was read."""
         return self._replay_beginning is not None and self._replay_beginning > self._first_offset
 

@@ -27,13 +27,13 @@ async def report_losses(follower: Follower, committer: Committer, *, has_leader:
     while True:
         await follower.loss_found.wait()
         logger.warning("the log has lost records", extra={"revision": state.lost.pending})
-        sent = None  # the last report, which the replay may not have reached yet
+        sent = None  # the last report and its replay, which may not have reached it yet
         while state.lost.pending:
             report, position = state.lost.missing_report(), state.position
             with contextlib.suppress(ReplicaError):
-                if report is not None and report != sent and state.may_report_loss:
+                if report is not None and (report, follower.starts) != sent and state.may_report_loss:
                     await committer.report_loss(report)
-                    sent = report
+                    sent = report, follower.starts
                 elif not has_leader and state.has_map and state.ownership.may_write:
                     await state.offset_waiters.wait(await committer.barrier(), timeout_seconds=RETRY_SECONDS)
             if has_leader or state.position == position:

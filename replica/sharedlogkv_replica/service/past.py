@@ -51,7 +51,7 @@ def find_oldest_served(replica: Replica) -> Oldest:
 
 def require_true_history(replica: Replica, revision: Revision) -> None:
     """Raise `HistoryGone` if the history in memory may lack keys that the store had at a past revision."""
-    lacks_records = replica.state.has_skipped_records or replica.log_monitor.has_replayed_too_little
+    lacks_records = replica.state.has_skipped_records or replica.log_monitor.has_replay_missed_beginning
     oldest_revision = replica.revision if lacks_records else find_oldest_served(replica).revision
     if revision < oldest_revision:
         raise HistoryGone(revision, max(oldest_revision, replica.history.oldest_exact_revision))

@@ -157,6 +157,14 @@ def test_a_replay_of_a_whole_log_skips_nothing(mode):
     virtual_time.run(main())
 
 
+@pytest.mark.parametrize("is_complete", [False, True])
+def test_only_a_complete_map_proves_that_the_revision_has_fallen(is_complete):
+    lost = lost_revisions.LostRevisions()
+    lost.map_dropped(lost_revisions.ReadMark(10**6 + 1, 10**6, None, is_complete, 0))
+    lost.end_replay(500)
+    assert bool(lost.pending) == is_complete
+
+
 @WRITERS
 def test_a_new_log_skips_the_revisions_of_its_predecessor_once(mode):
     async def main():
@@ -182,7 +190,10 @@ def test_a_store_without_a_leader_does_not_fill_a_billion_offsets():
     async def main():
         async with running(broker := new_broker(), WriteMode.LEADERLESS, lost_revision=10**9) as replica:
             await write(replica)
-            assert (broker.end < 10, "WritesLost" in replica.warnings()) == (True, True)
+            assert (broker.end < 10, "discard their ETags" in replica.warnings()["WritesLost"]) == (True, True)
+            lost = await lose_writes(broker, replica)
+            await asyncio.sleep(SETTLE_SECONDS)
+            assert (keys_in(broker).count(SKIP_KEY), replica.history.oldest_revision > lost - 5) == (2, True)
 
     virtual_time.run(main())
 
@@ -206,7 +217,10 @@ def test_the_warning_ends_after_a_day():
             await write(replica)
             lost = replica.state.lost
             last_ms = lost.skip.time_ms + lost_revisions.WARNING_SECONDS * 1000
-            assert (bool(lost.describe(now_ms=last_ms)), lost.describe(now_ms=last_ms + 1)) == (True, "")
+            assert (
+                bool(lost.describe(replica.revision, now_ms=last_ms)),
+                lost.describe(replica.revision, now_ms=last_ms + 1),
+            ) == (True, "")
 
     virtual_time.run(main())
 
