@@ -18,12 +18,15 @@ import shlex
 import sys
 import time
 from collections.abc import Callable
+from dataclasses import replace
 from pathlib import Path
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos import linearizability, wall_clock
 from tests.chaos.answers import check_answers
 from tests.chaos.history import operations, read
+from tests.chaos.lost_writes.nemeses import LOSS_NEMESES, choose_losses
+from tests.chaos.lost_writes.run import run_losses
 from tests.chaos.nemeses.table import NEMESES
 from tests.chaos.nemesis_runner import Report
 from tests.chaos.robustness import validator
@@ -66,26 +69,36 @@ def _run(options: argparse.Namespace) -> int:
 
     seed = options.seed if options.seed is not None else random.SystemRandom().randrange(1 << 32)
     say(f"seed {seed}: `make chaos SEED={seed}` repeats this run")
-    report = asyncio.run(
-        run(
-            Options(
-                testbed=os.environ["TESTBED"],
-                bootstrap_servers=os.environ["SLKV_KAFKA"],
-                folder=options.folder,
-                seed=seed,
-                seconds=options.seconds,
-                write_mode=WriteMode(options.write_mode),
-                nemeses=options.nemesis,
-                recreation=not options.no_recreation,
-                clients=options.clients,
-                program=options.program or replica_program(),
-                earlier_program=options.beside.replica_program() if options.beside else (),
-                say=say,
-            )
-        )
+    common = Options(
+        testbed=os.environ["TESTBED"],
+        bootstrap_servers=os.environ["SLKV_KAFKA"],
+        folder=options.folder,
+        seed=seed,
+        seconds=options.seconds,
+        write_mode=WriteMode(options.write_mode),
+        nemeses=options.nemesis,
+        recreation=not options.no_recreation,
+        clients=options.clients,
+        program=options.program or replica_program(),
+        earlier_program=options.beside.replica_program() if options.beside else (),
+        say=say,
     )
-    say(f"seed {seed}; history, drawings and output of the replicas are in {report.folder}")
-    return conclude(report, say=say)
+    losses = [name for name in options.nemesis if name in LOSS_NEMESES]
+    others = [name for name in options.nemesis if name in NEMESES]
+    if common.write_mode is WriteMode.LEADER and not options.beside:
+        losses = losses if options.nemesis else choose_losses(is_short_run=options.seconds is None)
+    elif losses:
+        print(f"chaos: {losses[0]} needs the write mode Leader, and no --beside", file=sys.stderr)
+        return 2
+
+    def finish(report: Report) -> int:
+        say(f"seed {seed}; history, drawings and output of the replicas are in {report.folder}")
+        return conclude(report, say=say)
+
+    status = finish(asyncio.run(run(replace(common, nemeses=others)))) if others or not losses else 0
+    if losses and not status:  # after a breach, a broker may still be broken
+        status = finish(asyncio.run(run_losses(replace(common, nemeses=losses))))
+    return status
 
 
 def conclude(report: Report, *, say: Callable[[str], None]) -> int:
@@ -116,7 +129,11 @@ def _parser() -> argparse.ArgumentParser:
     start.add_argument("--seed", type=int, help="seed of an earlier run, to repeat it (default: a random one)")
     start.add_argument("--seconds", type=float, help="duration (default: run each quick nemesis once)")
     start.add_argument(
-        "--nemesis", action="append", default=[], choices=NEMESES, help="run only this nemesis; may be repeated"
+        "--nemesis",
+        action="append",
+        default=[],
+        choices=[*NEMESES, *LOSS_NEMESES],
+        help="run only this nemesis; may be repeated",
     )
     modes = [mode.value for mode in WriteMode]
     start.add_argument("--write-mode", default="Leader", choices=modes, help="default: Leader")

@@ -39,7 +39,7 @@ class Report:
         """Return the facts, and the longest outage of each nemesis, as lines of text."""
         outages = sorted(self.outages.items(), key=itemgetter(1), reverse=True)
         lines = [f"{seconds:6.1f} s  {name}" for name, seconds in outages]
-        return [*self.facts, "longest time without an acknowledged write, by nemesis:", *lines]
+        return [*self.facts, *(["longest time without an acknowledged write, by nemesis:", *lines] if lines else [])]
 
 
 def order(nemeses: Sequence[Nemesis], chance: random.Random, *, until: float | None) -> Iterator[Nemesis]:

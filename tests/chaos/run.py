@@ -22,6 +22,7 @@ from tests.chaos.history import Operation, Recorder, acknowledged, operations
 from tests.chaos.linearizability import check_linearizability
 from tests.chaos.log_producer import LogProducer
 from tests.chaos.log_watch import LogWatch, check_fence
+from tests.chaos.lost_writes.checks import check_no_loss_reported
 from tests.chaos.nemeses.table import NEMESES, Nemesis
 from tests.chaos.nemesis_runner import Report, order, run_nemeses
 from tests.chaos.planned_requests import ABILITIES
@@ -149,6 +150,7 @@ async def run(options: Options) -> Report:
         report.breaches += (
             shared.unexpected_answers + check_maps(maps) + _check_history(history, maps[fresh.name], report)
         )
+        report.breaches += check_no_loss_reported({replica.name: replica.status() for replica in replicas})
         await asyncio.to_thread(_check_log, scene, history, report)
         await asyncio.to_thread(_check_robustness, scene, seen, report, has_etcd_port=setting.has_etcd_port)
         if not options.earlier_program:

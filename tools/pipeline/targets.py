@@ -184,12 +184,14 @@ def _control_plane_long(options: Options) -> Pipeline:
     move = options.pytest("control plane move", 180, "tests/control_plane/test_move.py")
     faults = options.pytest("control plane faults", 1500, "tests/control_plane/test_faults.py", "--capture=no")
     disaster = options.pytest("control plane disaster", 300, "tests/control_plane/test_disaster.py")
+    losses = options.pytest("control plane lost writes", 240, "tests/control_plane/test_lost_writes.py")
     e2e = options.pytest("e2e on store", 1800, "tests/e2e")
     return [
         _python("conformance program", 900, "tests.control_plane.programs", "conformance"),
         *options.testbed("move", nodes=1, brokers=3).around(move),
         SideBySide(conformance),
         *options.testbed("faults", nodes=1, storage="store").around(faults),
+        *options.testbed("losses", brokers=0, storage="store").around(losses),
         *options.testbed("disaster", nodes=1).around(disaster),
         *options.testbed("onstore", nodes=3, storage="store").around(e2e),
     ]
@@ -252,7 +254,7 @@ def _test_rest(options: Options) -> Pipeline:
         *system_testbed.stop(),
         *_finish_upgrade(options),
         *_control_plane_smoke(options),
-        *_chaos(options, options.pytest("chaos", 420, "tests/chaos", "-m", "not slow")),
+        *_chaos(options, options.pytest("chaos", 480, "tests/chaos", "-m", "not slow")),
     ]
 
 
@@ -280,14 +282,14 @@ def _test_long(options: Options) -> Pipeline:
         replace(_make("demo-down", 30), cleans_up="demo"),
         _make("verify-testbed", 1200),
         _make("test-versions", 2400),
-        *_chaos(options, options.pytest("chaos slow", 300, "tests/chaos", "-m", "slow"), _chaos_run(())),
+        *_chaos(options, options.pytest("chaos slow", 600, "tests/chaos", "-m", "slow"), _chaos_run(())),
         _make("fuzz", 2000),
     ]
 
 
 def _chaos_run(arguments: Sequence[str]) -> Stage:
     """Return a run of all nemeses for half an hour, or for the duration in `arguments`."""
-    return _python("all nemeses", 2400, "tests.chaos", "run", "--seconds", "1800", *arguments)
+    return _python("all nemeses", 2700, "tests.chaos", "run", "--seconds", "1800", *arguments)
 
 
 def _bench_run(options: Options) -> Stage:

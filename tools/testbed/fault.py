@@ -91,6 +91,15 @@ def _start_api_server(hosts: Hosts, _: list[str]) -> None:
         hosts.start(proxy)
 
 
+def _cut_log(hosts: Hosts, arguments: list[str]) -> None:
+    name, topic, offset = arguments
+    if not offset.isdecimal():
+        raise TestbedError(f"{offset!r} is no offset: give a number, such as 120")
+    if name not in hosts.state.processes or hosts.state.processes[name].pid.alive():
+        raise TestbedError(f"{name} is no broker that was killed; kill one first, with proc-kill")
+    kafka.cut_log(hosts.instance.run / name, topic, int(offset))
+
+
 def _signal(name: Callable[[list[str]], str], number: signal.Signals) -> Act:
     return lambda hosts, arguments: hosts.signal(name(arguments), number)
 
@@ -129,6 +138,7 @@ FAULTS: dict[str, Fault] = {
     ),
     "broker-pause": Fault("N", "SIGSTOP a broker", _signal(_broker, _STOP)),
     "broker-resume": Fault("N", "SIGCONT a broker", _signal(_broker, _CONT)),
+    "log-cut": Fault("PROCESS TOPIC OFFSET", "a killed broker loses its records from this offset on", _cut_log),
     "broker-partition": Fault("N", "no packet to or from a broker", lambda hosts, a: _partition(hosts, _broker(a))),
     "node-partition": Fault("N", "no packet to or from a node", lambda hosts, a: _partition(hosts, _node(a))),
     "host-partition": Fault("N", "no packet to or from a host", lambda hosts, a: _partition(hosts, _host(a))),

@@ -5,9 +5,11 @@ import os
 import secrets
 import shutil
 import socket
+import struct
 from pathlib import Path
 
 from . import layout, network, toolchain
+from .errors import TestbedError
 from .hosts import Hosts
 from .layout import Instance
 from .processes import run
@@ -15,6 +17,7 @@ from .processes import run
 _LOG_SETTINGS = layout.HERE / "java/log4j2.properties"
 MACHINE_OPTIONS = ("-Xmx384m", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xlog:disable", "-Xlog:all=error:stderr")
 _LOGIN = "org.apache.kafka.common.security"
+_BATCH_START = struct.Struct(">qi")  # of a record batch: its first offset, and the number of bytes that follow
 STARTED = b"Kafka Server started"
 # The quick compiler alone halves the processor time of a start. For benchmarks set it to an empty string.
 _JAVA_OPTS = os.environ.get("TESTBED_JAVA_OPTS", "-XX:TieredStopAtLevel=1").split()
@@ -139,6 +142,27 @@ def await_started(hosts: Hosts, number: int) -> None:
         return STARTED in hosts.log_of_present_run(name) and _accepts(hosts.instance, number)
 
     hosts.wait_for(f"{name} to accept connections", started, timeout_seconds=300)
+
+
+def cut_log(data: Path, topic: str, offset: int) -> None:
+    """Cuts the end off a topic's first partition, in the data folder of a broker that does not run.
+
+    The cut is within the first batch that begins at `offset` or later, as after a power failure.
+
+    Raises:
+        TestbedError: The broker lacks the topic, or has closed the segment with this offset, and so has flushed it.
+    """
+    segment = max((data / f"{topic}-0").glob("*.log"), default=None)
+    if segment is None or offset < int(segment.stem):
+        raise TestbedError(f"{data} has no open segment of {topic} with the offset {offset}")
+    content, position = segment.read_bytes(), 0
+    while position + _BATCH_START.size <= len(content):
+        first_offset, length_bytes = _BATCH_START.unpack_from(content, position)
+        position += _BATCH_START.size
+        if first_offset >= offset:
+            os.truncate(segment, position)
+            return
+        position += length_bytes
 
 
 def _accepts(instance: Instance, number: int) -> bool:

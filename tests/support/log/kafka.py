@@ -116,6 +116,14 @@ class KafkaCluster:
 
         self._wait(leads, f"broker {broker} to lead {topic}")
 
+    def elect_unclean_leader(self, topic: str) -> None:
+        """Let the first running broker in `assigned_brokers` lead a partition without a leader, whatever it lacks."""
+        self._answer(self._admin.elect_leaders(ElectionType.UNCLEAN, [TopicPartition(topic, 0)]))
+
+    def assigned_brokers(self, topic: str) -> list[int]:
+        """Return the ids of the brokers that keep the topic's only partition, in the order of preference."""
+        return list(self._partition(topic).replicas)
+
     def in_sync(self, topic: str) -> int:
         """Return the number of in-sync replicas of the topic's only partition."""
         return len(self._partition(topic).isrs)

@@ -15,7 +15,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/fields"
 	core "k8s.io/client-go/kubernetes/typed/core/v1"
 	"k8s.io/client-go/tools/cache"
 )
@@ -48,8 +47,7 @@ type churner struct {
 }
 
 func churn(client core.CoreV1Interface) any {
-	source := cache.NewListWatchFromClient(client.RESTClient(), "configmaps", *namespace, fields.Everything())
-	informer := cache.NewSharedInformer(source, &corev1.ConfigMap{}, 0)
+	informer := newInformer(client)
 	go informer.RunWithContext(ctx)
 	cache.WaitForCacheSync(nil, informer.HasSynced)
 
@@ -150,12 +148,7 @@ func (c *churner) awaitInformer(store cache.Store) bool {
 		}
 	}
 	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(100 * time.Millisecond) {
-		cached := map[string]string{}
-		for _, item := range store.List() {
-			object := item.(*corev1.ConfigMap)
-			cached[object.Name] = object.ResourceVersion
-		}
-		if maps.Equal(cached, listed) {
+		if maps.Equal(cachedVersions(store), listed) {
 			return true
 		}
 	}
