@@ -191,7 +191,7 @@ def _control_plane_long(options: Options) -> Pipeline:
         *options.testbed("move", nodes=1, brokers=3).around(move),
         SideBySide(conformance),
         *options.testbed("faults", nodes=1, storage="store").around(faults),
-        *options.testbed("losses", brokers=0, storage="store").around(losses),
+        *options.testbed("losses", storage="store").around(losses),
         *options.testbed("disaster", nodes=1).around(disaster),
         *options.testbed("onstore", nodes=3, storage="store").around(e2e),
     ]

@@ -118,7 +118,7 @@ class KafkaCluster:
 
     def elect_unclean_leader(self, topic: str) -> None:
         """Let the first running broker in `assigned_brokers` lead a partition without a leader, whatever it lacks."""
-        self._answer(self._admin.elect_leaders(ElectionType.UNCLEAN, [TopicPartition(topic, 0)]))
+        self._answer(self._admin.elect_leaders(ElectionType.UNCLEAN, [TopicPartition(topic, 0)], **_PATIENT))
 
     def assigned_brokers(self, topic: str) -> list[int]:
         """Return the ids of the brokers that keep the topic's only partition, in the order of preference."""
@@ -148,7 +148,7 @@ class KafkaCluster:
             ConfigEntry(name, value, incremental_operation=AlterConfigOpType.SET) for name, value in config.items()
         ]
         resource = ConfigResource(ResourceType.TOPIC, topic, incremental_configs=entries)
-        self._answer(self._admin.incremental_alter_configs([resource])[resource])
+        self._answer(self._admin.incremental_alter_configs([resource], request_timeout=ANSWER_SECONDS)[resource])
 
     def add_partition(self, topic: str) -> None:
         """Give a topic with one partition a second one."""

@@ -107,8 +107,11 @@ class UncleanElection(Loss):
             lambda kafka: kafka.leader(self._topic) == -1 and kafka.broker_count() == 2,
             "two brokers, and a partition without a leader",
         )
-        self._kafka.elect_unclean_leader(self._topic)
-        self._await(lambda kafka: kafka.leader(self._topic) == self._outdated, "the outdated broker to lead")
+        self._await(self._elect_outdated_broker, "the outdated broker to lead")
         self._kafka.configure_topic(self._topic, {_MIN_ISR: "2"})
         self._act("proc-start", self._last)
         self._await_in_sync(len(_BROKERS))
+
+    def _elect_outdated_broker(self, kafka: KafkaCluster) -> bool:
+        kafka.elect_unclean_leader(self._topic)  # does nothing if the partition has a leader
+        return kafka.leader(self._topic) == self._outdated
