@@ -118,7 +118,7 @@ class KafkaCluster:
 
     def elect_unclean_leader(self, topic: str) -> None:
         """Let the first running broker in `assigned_brokers` lead a partition without a leader, whatever it lacks."""
-        self._answer(self._admin.elect_leaders(ElectionType.UNCLEAN, [TopicPartition(topic, 0)], **_PATIENT))
+        self._answer(self._admin.elect_leaders(ElectionType.UNCLEAN, [TopicPartition(topic, 0)]))
 
     def assigned_brokers(self, topic: str) -> list[int]:
         """Return the ids of the brokers that keep the topic's only partition, in the order of preference."""
