@@ -46,6 +46,15 @@ class ReadMark(NamedTuple):
     skipped_to: Revision
 
 
+def contradicts(batch: Batch, record: LogRecord | None) -> bool:
+    """Return whether the batch has another record at the offset of `record`. A missing one may have been compacted."""
+    if record is None:
+        return False
+    records = batch.records
+    index = bisect_left(records, record[0], key=itemgetter(0))
+    return index < len(records) and records[index][0] == record[0] and records[index] != record
+
+
 @final
 class LostRevisions:
     """The losses that one replica knows of. Its own knowledge outlives its maps.
@@ -102,13 +111,9 @@ class LostRevisions:
             self._record_loss(self._mark)
 
     def check_batch(self, batch: Batch) -> None:
-        """Compare the mark with a batch of a replay. A record that is missing may have been compacted."""
+        """Compare the mark with a batch of a replay."""
         mark = self._mark
-        if mark is None or mark.last_record is None:
-            return
-        offset = mark.last_record[0]
-        found = batch.records[bisect_left(batch.records, offset, key=itemgetter(0)) :][:1]
-        if found and found[0][0] == offset and found[0] != mark.last_record:
+        if mark is not None and contradicts(batch, mark.last_record):
             self._record_loss(mark)
 
     def end_replay(self, revision: Revision) -> None:

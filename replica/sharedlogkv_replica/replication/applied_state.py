@@ -58,6 +58,7 @@ class AppliedState:
         compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
         previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
         lost: the revisions that the log has lost.
+        last_record: the last record that the map has applied; None if there is none.
         restore: the newest record about a restore; None if there is none.
         is_restoring: True while a restore is awaited or runs. Then clients may not use the map, although it is ready.
         term: the newest term, even if its leader is gone; 0 if no replica has ever led.
@@ -90,7 +91,7 @@ class AppliedState:
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
         self.lost = LostRevisions()
-        self._last_record: LogRecord | None = None
+        self.last_record: LogRecord | None = None
         self._could_write_before_drop = False  # when the last complete map was dropped
         self.restore: Restore | None = None
         self.is_restoring = self._awaits_restore = False
@@ -164,8 +165,8 @@ class AppliedState:
         """
         position = max(self.position, acknowledged_end)
         revision = self.revisions.revision if self.revisions.is_numbered_by_leader else Revision(position)
-        self.lost.map_dropped(ReadMark(position, revision, self._last_record, self.has_map, self.lost.skipped_to))
-        self._last_record, self._could_write_before_drop = None, self.may_report_loss
+        self.lost.map_dropped(ReadMark(position, revision, self.last_record, self.has_map, self.lost.skipped_to))
+        self.last_record, self._could_write_before_drop = None, self.may_report_loss
         self.has_map = self.has_skipped_records = False
         self.readiness = readiness
         self.store.clear()
@@ -252,7 +253,7 @@ class AppliedState:
         if self.is_restoring:
             self._update_is_restoring()
         if batch.records:
-            self._last_record = batch.records[-1]
+            self.last_record = batch.records[-1]
         self.records += len(batch.records)
         self.lag.observe_applied(batch.position, batch.timestamp_ms)
         self.freshness.observe_applied(batch.position)

@@ -41,6 +41,7 @@ from typing import Final, Literal
 from sharedlogkv_replica.core.health.lag import LagMeter
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
+from sharedlogkv_replica.core.lost_revisions import contradicts
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness, Moment
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import (
@@ -454,7 +455,14 @@ class Follower:
         self._keeps_only_copy = True
 
     def _hold(self, batch: Batch) -> None:
-        """Hold back a batch from the reader until `_show_held`."""
+        """Hold back a batch from the reader until `_show_held`.
+
+        Raises:
+            LogTruncated: the log has lost a batch that this replica has applied as the leader. The reader can't notice
+                the loss of records that it had not read yet.
+        """
+        if contradicts(batch, self.state.last_record):
+            raise LogTruncated(f"the log has other records below offset {self.state.position} than it has acknowledged")
         self._note_read(batch)
         if self.state.completeness.needs_end:
             self._end_wanted.set()

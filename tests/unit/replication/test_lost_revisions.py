@@ -127,6 +127,24 @@ def test_a_loss_is_found_after_the_log_has_grown_past_the_old_end():
     virtual_time.run(main())
 
 
+def test_a_leader_finds_the_loss_of_a_batch_that_its_reader_had_not_read():
+    async def main():
+        async with running(broker := new_broker()) as replica:
+            await write(replica)
+            with replica.log.stalled_reader():
+                await write(replica, value=b"kept")  # the stalled reader holds this batch, and fetches no further one
+                await asyncio.sleep(0.01)
+                end = broker.end
+                lost = await write(replica, value=b"lost")
+                broker.lose_from(end)
+                broker.append([BARRIER] * 100)
+            await asyncio.sleep(SETTLE_SECONDS)
+            assert replica.store.get(b"key")[1] == b"kept"
+            assert await write(replica) > lost
+
+    virtual_time.run(main())
+
+
 def test_a_lost_skip_is_repeated():
     async def main():
         async with running(broker := new_broker()) as replica:

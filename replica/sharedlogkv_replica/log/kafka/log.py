@@ -250,8 +250,11 @@ class KafkaLog(SharedLog):
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
-        self._reader = self._create_reader(start, self.counters, self.own_batches, with_timestamps=False)
-        return self._reader.batches()
+        reader = self._create_reader(start, self.counters, self.own_batches, with_timestamps=False)
+        if self._reader is not None:
+            reader.continue_after(self._reader)
+        self._reader = reader
+        return reader.batches()
 
     def scan(self) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.scan`."""

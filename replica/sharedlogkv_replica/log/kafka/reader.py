@@ -15,8 +15,8 @@ comes from the partition's leader, and a late heartbeat only makes a new leader 
 position, librdkafka asks the partition's leader before it reports lost records.
 
 A consumer checks whether a new leader of the partition has lost the last record that was read (KIP-320). For this it
-needs the record's leader epoch, so the reader passes the epoch on to its next consumer. A new reader has no epoch until
-it has read a record.
+needs the record's leader epoch, so the reader passes the epoch on to its next consumer, and to the reader that
+continues after it has failed.
 
 librdkafka can deadlock if a broker leaves the cluster during this check
 (https://github.com/confluentinc/librdkafka/issues/5476). Any call to that consumer may then block forever. A watchdog
@@ -204,6 +204,15 @@ class KafkaReader:
         finally:
             self.stop()
             await asyncio.wait({ended})
+
+    def continue_after(self, earlier: "KafkaReader") -> None:
+        """Take the leader epoch of a reader that has read at least up to this reader's start. Call it before `batches`.
+
+        A later start may belong to a later epoch. The earlier epoch would then look like a loss.
+        """
+        end, leader_epoch = earlier._resume_at or (START, None)
+        if START < self._position <= end:
+            self._resume_at = self._position, leader_epoch
 
     def stop(self) -> None:
         """End the reading soon, without an error. Call it from the event loop."""

@@ -316,6 +316,20 @@ async def test_the_next_consumer_continues_after_the_last_record_with_its_leader
     assert consumer.assignments[:2] == [(7, None), assignment]
 
 
+@pytest.mark.parametrize(("start", "leader_epoch"), [(9, 3), (8, 3), (10, None), (0, None)])
+@pytest.mark.asyncio
+async def test_a_reader_that_continues_an_earlier_one_has_its_leader_epoch(
+    consumer: ScriptedConsumer, start: int, leader_epoch: int | None
+) -> None:
+    log = KafkaLog(LOCATION)
+    for position, offsets in ((7, [7, 8]), (start, [start])):
+        consumer.messages = [build_record(offset, leader_epoch=3) for offset in offsets]
+        async with asyncio.timeout(TIMEOUT_SECONDS), aclosing(log.read(Position(position))) as batches:
+            await anext(batches)
+    await log.close()
+    assert consumer.assignments == [(7, None), (start, leader_epoch)]
+
+
 @pytest.mark.asyncio
 async def test_the_next_consumer_does_not_read_a_skipped_record_again(
     monkeypatch: pytest.MonkeyPatch, consumer: ScriptedConsumer
