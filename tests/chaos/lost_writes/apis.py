@@ -14,7 +14,12 @@ from tests.chaos.replicas import ETCD_PORT, Replica
 
 _TIMEOUT_SECONDS: Final = 8.0
 _ALL_KEYS: Final = {"key": b"\x00", "range_end": b"\x00"}
-_PASSING_CODES: Final = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.DEADLINE_EXCEEDED)
+_PASSING_CODES: Final = (
+    grpc.StatusCode.UNAVAILABLE,
+    grpc.StatusCode.DEADLINE_EXCEEDED,
+    grpc.StatusCode.RESOURCE_EXHAUSTED,
+)
+"""A replica that is far behind, as after a freeze, refuses reads with the last code."""
 
 
 class Unavailable(Exception):
