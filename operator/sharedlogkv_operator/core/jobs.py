@@ -30,8 +30,8 @@ START_LIMIT: Final = timedelta(minutes=5)
 _COMMAND_ERROR: Final = re.compile(r"slkv( [a-z]+)?: (?P<text>.*)")
 _EXCEPTION: Final = re.compile(r"[\w.]+(Error|Exception)(?=:|$)")
 _CREDENTIALS: Final = re.compile(
-    r"(?<=header value ).+|\bb['\"].+|(?<=://)[^/\s]+(?=@)|(?<=Bearer )\S+|(?<=Credential=)\S+|(?<=Signature=)\S+"
-    r"|(?<=Token=)\S+",
+    r"(?<=header value ).+|(?<=[ (=])b['\"].+|(?<=://)[^/\s]+(?=@)|(?<=Bearer )\S+|(?<=Credential=)\S+"
+    r"|(?<=Signature=)\S+|(?<=Token=)\S+",
     re.IGNORECASE,
 )
 """The forms in which libraries quote credentials. The command of an older `spec.image` passes these messages on."""

@@ -472,6 +472,7 @@ async def test_the_warnings_of_a_good_backup_are_in_the_status_and_in_the_condit
         ("ValueError: bad token\nSECRET", "exit status 1"),
         ("slkv: can't write: Invalid header value b'SECRET\\n'", "can't write: Invalid header value ..."),
         ("slkv: no connection to http://user:SECRET@proxy:3128", "http://...@proxy:3128"),
+        ("slkv: can't read 'plan-b': bad value b'SECRET'", "can't read 'plan-b': bad value ..."),
         ("slkv backup: error: unrecognized arguments: --x", "unrecognized arguments: --x"),
     ],
 )
