@@ -8,10 +8,13 @@ import pytest
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_replica.core.records import Position
+from tests.support.cluster.breakage import breaking
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
 from tests.support.cluster.live_store import NO_NODE
+from tests.support.cluster.local_pods import local_pods
 from tests.support.log.kafka import KafkaCluster
+from tests.support.operator.process import running
 from tests.system.operator.local_stores import START_SECONDS, LocalStores
 from tools.environment import Environment
 
@@ -97,3 +100,34 @@ async def test_an_accepted_loss_of_the_beginning_ends_the_history(store: Store, 
         with await store.connect("store") as client:
             assert client.get(b"vanishes").status == 404
             assert client.request("GET", f"/v1/watch?key=vanishes&from={version}").status == 410
+
+
+@pytest.mark.slow
+@pytest.mark.faults
+@pytest.mark.parametrize("mode", ["Leader", "Leaderless"])
+async def test_revisions_skip_ahead_after_operator_replica_and_broker_have_died_with_the_end_of_the_log(
+    store: Store, kafka_cluster: KafkaCluster, mode: str
+) -> None:
+    async with store.run():
+        await store.create(writeMode=mode)
+        await store.write()
+        flushed_end = await asyncio.to_thread(kafka_cluster.stable_end, store.topic)
+        lost_version = await store.write(20)
+        await store.await_progress(lost_version)
+    broker = await asyncio.to_thread(kafka_cluster.leader, store.topic)
+    with breaking(store.environment) as fault:
+        await asyncio.to_thread(fault, "broker-kill", str(broker))
+        await asyncio.to_thread(fault, "log-cut", f"kafka{broker}", store.topic, str(flushed_end))
+    await store.kubectl("delete", "pods", "--all")
+
+    async def serves() -> bool:
+        pods = await store.api.list("Pod", store.namespace)
+        return [condition(pod, "Ready").get("status") for pod in pods] == ["True"]
+
+    async with local_pods(store.api, store.namespace, store.folder):
+        await until(serves, what="a new replica", timeout_seconds=START_SECONDS)
+        # With a leader, the loss shows even if the log grows beyond its former end before the operator is back.
+        assert await store.write(40 if mode == "Leader" else 1) < 1000
+        async with running(store.environment.kubeconfig, namespaces=store.namespace, resync_seconds=1):
+            await store.await_skip()
+            assert await store.write() > lost_version + 100_000
