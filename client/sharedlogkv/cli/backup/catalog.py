@@ -1,7 +1,7 @@
 """The backups of one folder: their names, their order, and the choice of one to restore (docs/adr/0022).
 
 A folder may have the backups of several stores. A store *continues* another one if it has the same name, and was
-restored from that store's newest backup or has taken it over. The newest backup of a folder is that of:
+restored from that store's newest backup or has taken it over. A restore takes the newest backup of:
 
 1. the only store that no other one continues, or else
 2. the only such store with the name of the restore's target.
@@ -181,7 +181,7 @@ def _list_ancestors(header: Header, newest: Sequence[Header]) -> set[str]:
 
 
 def _trace(groups: Mapping[str, Sequence[Backup]], store: str) -> list[Backup]:
-    """Return the backups of a store, after those of its ancestors up to the points at which they were left."""
+    """Return the backups of a store and of its ancestors, the oldest first. An ancestor's later backups do not count."""
     lineage, others = list(groups[store]), {name: group for name, group in groups.items() if name != store}
     while True:
         first = next((each.header for each in lineage if each.header.store != NO_STORE), lineage[0].header)
