@@ -1,5 +1,5 @@
 # A new store from the newest backup of backup.yaml. Its Kafka, cluster and namespace may all be new.
-# It may run beside the original, as a drill. With `time`, it takes the last backup before that moment.
+# With `time`, it takes the last backup before that moment.
 apiVersion: sharedlog.dev/v1alpha1
 kind: SharedLogKV
 metadata:

@@ -181,7 +181,7 @@ def _list_ancestors(header: Header, newest: Sequence[Header]) -> set[str]:
 
 
 def _trace(groups: Mapping[str, Sequence[Backup]], store: str) -> list[Backup]:
-    """Return the backups of a store and of its ancestors, the oldest first. An ancestor's later backups do not count."""
+    """Return the backups of a store and its ancestors, the oldest first. Later backups of an ancestor are omitted."""
     lineage, others = list(groups[store]), {name: group for name, group in groups.items() if name != store}
     while True:
         first = next((each.header for each in lineage if each.header.store != NO_STORE), lineage[0].header)
