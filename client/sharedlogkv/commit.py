@@ -1,6 +1,6 @@
 """Finds the commit that the programs were made from, for `--version`.
 
-A build records the commit in the file `COMMIT` beside this module: `client/build_commands.py` for pip, and the
+A build records the commit in the file `COMMIT` beside this module: `client/build_commands/` for pip, and the
 Dockerfile for the image. In a checkout, git knows it. Builds load this file by its path, so it imports only the
 standard library.
 """

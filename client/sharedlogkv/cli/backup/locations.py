@@ -63,7 +63,7 @@ def parse_location(text: str, *, timeout_seconds: float, expects_folder: bool = 
 def _is_folder(storage: Storage, url: str, *, expects_folder: bool) -> bool:
     try:
         is_folder = expects_folder or bool(storage.list_files(f"{url}/"))
-        is_object = is_folder and storage.read_head(url, 1) is not None
+        is_object = is_folder and storage.has_file(url)
     except CommandFailed as error:
         if error.status is not ExitStatus.ACCESS_DENIED:
             raise

@@ -114,7 +114,7 @@ async def _write(
 def _find_replaced(target: Location) -> Header | None:
     """Return the first line of the backup at `target`, if there is one. Raises `CommandFailed` for another file."""
     try:
-        head = target.storage.read_head(target.text, HEAD_BYTES)
+        head = target.storage.read_head(target.text, HEAD_BYTES) if target.storage.has_file(target.text) else None
     except CommandFailed as error:
         if error.status is ExitStatus.ACCESS_DENIED and not target.is_local:
             streams.note(f"the credentials may not read {target.text}, so any object there is replaced unchecked")

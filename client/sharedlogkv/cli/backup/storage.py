@@ -47,6 +47,9 @@ class Storage(Protocol):
     def open(self, location: str) -> AbstractContextManager[IO[bytes]]:
         """Yield the content as a file that can be read more than once."""
 
+    def has_file(self, location: str) -> bool:
+        """Return whether a regular file is there."""
+
     def read_head(self, location: str, limit_bytes: int) -> bytes | None:
         """Return the first bytes of a file; None if no regular file is there. Threads may call it at once."""
 
@@ -93,6 +96,10 @@ class LocalStorage:
             with tempfile.TemporaryFile(prefix="slkv-") as copy:
                 shutil.copyfileobj(file, copy)
                 yield copy
+
+    def has_file(self, location: str) -> bool:
+        """See `Storage`."""
+        return self.read_head(location, 0) is not None
 
     def read_head(self, location: str, limit_bytes: int) -> bytes | None:
         """See `Storage`. A pipe is not opened, because that would wait for a writer, or take its content."""

@@ -177,3 +177,17 @@ def test_a_store_comes_back_through_a_storage_that_falters(s3, start_store, slkv
     assert slkv(source.url, "backup", FOLDER).status == 0
     assert slkv(target.url, "restore", FOLDER).status == 0
     assert slkv(target.url, "get", "key").output == "value"
+
+
+def test_a_backup_replaces_no_object_that_is_not_a_backup(s3, start_store, slkv):
+    url = start_store().url
+    assert slkv(url, "backup", URL).status == 0
+    save()
+    assert (slkv(url, "backup", URL).status, s3.objects[KEY]) == (ExitStatus.CONDITION_FAILED, SMALL)
+
+
+def test_a_folder_with_backups_needs_no_final_slash(s3, start_store, slkv):
+    url, bare = start_store().url, FOLDER.rstrip("/")
+    locations = [slkv(url, "backup", target, "-o", "json").json()["location"] for target in (FOLDER, bare)]
+    assert all(location.startswith(FOLDER) for location in locations)
+    assert slkv(url, "backup", "--verify", bare, "-o", "json").json()["location"] == locations[-1]

@@ -12,7 +12,7 @@ from botocore.exceptions import ClientError
 from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.s3.attempts import Requests
 from sharedlogkv.cli.backup.s3.download import Download, fetch_head
-from sharedlogkv.cli.backup.s3.failures import BadAnswer, get_code
+from sharedlogkv.cli.backup.s3.failures import BadAnswer, get_code, get_http_status
 from sharedlogkv.cli.backup.s3.upload import Upload
 from sharedlogkv.cli.backup.s3.urls import Address, parse_url
 from sharedlogkv.cli.backup.storage import StoredFile, Write
@@ -50,6 +50,10 @@ class S3Storage:
                 raise CommandFailed(f"can't create a temporary file: {error.strerror}; set TMPDIR") from error
             Download(self._requests, location, copy).run()
             yield copy
+
+    def has_file(self, location: str) -> bool:
+        """See `Storage`."""
+        return self._requests.send(f"read {location}", partial(_exists, address=parse_url(location)))
 
     def read_head(self, location: str, limit_bytes: int) -> bytes | None:
         """See `Storage`."""
@@ -93,6 +97,16 @@ def _fetch_page(client: "S3Client", folder: Address, token: str | None) -> tuple
             moment = modified and modified.replace(tzinfo=modified.tzinfo or UTC).astimezone(UTC)
             files.append(StoredFile(name, each.get("Size", 0), moment))
     return files, page["NextContinuationToken"] if page.get("IsTruncated") else None
+
+
+def _exists(client: "S3Client", address: Address) -> bool:
+    try:
+        client.head_object(**address)
+    except ClientError as error:
+        if get_http_status(error) != 404:
+            raise
+        return False
+    return True
 
 
 def _delete(client: "S3Client", address: Address) -> bool:

@@ -8,7 +8,7 @@ from typing import Final
 from setuptools.command.build_py import build_py
 from setuptools.command.sdist import sdist
 
-_CLIENT: Final = Path(os.path.relpath(Path(__file__).parent))
+_CLIENT: Final = Path(os.path.relpath(Path(__file__).parents[1]))
 
 
 def _record_commit(package: Path) -> None:
@@ -33,5 +33,5 @@ class ArchiveWithCommit(sdist):
 
     def make_release_tree(self, base_dir: str | os.PathLike[str], files: list[str]) -> None:
         """Copy the sources, and record the commit."""
-        super().make_release_tree(base_dir, [*files, str(_CLIENT / "build_commands.py")])
+        super().make_release_tree(base_dir, [*files, str(_CLIENT / "build_commands/__init__.py")])
         _record_commit(Path(base_dir, _CLIENT, "sharedlogkv"))
