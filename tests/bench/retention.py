@@ -55,7 +55,7 @@ def _measure_start(site: Site, topic: str) -> float:
 
 def _measure_read(site: Site, replica: Replica) -> float:
     """Return the duration of a backup from the log. It is the slowest read of the past, because it gets every write."""
-    return run_slkv(replica, "backup", str(site.folder / "past"), "--at=0s").seconds
+    return run_slkv(replica, "backup", str(site.folder / "past"), "--at=0s", "--replace").seconds
 
 
 def _read_appended_bytes(replica: Replica) -> float:

@@ -23,7 +23,7 @@ def are_backups_suspended(spec: Spec, restore: RestoreStatus | None) -> bool:
     """Return True while no backup may start.
 
     A store with `spec.bootstrap` waits until its replicas have reported that they have their data. A backup of the
-    still empty store would become the newest backup of the folder, and the retention would delete a good one.
+    still empty store would be of a second store, and the restore could no longer tell which one to take.
     """
     return spec.suspend or (spec.bootstrap is not None if restore is None else restore.is_pending)
 

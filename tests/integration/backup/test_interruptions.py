@@ -102,5 +102,5 @@ def test_a_restore_on_kafka_outlasts_a_kill_and_a_failover(slkv, backup, kafka_c
         url = url_of(leader)
         revision = with_store(url, lambda client: client.put("new", "value")).revision
         assert slkv(url, "history").output.split()[4:] == [str(revision), "put", "new", "value"]
-        assert slkv(url, "backup", path, "--at", revision - 1, "-o", "json").json()["keys"] == KEYS + 1
+        assert slkv(url, "backup", path, "--replace", "--at", revision - 1, "-o", "json").json()["keys"] == KEYS + 1
         assert "out of reach" in slkv(url, "diff", "--from", 100).notes
