@@ -42,7 +42,7 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     report = json.loads(run(*plugin, "status", "slkv/settings", "--as=viewer", "-o", "json", environ=environ))
     assert [(replica["ready"], replica["memoryBytes"]) for replica in report["replicas"]] == [(True, None)] * 2
     assert ['secrets "settings-admin" is forbidden' in gap for gap in report["gaps"]] == [True]
-    assert run(*plugin, environ=environ).split()[4:7] == ["settings", "2/2", "Serving"]
+    assert run(*plugin, environ=environ).splitlines()[1].split()[:3] == ["settings", "2/2", "Serving"]
     with pytest.raises(CommandFailed, match=f"the stores in the namespace {namespace} are: settings"):
         run(*plugin, "get", environ=environ)
 
