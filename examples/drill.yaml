@@ -9,6 +9,7 @@ spec:
     bootstrapServers: kafka.kafka.svc:9092
   topic:
     reclaimPolicy: Delete
+    allowDataLoss: true
   bootstrap:
     backup:
       url: s3://backups/invoices/
