@@ -29,7 +29,7 @@ FILL_LIMIT_OFFSETS: Final = 10_000_000
 
 
 class ReadMark(NamedTuple):
-    """How far the log had come when a map was dropped.
+    """The point in the log that a dropped map had reached.
 
     Attributes:
         position: the log had all offsets below this position.

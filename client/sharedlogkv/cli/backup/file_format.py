@@ -2,7 +2,7 @@
 
 | line | members |
 |---|---|
-| first | `format`, `version`, and those of `header.py` |
+| first | `format`, `version`, and the members in `header.py` |
 | then any number | `leases`, a page of `GET /v1/backup/leases` |
 | then any number | `items`, a page of `GET /v1/backup/keys` |
 | last | `totals`, and `sha256` of all earlier lines |

@@ -54,7 +54,7 @@ class Storage(Protocol):
         """Return the first bytes of a file; None if no regular file is there. Threads may call it at once."""
 
     def list_files(self, folder: str) -> list[StoredFile]:
-        """Return the regular files of a folder, without those of its subfolders.
+        """Return the regular files of a folder. Subfolders are not searched.
 
         A missing bucket is an error. So is a missing local folder, with `ExitStatus.NOT_FOUND`.
         """

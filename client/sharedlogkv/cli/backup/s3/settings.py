@@ -154,7 +154,7 @@ class Settings:
                 raise InvalidSetting(f"{source} has a line break or a special character inside; copy it again")
 
     def _note_sent_credentials(self, **event: Any) -> None:
-        """Tell the redactor the credentials of a request. Those of a role change while the command runs."""
+        """Tell the redactor the credentials of a request. A role's credentials change while the command runs."""
         for name, pattern in (("Authorization", "Credential=([^/]+)"), ("X-Amz-Security-Token", "(?s)(.+)")):
             header: str | bytes = event["request"].headers.get(name, "")
             if found := re.search(pattern, header.decode() if isinstance(header, bytes) else header):
