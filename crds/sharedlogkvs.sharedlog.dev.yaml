@@ -1,7 +1,7 @@
 # The API of SharedLogKV. Written by hand; `make generate` derives the chart's copy and the reference from it.
 # Schemas that occur more than once are YAML anchors (&name ... *name), defined where they first occur.
 #
-# The operator converts text to canonical values (core/spec_forms.py), so the rules here must accept all spellings:
+# The operator converts text to canonical values (core/model/spec_forms.py), so the rules here must accept all spellings:
 # - An enum lists its canonical words first, and then their other letter cases. Rules compare in lower case.
 # - `minimum` and `maximum` apply only to numbers, so a rule repeats them for text. CEL needs a unit in a duration,
 #   so the rule appends ".0s": "60" becomes "60.0s", and "1m" becomes "1m.0s", which is one minute plus zero seconds.

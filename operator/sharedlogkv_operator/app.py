@@ -19,8 +19,8 @@ from sharedlogkv_operator.clients.kube import ApiServer
 from sharedlogkv_operator.clients.kube_connection import load_configuration
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient
 from sharedlogkv_operator.config import Config
+from sharedlogkv_operator.core.children.scaling import ScalingRegistry
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.scaling import ScalingRegistry
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.manager.autoscaling import AutoscalingLoop
 from sharedlogkv_operator.manager.election import LeaseHolder

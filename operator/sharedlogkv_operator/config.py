@@ -13,10 +13,10 @@ from sharedlogkv import __version__
 from sharedlogkv.commit import add_version_option
 from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv.inputs.typed import parse_integer, parse_seconds, parse_word
+from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.errors import ConfigError
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.manifests import PodMonitorSettings
-from sharedlogkv_operator.core.topic_prefixes import PLACEHOLDER, TOPIC_PREFIX, TopicPrefixes
+from sharedlogkv_operator.core.topic.topic_prefixes import PLACEHOLDER, TOPIC_PREFIX, TopicPrefixes
 
 T = TypeVar("T")
 

@@ -5,8 +5,8 @@ from collections.abc import Iterable, Mapping
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram, generate_latest
 
 from sharedlogkv_operator.core.autoscaler.decision import Rule
-from sharedlogkv_operator.core.backup_status import Backup
-from sharedlogkv_operator.core.conditions import Condition
+from sharedlogkv_operator.core.model.backup_status import Backup
+from sharedlogkv_operator.core.model.conditions import Condition
 
 PREFIX = "slkv_operator_"
 DURATION_BUCKETS = (0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30)

@@ -17,7 +17,7 @@ from sharedlogkv.inputs.files import Content, read_file
 from sharedlogkv.oauth import AccessToken, ClientRefused, EndpointUnavailable, EndpointUntrusted, NoToken, TokenSource
 from sharedlogkv_operator.clients.oauth import TokenCache
 from sharedlogkv_operator.core.errors import TokenRefused, TokenUnavailable
-from sharedlogkv_operator.core.kafka_login import OAuthClient
+from sharedlogkv_operator.core.model.kafka_login import OAuthClient
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from tests.support.certificates import create_authority, issue
 from tests.support.log.token_server import CLIENT_ID, SCOPE, TokenServer, build_response, token_server

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 from hypothesis import assume, given, seed, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_operator.core.log_progress import (
+from sharedlogkv_operator.core.model.log_progress import (
     LogReport,
     Progress,
     choose_recorded_progress,

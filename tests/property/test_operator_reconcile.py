@@ -6,7 +6,6 @@ import contextlib
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import (
     KafkaBusy,
     KafkaRefused,
@@ -15,6 +14,7 @@ from sharedlogkv_operator.core.errors import (
     KubeUnavailable,
     OperatorError,
 )
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from tests.support.operator.world import World
 
 KAFKA_CALLS = (

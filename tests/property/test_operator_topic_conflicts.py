@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_operator.core.errors import KubeUnavailable, OperatorError
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from tests.support.operator.objects import build_resource_body
 from tests.support.operator.world import World
 

@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from sharedlogkv_operator.core.manifests import PodMonitorSettings, build_pod_monitor, build_selector
+from sharedlogkv_operator.core.children.manifests import PodMonitorSettings, build_pod_monitor, build_selector
 from tests.recipes import programs
 from tests.recipes.shell import WAIT_SECONDS, Shell
 from tests.support.operator.objects import build_resource

@@ -4,7 +4,7 @@ from typing import Any, Final
 
 import yaml
 
-from sharedlogkv_operator.core.resource import Spec, parse_resource
+from sharedlogkv_operator.core.model.resource import Spec, parse_resource
 from tests.support.log.secured_kafka import Right
 from tests.support.operator.objects import build_resource_body
 from tools.project import REPOSITORY

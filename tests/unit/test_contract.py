@@ -13,11 +13,12 @@ import pytest
 import yaml
 
 from sharedlogkv_operator.clients.replicas import parse_replica_status
-from sharedlogkv_operator.core import constants, manifests
-from sharedlogkv_operator.core.access_file import Issuer, build_access_file
-from sharedlogkv_operator.core.resource import WriteMode as SpecWriteMode
-from sharedlogkv_operator.core.resource import parse_resource
-from sharedlogkv_operator.core.topic_owner import OwnershipReport
+from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.access.access_file import Issuer, build_access_file
+from sharedlogkv_operator.core.children import manifests
+from sharedlogkv_operator.core.model.resource import WriteMode as SpecWriteMode
+from sharedlogkv_operator.core.model.resource import parse_resource
+from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
 from sharedlogkv_replica.config import SETTINGS, Config, parse_config
 from sharedlogkv_replica.core.access.access_policy import CallerLimits, parse_access_policy
 from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase, encode_control_record

@@ -2,7 +2,7 @@
 
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from sharedlogkv_operator.core.topic import CREATION_DEFAULTS, MIN_ISR, OWNED_SETTINGS
+from sharedlogkv_operator.core.topic.topic import CREATION_DEFAULTS, MIN_ISR, OWNED_SETTINGS
 
 from .storage import STORE_KAFKA, STORE_NUMBERS, STORE_TOPIC
 

@@ -29,9 +29,9 @@ from confluent_kafka.admin import (
 from sharedlogkv_operator.clients.oauth import TokenCache
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import KafkaRefused, KafkaTimeout, KafkaUnavailable
-from sharedlogkv_operator.core.kafka_login import NO_LOGIN, Login, describe_missing_acls
+from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, Login, describe_missing_acls
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.topic import NO_TOPIC_ID, CreateTopic, ObservedTopic
+from sharedlogkv_operator.core.topic.topic import NO_TOPIC_ID, CreateTopic, ObservedTopic
 from sharedlogkv_operator.metrics import Metrics
 
 T = TypeVar("T")

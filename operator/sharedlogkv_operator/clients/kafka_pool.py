@@ -29,9 +29,9 @@ from sharedlogkv_operator.core.errors import (
     TokenUnavailable,
 )
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.kafka_login import NO_LOGIN, Login, build_login
+from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, Login, build_login
+from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Resource
 
 CLIENTS_LIMIT: Final = 32
 IDLE_SECONDS: Final = 120.0

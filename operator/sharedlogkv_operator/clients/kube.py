@@ -13,11 +13,11 @@ from typing_extensions import override
 from sharedlogkv_operator.clients.cache import Cache, ObjectKey, parse_metadata
 from sharedlogkv_operator.clients.kube_connection import create_api_client
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.access_file import Issuer
+from sharedlogkv_operator.core.access.access_file import Issuer
+from sharedlogkv_operator.core.children.manifests import Manifest
 from sharedlogkv_operator.core.errors import ConfigError, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.manifests import Manifest
-from sharedlogkv_operator.core.resource import Identity
+from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.metrics import Metrics
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from sharedlogkv import oauth
 from sharedlogkv.inputs.files import Content, UnusableFile
 from sharedlogkv_operator.core.errors import TokenRefused, TokenUnavailable
-from sharedlogkv_operator.core.kafka_login import OAuthClient
+from sharedlogkv_operator.core.model.kafka_login import OAuthClient
 from sharedlogkv_operator.core.reasons import Reason
 
 

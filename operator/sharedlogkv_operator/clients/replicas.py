@@ -14,16 +14,16 @@ import aiohttp
 import msgspec
 
 from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.autoscaler.observation import Sample
-from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
-from sharedlogkv_operator.core.leader import LeaderReport
-from sharedlogkv_operator.core.log_progress import LogReport, Progress
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.model.leader import LeaderReport
+from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
+from sharedlogkv_operator.core.model.replica_warnings import WARNING_REASONS
+from sharedlogkv_operator.core.model.resource import WriteMode
+from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.replica_warnings import WARNING_REASONS
-from sharedlogkv_operator.core.resource import WriteMode
-from sharedlogkv_operator.core.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.topic_owner import OwnershipReport
 
 REQUEST_SECONDS: Final = 2.0
 DOCUMENT_LIMIT_BYTES: Final = 64 * 1024

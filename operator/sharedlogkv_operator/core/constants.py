@@ -22,7 +22,7 @@ SOURCE_LABEL: Final = f"{GROUP}/source"
 """On the restore Job of a clone, and on its pod: the store of the same namespace that it copies."""
 
 DIGEST_LABEL: Final = f"{GROUP}/applied-digest"
-"""On children except Secrets; see `core.diff`. An annotation would raise a Deployment's generation."""
+"""On children except Secrets; see `core.children.diff`. An annotation would raise a Deployment's generation."""
 
 PAUSE_LABEL: Final = f"{GROUP}/applied-pause"
 """On a Deployment that the operator has paused, because its topic has lost its beginning."""

@@ -17,20 +17,14 @@ from typing import Final
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.adoption import is_owned
+from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Rule
 from sharedlogkv_operator.core.autoscaler.observation import Observation, PodObservation
 from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS, decide
 from sharedlogkv_operator.core.autoscaler.state import State, load_state
-from sharedlogkv_operator.core.conditions import Event
-from sharedlogkv_operator.core.errors import KubeRefused, OperatorError, ReplicaUnreachable
-from sharedlogkv_operator.core.events import EventReason
-from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.leader import find_leader
-from sharedlogkv_operator.core.manifests import build_selector_text
-from sharedlogkv_operator.core.pods import DELETION_COST, PodView, view_pods
-from sharedlogkv_operator.core.resource import Resource, parse_resource
-from sharedlogkv_operator.core.scaling import (
+from sharedlogkv_operator.core.children.adoption import is_owned
+from sharedlogkv_operator.core.children.manifests import build_selector_text
+from sharedlogkv_operator.core.children.scaling import (
     INEFFECTIVE_RULES,
     ScalingRegistry,
     ScalingReport,
@@ -42,7 +36,13 @@ from sharedlogkv_operator.core.scaling import (
     parse_scaling,
     read_replicas,
 )
-from sharedlogkv_operator.core.store_secrets import ReplicaLogin
+from sharedlogkv_operator.core.errors import KubeRefused, OperatorError, ReplicaUnreachable
+from sharedlogkv_operator.core.json_fields import JsonObject
+from sharedlogkv_operator.core.model.conditions import Event
+from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.leader import find_leader
+from sharedlogkv_operator.core.model.pods import DELETION_COST, PodView, view_pods
+from sharedlogkv_operator.core.model.resource import Resource, parse_resource
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.dry_run import find_pause

@@ -17,10 +17,11 @@ from kubernetes.aio.client import Configuration
 from sharedlogkv_operator.clients.cache import LISTED_KINDS, Cache, ObjectKey, ObjectMeta, parse_metadata
 from sharedlogkv_operator.clients.kube import CHILD_KINDS, KINDS, PAGE_LIMIT, build_path
 from sharedlogkv_operator.clients.kube_connection import create_watch_session
-from sharedlogkv_operator.core import constants, saved_spec
+from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import OperatorError, SpecInvalid
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.resource import parse_resource
+from sharedlogkv_operator.core.model import saved_spec
+from sharedlogkv_operator.core.model.resource import parse_resource
 from sharedlogkv_operator.metrics import Metrics
 
 WATCHED_KINDS: Final = (constants.KIND, "Pod", *CHILD_KINDS)

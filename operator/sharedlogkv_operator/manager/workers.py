@@ -8,9 +8,9 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from sharedlogkv_operator.core.backup_status import Backup
-from sharedlogkv_operator.core.conditions import Condition
 from sharedlogkv_operator.core.errors import OperatorError
+from sharedlogkv_operator.core.model.backup_status import Backup
+from sharedlogkv_operator.core.model.conditions import Condition
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.manager.queue import Backoff, QueueStopped, WorkQueue
 from sharedlogkv_operator.metrics import Metrics

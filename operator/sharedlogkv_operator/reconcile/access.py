@@ -14,16 +14,16 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.access_file import Issuer
-from sharedlogkv_operator.core.conditions import Finding, Outcome
-from sharedlogkv_operator.core.diff import Child, find_foreign_child
+from sharedlogkv_operator.core.access.access_file import Issuer
+from sharedlogkv_operator.core.access.store_secrets import StoreSecrets, list_user_secrets
+from sharedlogkv_operator.core.children.diff import Child, find_foreign_child
+from sharedlogkv_operator.core.children.manifests import build_selector_text
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.manifests import build_selector_text
-from sharedlogkv_operator.core.pods import SECRETS_VERSION, choose_secrets_version, view_pods
+from sharedlogkv_operator.core.model.conditions import Finding, Outcome
+from sharedlogkv_operator.core.model.pods import SECRETS_VERSION, choose_secrets_version, view_pods
+from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole
-from sharedlogkv_operator.core.store_secrets import StoreSecrets, list_user_secrets
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS

@@ -11,11 +11,10 @@ from msgspec import structs
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.adoption import build_adoption_patch, may_adopt
-from sharedlogkv_operator.core.backup_status import parse_restore_status
-from sharedlogkv_operator.core.backups import are_backups_suspended
-from sharedlogkv_operator.core.conditions import Event, Finding, Outcome
-from sharedlogkv_operator.core.diff import (
+from sharedlogkv_operator.core.backup.backups import are_backups_suspended
+from sharedlogkv_operator.core.backup.job_manifests import build_clone_selector_text, build_cron_job, list_job_peers
+from sharedlogkv_operator.core.children.adoption import build_adoption_patch, may_adopt
+from sharedlogkv_operator.core.children.diff import (
     AlteredWrites,
     Change,
     Child,
@@ -24,12 +23,8 @@ from sharedlogkv_operator.core.diff import (
     is_outdated,
     plan_apply,
 )
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.inherited_metadata import inherit
-from sharedlogkv_operator.core.job_manifests import build_clone_selector_text, build_cron_job, list_job_peers
-from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.kafka_login import parse_applied_kafka_spec
-from sharedlogkv_operator.core.manifests import (
+from sharedlogkv_operator.core.children.inherited_metadata import inherit
+from sharedlogkv_operator.core.children.manifests import (
     Manifest,
     build_deployment,
     build_eviction_ban,
@@ -40,12 +35,17 @@ from sharedlogkv_operator.core.manifests import (
     build_service,
     parse_bootstrap_servers,
 )
+from sharedlogkv_operator.core.children.scaling import add_initial_replicas, autoscaler_owns_replicas, count_replicas
+from sharedlogkv_operator.core.children.upgrade import add_upgrade_labels, has_current_generation, is_upgrade
+from sharedlogkv_operator.core.children.write_mode import Workload, choose_write_mode, parse_template_mode
+from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object
+from sharedlogkv_operator.core.model.backup_status import parse_restore_status
+from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.model.kafka_login import parse_applied_kafka_spec
+from sharedlogkv_operator.core.model.resource import Identity, Resource, Spec, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Identity, Resource, Spec, WriteMode
-from sharedlogkv_operator.core.scaling import add_initial_replicas, autoscaler_owns_replicas, count_replicas
-from sharedlogkv_operator.core.topic_check import ROLLOUT_HELD, TopicCheck, judge_topic, must_hold_rollout
-from sharedlogkv_operator.core.upgrade import add_upgrade_labels, has_current_generation, is_upgrade
-from sharedlogkv_operator.core.write_mode import Workload, choose_write_mode, parse_template_mode
+from sharedlogkv_operator.core.topic.topic_check import ROLLOUT_HELD, TopicCheck, judge_topic, must_hold_rollout
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.rollout_pause import RolloutPause
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS

@@ -12,8 +12,8 @@ from typing import Final
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.adoption import is_owned
-from sharedlogkv_operator.core.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.children.adoption import is_owned
+from sharedlogkv_operator.core.children.manifests import build_log_url, parse_bootstrap_servers
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
     KafkaRefused,
@@ -22,14 +22,14 @@ from sharedlogkv_operator.core.errors import (
     KubeUnavailable,
     ReplicaUnreachable,
 )
-from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.manifests import build_log_url, parse_bootstrap_servers
-from sharedlogkv_operator.core.pods import read_template_variables
+from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.pods import read_template_variables
+from sharedlogkv_operator.core.model.resource import Identity, Resource, TopicBinding
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Identity, Resource, TopicBinding
-from sharedlogkv_operator.core.topic_conflicts import find_sharer, parse_valid_resources
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.topic.topic_conflicts import find_sharer, parse_valid_resources
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.report import Reporter
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS, Result

@@ -6,12 +6,12 @@ With the annotation `sharedlog.dev/plan`, the status also lists the pending chan
 from dataclasses import replace
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Finding, Outcome
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding, Outcome
+from sharedlogkv_operator.core.model.resource import Resource, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Resource, WriteMode
-from sharedlogkv_operator.core.topic import CreateTopic, RefuseTopic, TopicDecision, UseTopic
-from sharedlogkv_operator.core.topic_check import TopicCheck, judge_topic
+from sharedlogkv_operator.core.topic.topic import CreateTopic, RefuseTopic, TopicDecision, UseTopic
+from sharedlogkv_operator.core.topic.topic_check import TopicCheck, judge_topic
 from sharedlogkv_operator.reconcile.access import AccessStep
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver

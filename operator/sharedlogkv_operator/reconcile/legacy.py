@@ -23,17 +23,17 @@ from msgspec import structs
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.adoption import is_owned
-from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Event, Finding, Outcome
+from sharedlogkv_operator.core.children.adoption import is_owned
+from sharedlogkv_operator.core.children.manifests import COMPONENT_LABEL
+from sharedlogkv_operator.core.children.scaling import read_replicas
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.events import EventReason
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.manifests import COMPONENT_LABEL
-from sharedlogkv_operator.core.pods import view_deployment
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Event, Finding, Outcome
+from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.pods import view_deployment
+from sharedlogkv_operator.core.model.resource import Consistency, Identity, Resource, ScalingMode
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Consistency, Identity, Resource, ScalingMode
-from sharedlogkv_operator.core.scaling import read_replicas
-from sharedlogkv_operator.core.topic_check import ROLLOUT_HELD
+from sharedlogkv_operator.core.topic.topic_check import ROLLOUT_HELD
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_failure
 from sharedlogkv_operator.reconcile.schedule import BUSY_SECONDS

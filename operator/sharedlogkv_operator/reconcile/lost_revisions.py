@@ -1,6 +1,6 @@
 """The step of a pass that remembers how far the log has come, and reports lost revisions to the replicas.
 
-`core/log_progress.py` finds a lost end, and `core/lost_revisions.py` lists all losses. A ReadOnly store is left out,
+`core/model/log_progress.py` finds a lost end, and `core/topic/lost_revisions.py` lists all losses. A ReadOnly store is left out,
 because only the program that writes the topic could skip revisions.
 """
 
@@ -15,7 +15,8 @@ from msgspec import structs
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
-from sharedlogkv_operator.core.conditions import TOPIC_USABLE, Outcome, Replicas
+from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
+from sharedlogkv_operator.core.children.manifests import build_selector_text
 from sharedlogkv_operator.core.errors import (
     KafkaBusy,
     KafkaRefused,
@@ -24,7 +25,8 @@ from sharedlogkv_operator.core.errors import (
     KubeUnavailable,
     ReplicaUnreachable,
 )
-from sharedlogkv_operator.core.log_progress import (
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Outcome, Replicas
+from sharedlogkv_operator.core.model.log_progress import (
     LogReport,
     Progress,
     choose_recorded_progress,
@@ -34,15 +36,13 @@ from sharedlogkv_operator.core.log_progress import (
     parse_progress,
     recall_progress,
 )
-from sharedlogkv_operator.core.lost_revisions import (
+from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, WriteMode
+from sharedlogkv_operator.core.topic.lost_revisions import (
     add_pending_skip,
     describe_pending_skip,
     estimate_last_revision,
     may_have_old_keys,
 )
-from sharedlogkv_operator.core.manifests import build_selector_text
-from sharedlogkv_operator.core.resource import Resource, TopicBinding, WriteMode
-from sharedlogkv_operator.core.store_secrets import ReplicaLogin
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS

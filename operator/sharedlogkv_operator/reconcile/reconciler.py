@@ -18,26 +18,26 @@ from sharedlogkv_operator.clients.kafka_pool import KafkaAccess, KafkaClusters
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.config import Config
-from sharedlogkv_operator.core.backup_status import parse_backup_status
-from sharedlogkv_operator.core.conditions import Finding, Outcome, parse_conditions
+from sharedlogkv_operator.core.children.scaling import ScalingRegistry
 from sharedlogkv_operator.core.errors import (
     FinalizerRefused,
     KafkaBusy,
     ResourceGone,
     SpecInvalid,
 )
-from sharedlogkv_operator.core.ignored_fields import add_ignored_fields
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import (
+from sharedlogkv_operator.core.model.backup_status import parse_backup_status
+from sharedlogkv_operator.core.model.conditions import Finding, Outcome, parse_conditions
+from sharedlogkv_operator.core.model.resource import (
     PartialResource,
     Resource,
     WriteMode,
     parse_partial_resource,
     parse_resource,
 )
-from sharedlogkv_operator.core.scaling import ScalingRegistry
-from sharedlogkv_operator.core.topic import may_bind
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
+from sharedlogkv_operator.core.topic.topic import may_bind
 from sharedlogkv_operator.reconcile import legacy
 from sharedlogkv_operator.reconcile.access import AccessStep
 from sharedlogkv_operator.reconcile.backups import end_jobs, observe_backups

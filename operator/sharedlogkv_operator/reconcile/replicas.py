@@ -10,15 +10,18 @@ from msgspec import structs
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.adoption import is_owned_or_adoptable
-from sharedlogkv_operator.core.conditions import Finding, Outcome, Replicas
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
-from sharedlogkv_operator.core.first_offset import has_current_first_offset
-from sharedlogkv_operator.core.leader import Leader, find_deletion_costs, find_leader
-from sharedlogkv_operator.core.manifests import (
+from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin, parse_replica_login
+from sharedlogkv_operator.core.backup.restore import merge_reports
+from sharedlogkv_operator.core.children.adoption import is_owned_or_adoptable
+from sharedlogkv_operator.core.children.manifests import (
     build_selector_text,
 )
-from sharedlogkv_operator.core.pods import (
+from sharedlogkv_operator.core.children.scaling import count_replicas
+from sharedlogkv_operator.core.children.write_mode import parse_template_mode
+from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
+from sharedlogkv_operator.core.model.conditions import Finding, Outcome, Replicas
+from sharedlogkv_operator.core.model.leader import Leader, find_deletion_costs, find_leader
+from sharedlogkv_operator.core.model.pods import (
     DELETION_COST,
     PodView,
     find_address,
@@ -26,14 +29,11 @@ from sharedlogkv_operator.core.pods import (
     view_deployment,
     view_pods,
 )
+from sharedlogkv_operator.core.model.replica_warnings import select_warnings
+from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole, WriteMode
+from sharedlogkv_operator.core.model.topic_owner import TopicOwner, find_topic_owner
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.replica_warnings import select_warnings
-from sharedlogkv_operator.core.resource import Identity, Resource, SecretRole, WriteMode
-from sharedlogkv_operator.core.restore import merge_reports
-from sharedlogkv_operator.core.scaling import count_replicas
-from sharedlogkv_operator.core.store_secrets import ReplicaLogin, parse_replica_login
-from sharedlogkv_operator.core.topic_owner import TopicOwner, find_topic_owner
-from sharedlogkv_operator.core.write_mode import parse_template_mode
+from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import name_owner
 

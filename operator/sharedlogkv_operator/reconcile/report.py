@@ -6,14 +6,8 @@ from datetime import datetime
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.conditions import Condition, Event, Finding, Outcome, parse_conditions
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.events import build_event, derive_events, move_to_lease
-from sharedlogkv_operator.core.health import derive_conditions
-from sharedlogkv_operator.core.manifests import Manifest
-from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Identity, PartialResource, Resource, ScalingMode
-from sharedlogkv_operator.core.scaling import (
+from sharedlogkv_operator.core.children.manifests import Manifest
+from sharedlogkv_operator.core.children.scaling import (
     HALTS,
     NO_SCALING,
     SCALING_CONDITIONS,
@@ -22,7 +16,13 @@ from sharedlogkv_operator.core.scaling import (
     build_halt_report,
     parse_scaling,
 )
-from sharedlogkv_operator.core.status import build_progressing_status, build_status
+from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.model.conditions import Condition, Event, Finding, Outcome, parse_conditions
+from sharedlogkv_operator.core.model.events import build_event, derive_events, move_to_lease
+from sharedlogkv_operator.core.model.resource import Identity, PartialResource, Resource, ScalingMode
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.status.health import derive_conditions
+from sharedlogkv_operator.core.status.status import build_progressing_status, build_status
 from sharedlogkv_operator.logs import log
 
 

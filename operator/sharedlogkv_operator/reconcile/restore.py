@@ -5,31 +5,31 @@ from dataclasses import replace
 from datetime import datetime
 
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.adoption import is_owned
-from sharedlogkv_operator.core.backup_status import parse_restore_status
-from sharedlogkv_operator.core.backups import are_backups_suspended
-from sharedlogkv_operator.core.conditions import Event, Finding, Outcome
-from sharedlogkv_operator.core.diff import Child, find_foreign_child
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.events import EventReason
-from sharedlogkv_operator.core.job_manifests import (
+from sharedlogkv_operator.core.backup.backups import are_backups_suspended
+from sharedlogkv_operator.core.backup.job_manifests import (
     RESTORE,
     build_job_selector_text,
     build_restore_job,
     has_same_spec,
     name_restore_job,
 )
-from sharedlogkv_operator.core.jobs import JobView
-from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.manifests import Manifest
-from sharedlogkv_operator.core.resource import Resource
-from sharedlogkv_operator.core.restore import (
+from sharedlogkv_operator.core.backup.restore import (
     UNSUPPORTED,
     JobAction,
     choose_job_action,
     describe_restore,
     update_restore_status,
 )
+from sharedlogkv_operator.core.children.adoption import is_owned
+from sharedlogkv_operator.core.children.diff import Child, find_foreign_child
+from sharedlogkv_operator.core.children.manifests import Manifest
+from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object
+from sharedlogkv_operator.core.model.backup_status import parse_restore_status
+from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.jobs import JobView
+from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure
 from sharedlogkv_operator.reconcile.jobs import observe_job

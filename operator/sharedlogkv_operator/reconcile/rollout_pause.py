@@ -1,16 +1,16 @@
-"""Pauses a store's Deployment while its replicas have the only copy of some keys; see `core.first_offset`.
+"""Pauses a store's Deployment while its replicas have the only copy of some keys; see `core.topic.first_offset`.
 
 It is not enough that the operator leaves the Deployment alone: a rollout may be in progress, or a person may start one.
 """
 
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.adoption import is_owned
+from sharedlogkv_operator.core.children.adoption import is_owned
+from sharedlogkv_operator.core.children.scaling import read_replicas
 from sharedlogkv_operator.core.constants import PAUSE_LABEL
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.pods import view_deployment
-from sharedlogkv_operator.core.resource import Resource
-from sharedlogkv_operator.core.scaling import read_replicas
+from sharedlogkv_operator.core.model.pods import view_deployment
+from sharedlogkv_operator.core.model.resource import Resource
 
 
 class RolloutPause:

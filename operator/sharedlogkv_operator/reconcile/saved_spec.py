@@ -7,8 +7,8 @@ server's validation and admission first.
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ResourceGone
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.resource import IgnoredFields, PartialResource, parse_partial_resource
-from sharedlogkv_operator.core.saved_spec import ANNOTATION, build_annotation, find_whole_spec, list_differences
+from sharedlogkv_operator.core.model.resource import IgnoredFields, PartialResource, parse_partial_resource
+from sharedlogkv_operator.core.model.saved_spec import ANNOTATION, build_annotation, find_whole_spec, list_differences
 from sharedlogkv_operator.logs import log
 
 

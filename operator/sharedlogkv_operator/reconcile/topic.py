@@ -1,6 +1,6 @@
 """The topic step: creates or adopts the topic, corrects its settings, and binds the resource to its id.
 
-`core/topic.py` decides; this module reads the facts and carries the decision out. If the operator crashes between
+`core/topic/topic.py` decides; this module reads the facts and carries the decision out. If the operator crashes between
 creating a topic and writing the binding, the next pass adopts the topic. An adopted topic is never deleted.
 """
 
@@ -15,7 +15,6 @@ from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.conditions import Event, Finding, Outcome
 from sharedlogkv_operator.core.errors import (
     KafkaRefused,
     KafkaUnavailable,
@@ -25,13 +24,14 @@ from sharedlogkv_operator.core.errors import (
     ReplicaUnreachable,
     TopicClaimed,
 )
-from sharedlogkv_operator.core.events import EventReason
-from sharedlogkv_operator.core.first_offset import check_first_offset
-from sharedlogkv_operator.core.lost_revisions import find_lost_revision
+from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, TopicOrigin, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Resource, TopicBinding, TopicOrigin, WriteMode
-from sharedlogkv_operator.core.reverted_settings import CorrectionLog, describe_reverted
-from sharedlogkv_operator.core.topic import (
+from sharedlogkv_operator.core.topic.first_offset import check_first_offset
+from sharedlogkv_operator.core.topic.lost_revisions import find_lost_revision
+from sharedlogkv_operator.core.topic.reverted_settings import CorrectionLog, describe_reverted
+from sharedlogkv_operator.core.topic.topic import (
     CLEANUP_POLICY,
     CreateTopic,
     ObservedTopic,
@@ -43,7 +43,7 @@ from sharedlogkv_operator.core.topic import (
     omit_defaults,
     recover_binding,
 )
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 from sharedlogkv_operator.reconcile.topic_conflicts import TopicConflicts

@@ -1,4 +1,4 @@
-"""Keeps two resources of this cluster from being bound to one topic. `core/topic_conflicts.py` has the rules.
+"""Keeps two resources of this cluster from being bound to one topic. `core/topic/topic_conflicts.py` has the rules.
 
 Before adopting a topic or reporting a conflict, the operator lists all resources from the API server. Before creating a
 topic the cache is enough, because Kafka lets only one creation succeed. So a thousand new stores do not cost a thousand
@@ -11,13 +11,13 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 
 from sharedlogkv_operator.clients.kube import KubeClient
+from sharedlogkv_operator.core.children.manifests import REPLICAS_SELECTOR
 from sharedlogkv_operator.core.errors import KafkaBusy, TopicClaimed
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.manifests import REPLICAS_SELECTOR
-from sharedlogkv_operator.core.resource import Resource, WriteMode
-from sharedlogkv_operator.core.topic import may_bind
-from sharedlogkv_operator.core.topic_conflicts import find_rival, find_writer, parse_valid_resources
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.model.resource import Resource, WriteMode
+from sharedlogkv_operator.core.topic.topic import may_bind
+from sharedlogkv_operator.core.topic.topic_conflicts import find_rival, find_writer, parse_valid_resources
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 
 
 class TopicConflicts:

@@ -1,4 +1,4 @@
-"""Let the stores take turns with the rollouts of an operator upgrade. `core.upgrade` has the rules."""
+"""Let the stores take turns with the rollouts of an operator upgrade. `core.children.upgrade` has the rules."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
@@ -7,10 +7,10 @@ from datetime import datetime
 
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.config import Config
+from sharedlogkv_operator.core.children.upgrade import blocks_next_upgrade, read_start_time
 from sharedlogkv_operator.core.errors import KubeRefused
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.resource import Identity, parse_partial_resource
-from sharedlogkv_operator.core.upgrade import blocks_next_upgrade, read_start_time
+from sharedlogkv_operator.core.model.resource import Identity, parse_partial_resource
 
 
 class UpgradeGate:

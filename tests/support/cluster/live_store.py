@@ -3,8 +3,8 @@
 from typing import Any
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from sharedlogkv_operator.core import saved_spec
-from sharedlogkv_operator.core.topic import CreateTopic, build_topic_config
+from sharedlogkv_operator.core.model import saved_spec
+from sharedlogkv_operator.core.topic.topic import CreateTopic, build_topic_config
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.schedule import Result
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until

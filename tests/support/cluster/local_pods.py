@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Any, Final
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.manifests import MOUNT_ROOT
-from sharedlogkv_operator.core.pods import SECRETS_VERSION
-from sharedlogkv_operator.core.store_secrets import parse_entries
+from sharedlogkv_operator.core.access.store_secrets import parse_entries
+from sharedlogkv_operator.core.children.manifests import MOUNT_ROOT
+from sharedlogkv_operator.core.model.pods import SECRETS_VERSION
 from tests.support.background import in_background
 from tests.support.certificates import mount_secret
 from tests.support.cluster.kubernetes import KINDS, MERGE, KubeApi

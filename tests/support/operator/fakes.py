@@ -14,14 +14,14 @@ from typing import Any
 
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
-from sharedlogkv_operator.core.access_file import Issuer
+from sharedlogkv_operator.core.access.access_file import Issuer
+from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.errors import KafkaRefused, KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.json_fields import get_objects
-from sharedlogkv_operator.core.kafka_login import NO_LOGIN, Login
+from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, Login
+from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import Identity
-from sharedlogkv_operator.core.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.topic import CreateTopic, ObservedTopic
+from sharedlogkv_operator.core.topic.topic import CreateTopic, ObservedTopic
 
 Manifest = dict[str, Any]
 Interfere = Callable[[str], None]

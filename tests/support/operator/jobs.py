@@ -4,9 +4,9 @@ import copy
 import json
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
-from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
-from sharedlogkv_operator.core.conditions import format_time
-from sharedlogkv_operator.core.leader import LeaderReport
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.model.conditions import format_time
+from sharedlogkv_operator.core.model.leader import LeaderReport
 
 STORAGE = {"url": "s3://bucket/store/", "endpoint": "https://s3.example", "secretRef": {"name": "s3"}}
 BACKUP = {"schedule": "0 * * * *", "timeZone": "Etc/UTC", "timeoutSeconds": 600, "destination": STORAGE}

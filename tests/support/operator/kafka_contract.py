@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused
-from sharedlogkv_operator.core.topic import CreateTopic
+from sharedlogkv_operator.core.topic.topic import CreateTopic
 from tests.support.cluster.kubernetes import until
 from tests.support.cluster.live_store import change_settings, is_absent
 

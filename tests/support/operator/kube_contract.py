@@ -9,20 +9,20 @@ import pytest
 from msgspec import structs
 
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.core.conditions import Event
-from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.events import build_event
-from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.manifests import (
+from sharedlogkv_operator.core.access.store_secrets import parse_entries
+from sharedlogkv_operator.core.children.manifests import (
     add_metadata,
     build_deployment,
     build_pod_disruption_budget,
     build_secret,
     build_service,
 )
-from sharedlogkv_operator.core.resource import Resource, ScalingMode, SecretRole, parse_resource
-from sharedlogkv_operator.core.scaling import autoscaler_owns_replicas, read_replicas
-from sharedlogkv_operator.core.store_secrets import parse_entries
+from sharedlogkv_operator.core.children.scaling import autoscaler_owns_replicas, read_replicas
+from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.json_fields import JsonObject
+from sharedlogkv_operator.core.model.conditions import Event
+from sharedlogkv_operator.core.model.events import build_event
+from sharedlogkv_operator.core.model.resource import Resource, ScalingMode, SecretRole, parse_resource
 from tests.support.operator.world import START
 
 Manifest = dict[str, Any]

@@ -2,8 +2,8 @@
 
 from typing import Any
 
-from sharedlogkv_operator.core.resource import Resource, parse_resource
-from sharedlogkv_operator.core.topic import ObservedTopic, build_topic_config
+from sharedlogkv_operator.core.model.resource import Resource, parse_resource
+from sharedlogkv_operator.core.topic.topic import ObservedTopic, build_topic_config
 
 Manifest = dict[str, Any]
 

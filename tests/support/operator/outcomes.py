@@ -1,9 +1,9 @@
 """Parts of the outcome of a pass, for tests of conditions and status."""
 
-from sharedlogkv_operator.core.conditions import Finding, Replicas
-from sharedlogkv_operator.core.pods import DeploymentView
+from sharedlogkv_operator.core.model.conditions import Finding, Replicas
+from sharedlogkv_operator.core.model.pods import DeploymentView
+from sharedlogkv_operator.core.model.resource import TopicBinding, TopicOrigin, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.resource import TopicBinding, TopicOrigin, WriteMode
 from tests.support.operator.objects import Manifest
 
 BOUND = Finding(Reason.TOPIC_BOUND, "bound")

@@ -8,13 +8,13 @@ from typing import Any
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.config import Config
-from sharedlogkv_operator.core import saved_spec
-from sharedlogkv_operator.core.access_file import Entries
-from sharedlogkv_operator.core.conditions import Condition, ConditionStatus, parse_conditions
-from sharedlogkv_operator.core.scaling import ScalingRegistry
-from sharedlogkv_operator.core.store_secrets import parse_entries
-from sharedlogkv_operator.core.topic_owner import OwnershipReport
-from sharedlogkv_operator.core.write_mode import parse_template_mode
+from sharedlogkv_operator.core.access.access_file import Entries
+from sharedlogkv_operator.core.access.store_secrets import parse_entries
+from sharedlogkv_operator.core.children.scaling import ScalingRegistry
+from sharedlogkv_operator.core.children.write_mode import parse_template_mode
+from sharedlogkv_operator.core.model import saved_spec
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, parse_conditions
+from sharedlogkv_operator.core.model.topic_owner import OwnershipReport
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.schedule import Result
 from tests.support.operator.fakes import FakeKafka, FakeKube, FakeReplicas, Interfere, never

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import yaml
 
-from sharedlogkv_operator.core.conditions import CONDITION_TYPES
+from sharedlogkv_operator.core.model.conditions import CONDITION_TYPES
 from sharedlogkv_operator.core.reasons import Reason
 from tests.support.cluster.promtool import run_promtool
 from tools.commands import run

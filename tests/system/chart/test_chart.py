@@ -11,7 +11,7 @@ import yaml
 
 from sharedlogkv_operator.clients.kube import KINDS
 from sharedlogkv_operator.config import parse_config
-from sharedlogkv_operator.core.manifests import PodMonitorSettings
+from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.manager.watch import WATCHED_KINDS
 from tests.support.cluster.kubectl import Cluster, Manifest
 from tools.commands import CommandFailed

@@ -13,7 +13,7 @@ import pytest_asyncio
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core.errors import KafkaRefused
-from sharedlogkv_operator.core.kafka_login import KafkaSpec, OAuth, Sasl, SecretKey, Tls, build_login
+from sharedlogkv_operator.core.model.kafka_login import KafkaSpec, OAuth, Sasl, SecretKey, Tls, build_login
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_replica.core.records import START, Entry

@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import pkcs12
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from sharedlogkv_operator.core.kafka_login import FOLDER, KafkaSpec, build_environment, build_login, build_volume
+from sharedlogkv_operator.core.model.kafka_login import FOLDER, KafkaSpec, build_environment, build_login, build_volume
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import Entry, Position

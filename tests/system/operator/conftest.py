@@ -11,10 +11,10 @@ from sharedlogkv_operator.clients.kafka_pool import KafkaPool
 from sharedlogkv_operator.clients.kube import ApiServer
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient
 from sharedlogkv_operator.config import Config
-from sharedlogkv_operator.core.resource import Resource
-from sharedlogkv_operator.core.scaling import ScalingRegistry
-from sharedlogkv_operator.core.topic_owner import TopicOwner
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.children.scaling import ScalingRegistry
+from sharedlogkv_operator.core.model.resource import Resource
+from sharedlogkv_operator.core.model.topic_owner import TopicOwner
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver

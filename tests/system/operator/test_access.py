@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.store_secrets import parse_entries
+from sharedlogkv_operator.core.access.store_secrets import parse_entries
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import condition, until
 from tests.support.cluster.live_store import Store, applied_mark

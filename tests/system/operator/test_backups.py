@@ -2,8 +2,8 @@
 
 import pytest
 
-from sharedlogkv_operator.core.job_manifests import build_restore_job
-from sharedlogkv_operator.core.resource import parse_resource
+from sharedlogkv_operator.core.backup.job_manifests import build_restore_job
+from sharedlogkv_operator.core.model.resource import parse_resource
 from tests.support.cluster.kubernetes import build_store
 from tests.support.operator.jobs import STORAGE
 from tests.system.operator.crd_specs import with_topic

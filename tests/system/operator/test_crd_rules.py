@@ -2,7 +2,7 @@
 
 import pytest
 
-from sharedlogkv_operator.core.resource import parse_resource
+from sharedlogkv_operator.core.model.resource import parse_resource
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import build_store
 from tests.system.operator.crd_specs import (

@@ -6,13 +6,13 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import Finding, Outcome
-from sharedlogkv_operator.core.health import derive_conditions
-from sharedlogkv_operator.core.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.conditions import Finding, Outcome
+from sharedlogkv_operator.core.model.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS, ReplicaWarning
+from sharedlogkv_operator.core.model.resource import WriteMode, parse_resource
 from sharedlogkv_operator.core.reasons import STALLED, Reason
-from sharedlogkv_operator.core.replica_warnings import LOG_WARNINGS, ReplicaWarning
-from sharedlogkv_operator.core.resource import WriteMode, parse_resource
-from sharedlogkv_operator.core.status import build_status
+from sharedlogkv_operator.core.status.health import derive_conditions
+from sharedlogkv_operator.core.status.status import build_status
 from tests.support.cluster.kubernetes import KubeApi, build_store
 from tests.support.operator.outcomes import BINDING, BOUND, replicas
 from tests.system.operator.gitops import compute_health

@@ -18,8 +18,8 @@ from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.clients.kube import ApiServer
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient
 from sharedlogkv_operator.config import Config
-from sharedlogkv_operator.core.kafka_login import NO_LOGIN, Login
-from sharedlogkv_operator.core.scaling import ScalingRegistry
+from sharedlogkv_operator.core.children.scaling import ScalingRegistry
+from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, Login
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, unique

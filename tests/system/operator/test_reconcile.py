@@ -5,8 +5,8 @@ from typing import Any
 import pytest
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
-from sharedlogkv_operator.core.topic import CreateTopic
-from sharedlogkv_operator.core.write_mode import parse_template_mode
+from sharedlogkv_operator.core.children.write_mode import parse_template_mode
+from sharedlogkv_operator.core.topic.topic import CreateTopic
 from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import KINDS, until
 from tests.support.cluster.live_store import (

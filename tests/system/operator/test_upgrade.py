@@ -8,7 +8,7 @@ import pytest
 
 from sharedlogkv_operator.clients.kafka import ConfluentAdmin
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.upgrade import read_start_time
+from sharedlogkv_operator.core.children.upgrade import read_start_time
 from tests.support.cluster.kubernetes import KubeApi, build_store, condition, until
 from tests.support.cluster.live_store import NO_NODE, Manifest
 from tests.support.cluster.local_pods import local_pods, read_admin_credentials

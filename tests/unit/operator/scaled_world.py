@@ -5,7 +5,7 @@ from typing import Any
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.autoscaler.model import IDLE_CPU
 from sharedlogkv_operator.core.autoscaler.observation import Sample
-from sharedlogkv_operator.core.leader import LeaderReport
+from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.manager.autoscaling import AutoscalingLoop
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.report import Reporter

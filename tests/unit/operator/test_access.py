@@ -4,9 +4,9 @@ import logging
 
 import pytest
 
-from sharedlogkv_operator.core.access_file import Issuer
+from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable, KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.pods import SECRETS_VERSION
+from sharedlogkv_operator.core.model.pods import SECRETS_VERSION
 from tests.support.certificates import create_authority, issue
 from tests.support.operator.world import World, failing, set_interference, settled
 from tests.support.saved_forms import SAVED_FORMS

@@ -5,7 +5,7 @@ import hashlib
 
 import pytest
 
-from sharedlogkv_operator.core.adoption import build_adoption_patch
+from sharedlogkv_operator.core.children.adoption import build_adoption_patch
 from sharedlogkv_operator.core.constants import FIELD_MANAGER
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from tests.support.operator.objects import build_resource

@@ -2,9 +2,9 @@
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.pods import DELETION_COST
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.model.pods import DELETION_COST
 from tests.support.operator.objects import build_autoscaling
 from tests.unit.operator.scaled_world import KEY, Manifest, ScaledWorld, begin
 

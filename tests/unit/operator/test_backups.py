@@ -5,7 +5,7 @@ from unittest.mock import ANY
 
 import pytest
 
-from sharedlogkv_operator.core.backups import find_next_time
+from sharedlogkv_operator.core.backup.backups import find_next_time
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.metrics import Metrics
 from tests.support.operator.jobs import (

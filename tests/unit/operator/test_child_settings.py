@@ -4,8 +4,8 @@ import copy
 
 import pytest
 
+from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused
-from sharedlogkv_operator.core.manifests import PodMonitorSettings
 from tests.support.operator.world import World, failing, never, set_interference, settled
 
 pytestmark = pytest.mark.asyncio

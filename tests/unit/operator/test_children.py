@@ -3,11 +3,11 @@
 import pytest
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
-from sharedlogkv_operator.core.conditions import ConditionStatus
+from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.leader import LeaderReport
-from sharedlogkv_operator.core.manifests import PodMonitorSettings
-from sharedlogkv_operator.core.pods import DELETION_COST
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.model.leader import LeaderReport
+from sharedlogkv_operator.core.model.pods import DELETION_COST
 from tests.support.operator.world import World, failing, set_interference, settled
 
 pytestmark = pytest.mark.asyncio

@@ -3,9 +3,9 @@
 import pytest
 
 from sharedlogkv_operator.config import VARIABLES, Config, find_unknown_variables, parse_config
+from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.errors import ConfigError
-from sharedlogkv_operator.core.manifests import PodMonitorSettings
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 
 IMAGE = {"SLKV_OPERATOR_REPLICA_IMAGE": "image:1"}
 

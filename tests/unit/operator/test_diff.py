@@ -4,8 +4,8 @@ import copy
 
 import pytest
 
-from sharedlogkv_operator.core.diff import Child, ForeignChild, find_foreign_child, is_outdated, plan_apply
-from sharedlogkv_operator.core.manifests import build_deployment
+from sharedlogkv_operator.core.children.diff import Child, ForeignChild, find_foreign_child, is_outdated, plan_apply
+from sharedlogkv_operator.core.children.manifests import build_deployment
 from tests.support.operator.objects import Manifest, build_resource
 
 IDENTITY = build_resource().identity

@@ -2,8 +2,8 @@
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaRefused, KafkaUnavailable, KubeRefused
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio

@@ -2,8 +2,8 @@
 
 from datetime import UTC, datetime
 
-from sharedlogkv_operator.core.conditions import Condition, ConditionStatus, Event
-from sharedlogkv_operator.core.events import build_event, derive_events
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Event
+from sharedlogkv_operator.core.model.events import build_event, derive_events
 from tests.support.operator.objects import build_resource
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)

@@ -8,9 +8,9 @@ import pytest
 from confluent_kafka import Uuid
 
 from sharedlogkv_operator.clients import kafka
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaRefused
-from sharedlogkv_operator.core.topic import NO_TOPIC_ID, decide_topic
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.topic.topic import NO_TOPIC_ID, decide_topic
 from sharedlogkv_operator.metrics import Metrics
 from tests.support.operator.objects import build_resource, build_topic
 from tests.support.operator.world import settled

@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import (
+from sharedlogkv_operator.core.model.conditions import (
     Condition,
     ConditionStatus,
     Finding,
@@ -13,12 +13,12 @@ from sharedlogkv_operator.core.conditions import (
     Replicas,
     parse_conditions,
 )
-from sharedlogkv_operator.core.health import derive_conditions
-from sharedlogkv_operator.core.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.resource import WriteMode
+from sharedlogkv_operator.core.model.topic_owner import TopicOwner
 from sharedlogkv_operator.core.reasons import STALLED, Reason
-from sharedlogkv_operator.core.resource import WriteMode
-from sharedlogkv_operator.core.status import build_status
-from sharedlogkv_operator.core.topic_owner import TopicOwner
+from sharedlogkv_operator.core.status.health import derive_conditions
+from sharedlogkv_operator.core.status.status import build_status
 from tests.support.operator.objects import build_resource
 from tests.support.operator.outcomes import BINDING, BOUND, replicas
 

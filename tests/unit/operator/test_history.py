@@ -3,7 +3,7 @@
 import pytest
 
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.topic import decide_topic
+from sharedlogkv_operator.core.topic.topic import decide_topic
 from tests.support.operator.objects import build_resource, build_topic
 
 LAG = "min.compaction.lag.ms"

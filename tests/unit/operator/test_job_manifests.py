@@ -2,9 +2,9 @@
 
 import pytest
 
-from sharedlogkv_operator.core.job_manifests import build_cron_job, build_restore_job, list_job_peers
-from sharedlogkv_operator.core.manifests import build_deployment, build_network_policy, build_selector
-from sharedlogkv_operator.core.pods import read_template_variables
+from sharedlogkv_operator.core.backup.job_manifests import build_cron_job, build_restore_job, list_job_peers
+from sharedlogkv_operator.core.children.manifests import build_deployment, build_network_policy, build_selector
+from sharedlogkv_operator.core.model.pods import read_template_variables
 from tests.support.operator.jobs import BACKUP, BOOTSTRAP, STORAGE
 from tests.support.operator.objects import build_resource
 

@@ -4,8 +4,9 @@ import base64
 
 import pytest
 
+from sharedlogkv_operator.core.children.manifests import build_deployment
 from sharedlogkv_operator.core.errors import KafkaRefused
-from sharedlogkv_operator.core.kafka_login import (
+from sharedlogkv_operator.core.model.kafka_login import (
     NO_LOGIN,
     KafkaSpec,
     Login,
@@ -13,7 +14,6 @@ from sharedlogkv_operator.core.kafka_login import (
     describe_missing_acls,
     parse_applied_kafka_spec,
 )
-from sharedlogkv_operator.core.manifests import build_deployment
 from sharedlogkv_operator.core.reasons import Reason
 from tests.support.certificates import create_authority, issue
 from tests.support.operator.objects import SERVERS, Manifest, build_resource

@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv_operator.clients.kafka_pool import KafkaPool
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KafkaTimeout, KafkaUnavailable
-from sharedlogkv_operator.core.kafka_login import Login
+from sharedlogkv_operator.core.model.kafka_login import Login
 from tests.support.operator.fakes import FakeKafka
 from tests.support.virtual_time import run as run_virtual
 

@@ -1,13 +1,13 @@
 """Finding the leader, and the deletion costs of pods."""
 
-from sharedlogkv_operator.core.leader import (
+from sharedlogkv_operator.core.model.leader import (
     LEADER_COST,
     Leader,
     LeaderReport,
     find_deletion_costs,
     find_leader,
 )
-from sharedlogkv_operator.core.pods import PodView
+from sharedlogkv_operator.core.model.pods import PodView
 
 
 def leads(name: str, term: int) -> LeaderReport:

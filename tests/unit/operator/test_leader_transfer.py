@@ -3,9 +3,9 @@
 import pytest
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KubeRefused
-from sharedlogkv_operator.core.leader import LeaderReport
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.model.leader import LeaderReport
 from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio

@@ -6,10 +6,10 @@ import json
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.pods import read_template_variables
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_conditions
+from sharedlogkv_operator.core.model.pods import read_template_variables
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.legacy import MIGRATION_ANNOTATION
 from tests.support.operator.objects import build_resource_body
 from tests.support.operator.world import WRITES, World, failing, never, set_interference, settled

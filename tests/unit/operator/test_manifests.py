@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_operator.core.manifests import (
+from sharedlogkv_operator.core.children.manifests import (
     build_deployment,
     build_network_policy,
     build_pod_disruption_budget,

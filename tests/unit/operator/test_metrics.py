@@ -2,8 +2,8 @@
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import Condition, ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaBusy
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus
 from sharedlogkv_operator.metrics import Metrics
 from tests.support.operator.world import failing, set_interference, settled
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_operator.core.pods import DeploymentView, PodView, view_deployment, view_pods
+from sharedlogkv_operator.core.model.pods import DeploymentView, PodView, view_deployment, view_pods
 
 Manifest = dict[str, Any]
 

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import ConditionStatus
-from sharedlogkv_operator.core.leader import LeaderReport
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.model.leader import LeaderReport
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from tests.support.operator.world import World, settled
 
 pytestmark = pytest.mark.asyncio

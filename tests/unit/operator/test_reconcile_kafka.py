@@ -4,8 +4,8 @@ import base64
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaRefused, KafkaUnavailable, KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from sharedlogkv_operator.core.reasons import Reason
 from tests.support.certificates import create_authority
 from tests.support.operator.fakes import BROKER_DEFAULTS

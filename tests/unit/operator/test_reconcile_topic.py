@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
+from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_conditions
 from tests.support.operator.fakes import BROKER_DEFAULTS
 from tests.support.operator.objects import build_resource_body
 from tests.support.operator.world import World, failing, set_interference, settled

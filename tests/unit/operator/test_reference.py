@@ -14,11 +14,11 @@ from sharedlogkv_operator.config import PREFIX, VARIABLES, parse_config
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.autoscaler.decision import Limit, Rule
 from sharedlogkv_operator.core.autoscaler.policy import Policy
-from sharedlogkv_operator.core.conditions import CONDITION_TYPES
-from sharedlogkv_operator.core.events import EventReason
+from sharedlogkv_operator.core.model.conditions import CONDITION_TYPES
+from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.resource import PodTemplate
 from sharedlogkv_operator.core.reasons import STALLED, Reason, ScalingReason
-from sharedlogkv_operator.core.resource import PodTemplate
-from sharedlogkv_operator.core.topic import CREATION_DEFAULTS, OWNED_SETTINGS
+from sharedlogkv_operator.core.topic.topic import CREATION_DEFAULTS, OWNED_SETTINGS
 from tests.support.operator.objects import build_autoscaling, build_resource
 
 REPOSITORY = Path(__file__).parents[3]

@@ -3,7 +3,7 @@
 import pytest
 
 from sharedlogkv_operator.clients.replicas import parse_replica_status
-from sharedlogkv_operator.core.conditions import ConditionStatus
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from tests.support.operator.world import World
 
 pytestmark = pytest.mark.asyncio

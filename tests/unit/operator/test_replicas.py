@@ -14,11 +14,11 @@ from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv_operator.clients.replicas import HttpReplicaClient, ReplicaStatus, parse_replica_status
-from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
-from sharedlogkv_operator.core.leader import LeaderReport
-from sharedlogkv_operator.core.log_progress import LogReport, Progress
-from sharedlogkv_operator.core.store_secrets import ReplicaLogin
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.model.leader import LeaderReport
+from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
 from tests.support.certificates import create_authority, issue
 
 DOCUMENT: dict[str, Any] = {

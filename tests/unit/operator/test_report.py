@@ -7,7 +7,7 @@ import pytest
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.leader import LeaderReport
+from sharedlogkv_operator.core.model.leader import LeaderReport
 from sharedlogkv_operator.core.reasons import Reason
 from tests.support.operator.fakes import never
 from tests.support.operator.world import World, failing, set_interference, settled

@@ -7,7 +7,7 @@ import yaml
 from msgspec import Struct, structs
 
 from sharedlogkv_operator.core.errors import SpecInvalid
-from sharedlogkv_operator.core.resource import (
+from sharedlogkv_operator.core.model.resource import (
     Consistency,
     ReadsSpec,
     Spec,

@@ -2,9 +2,9 @@
 
 import pytest
 
-from sharedlogkv_operator.core.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.backup.restore import merge_reports
 from sharedlogkv_operator.core.errors import KubeRefused
-from sharedlogkv_operator.core.restore import merge_reports
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
 from tests.support.operator.jobs import (
     BACKUP,
     BOOTSTRAP,

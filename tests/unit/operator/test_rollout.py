@@ -3,7 +3,7 @@
 import pytest
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus, parse_replica_status
-from sharedlogkv_operator.core.conditions import format_time
+from sharedlogkv_operator.core.model.conditions import format_time
 from tests.support.operator.world import settled
 
 pytestmark = pytest.mark.asyncio

@@ -6,11 +6,11 @@ import json
 import pytest
 import yaml
 
-from sharedlogkv_operator.core.conditions import ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.ignored_fields import add_ignored_fields
-from sharedlogkv_operator.core.resource import IgnoredFields, Resource, parse_partial_resource
-from sharedlogkv_operator.core.saved_spec import ANNOTATION, build_annotation, find_whole_spec
+from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_conditions
+from sharedlogkv_operator.core.model.resource import IgnoredFields, Resource, parse_partial_resource
+from sharedlogkv_operator.core.model.saved_spec import ANNOTATION, build_annotation, find_whole_spec
+from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
 from sharedlogkv_operator.manager.watch import ChangeFilter
 from tests.support.operator.objects import build_resource, build_resource_body
 from tests.support.operator.world import failing, set_interference, settled

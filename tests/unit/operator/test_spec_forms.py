@@ -3,8 +3,8 @@
 import pytest
 import yaml
 
-from sharedlogkv_operator.core.manifests import build_deployment
-from sharedlogkv_operator.core.spec_forms import FORMS
+from sharedlogkv_operator.core.children.manifests import build_deployment
+from sharedlogkv_operator.core.model.spec_forms import FORMS
 from tests.support.operator.objects import build_autoscaling, build_resource
 from tests.support.operator.world import settled
 from tools.generate.tables import list_words

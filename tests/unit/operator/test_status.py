@@ -7,16 +7,16 @@ from pathlib import Path
 import pytest
 import yaml
 
-from sharedlogkv_operator.core.conditions import (
+from sharedlogkv_operator.core.model.conditions import (
     ConditionStatus,
     Finding,
     Outcome,
     parse_conditions,
 )
-from sharedlogkv_operator.core.health import derive_conditions
-from sharedlogkv_operator.core.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.leader import Leader, Leadership
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.status import build_progressing_status, build_status
+from sharedlogkv_operator.core.status.health import derive_conditions
+from sharedlogkv_operator.core.status.status import build_progressing_status, build_status
 from tests.support.operator.objects import Manifest, build_resource
 from tests.support.operator.outcomes import BINDING, BOUND, replicas
 

@@ -3,8 +3,8 @@
 import pytest
 
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
-from sharedlogkv_operator.core.conditions import ConditionStatus
-from sharedlogkv_operator.core.topic_owner import OwnershipReport, TopicOwner, find_topic_owner
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.model.topic_owner import OwnershipReport, TopicOwner, find_topic_owner
 from tests.support.operator.fakes import BROKER_DEFAULTS
 from tests.support.operator.world import World
 

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.topic import (
+from sharedlogkv_operator.core.topic.topic import (
     CREATION_DEFAULTS,
     OWNED_SETTINGS,
     CreateTopic,

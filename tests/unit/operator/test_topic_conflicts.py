@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_operator.core.manifests import build_deployment
-from sharedlogkv_operator.core.resource import Resource
-from sharedlogkv_operator.core.topic_conflicts import (
+from sharedlogkv_operator.core.children.manifests import build_deployment
+from sharedlogkv_operator.core.model.resource import Resource
+from sharedlogkv_operator.core.topic.topic_conflicts import (
     Writer,
     find_rival,
     find_sharer,

@@ -5,9 +5,9 @@ import re
 import pytest
 
 from sharedlogkv_operator.config import parse_config
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import ConfigError
-from sharedlogkv_operator.core.topic_prefixes import TopicPrefixes
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from tests.support.operator.world import World, settled
 
 DELETE = {"reclaimPolicy": "Delete", "allowDataLoss": True}

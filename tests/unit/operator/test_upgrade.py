@@ -5,8 +5,8 @@ import asyncio
 import pytest
 import pytest_asyncio
 
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from tests.support.operator.fakes import never
 from tests.support.operator.world import Manifest, World, failing, set_interference, settled
 

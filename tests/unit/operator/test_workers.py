@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable
 
 import pytest
 
-from sharedlogkv_operator.core.conditions import ConditionStatus
 from sharedlogkv_operator.core.errors import KafkaBusy, KafkaUnavailable, KubeUnavailable
+from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from sharedlogkv_operator.manager.workers import Controller
 from sharedlogkv_operator.metrics import Metrics
 from tests.support.operator.fakes import FakeKafka

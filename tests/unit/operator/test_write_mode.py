@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_operator.core.manifests import build_deployment
-from sharedlogkv_operator.core.resource import WriteMode
-from sharedlogkv_operator.core.write_mode import Workload, choose_write_mode, parse_template_mode
+from sharedlogkv_operator.core.children.manifests import build_deployment
+from sharedlogkv_operator.core.children.write_mode import Workload, choose_write_mode, parse_template_mode
+from sharedlogkv_operator.core.model.resource import WriteMode
 from tests.support.operator.objects import build_resource
 
 Manifest = dict[str, Any]

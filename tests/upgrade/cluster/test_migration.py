@@ -9,7 +9,7 @@ from contextlib import suppress
 
 import pytest
 
-from sharedlogkv_operator.core.pods import read_variables
+from sharedlogkv_operator.core.model.pods import read_variables
 from tests.support.cluster.kubectl import condition_of, image_settings
 from tests.support.cluster.store import Store
 from tests.support.credentials import ANONYMOUS

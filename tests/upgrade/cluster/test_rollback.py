@@ -11,7 +11,7 @@ import pytest
 import yaml
 
 from sharedlogkv_operator.clients.kube import ApiServer
-from sharedlogkv_operator.core.resource import parse_partial_resource
+from sharedlogkv_operator.core.model.resource import parse_partial_resource
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.saved_spec import keep_spec_whole
 from tests.support.cluster.kubectl import Cluster

@@ -1,0 +1,1 @@
+"""Scheduled backups and restores: their Jobs, their schedule, and what the status says of them."""

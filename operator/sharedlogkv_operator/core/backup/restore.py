@@ -1,0 +1,125 @@
+"""Decides about the Job that fills a new store, and describes a restore that is not finished.
+
+Only the replicas know whether the log needs a restore. The Job exists while they wait for one and the spec has
+`bootstrap`. So the same manifest serves a topic that has data, and restores into a topic that is new.
+
+The kubelet repeats a failed command, with a back-off of up to five minutes. A changed spec replaces the Job at once.
+A restore that a user begins in a serving store gets no Job, because the Job would replace the user's data.
+"""
+
+from collections.abc import Iterable
+from datetime import datetime
+from enum import Enum
+from typing import Final
+
+from msgspec import structs
+
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.jobs import GRACE, JobView
+from sharedlogkv_operator.core.model.resource import Spec
+from sharedlogkv_operator.core.reasons import Reason
+
+FIELDS_BY_OPTION: Final = {"--store": "store", "--before": "time", "--allow-empty": "allowEmpty"}
+"""The fields of `spec.bootstrap.backup` for the options that the command's errors name."""
+
+FAILED_ATTEMPTS_LIMIT: Final = 3
+"""From this many failures on, the reason is `RestoreFailed`, also during an attempt. A change would reset alerts."""
+
+UNSUPPORTED: Final = Finding(
+    Reason.RESTORE_UNSUPPORTED,
+    "the replicas' image is too old for spec.bootstrap, so they serve the topic as it is; remove spec.bootstrap, or "
+    "delete the store and its topic and create it without spec.image",
+)
+
+
+class JobAction(Enum):
+    """A change of the restore Job. The values are the verbs for `status.plan`."""
+
+    CREATE = "create"
+    DELETE = "delete"
+    REPLACE = "replace"
+
+
+def merge_reports(reports: Iterable[RestoreStatus | None]) -> RestoreStatus | None:
+    """Return the first reported state in the order of `RestoreState`; None if no replica reports a state."""
+    return min(filter(None, reports), key=lambda report: list(RestoreState).index(report.state), default=None)
+
+
+def update_restore_status(
+    spec: Spec, previous: RestoreStatus | None, reported: RestoreStatus | None, job: JobView | None
+) -> RestoreStatus | None:
+    """Return the state of the restore, with the location of a restored backup; None if it is not known."""
+    status = reported or previous
+    if status is not None and status.state is RestoreState.RUNNING:
+        was_serving = previous is not None and (previous.manual or not previous.is_pending)
+        return structs.replace(status, manual=was_serving and job is None and spec.bootstrap is not None)
+    if status is None or status.state is not RestoreState.FINISHED:
+        return status
+    if status.backup_revision == 0:
+        return structs.replace(status, empty=True)
+    result = job.result if job is not None and spec.bootstrap is not None and spec.bootstrap.backup else None
+    if result is not None and result.revision == status.backup_revision:
+        return structs.replace(status, location=result.location)
+    return previous if previous is not None and structs.replace(previous, location=None) == status else status
+
+
+def choose_job_action(
+    spec: Spec, status: RestoreStatus | None, job: JobView | None, *, is_job_current: bool, now: datetime
+) -> JobAction | None:
+    """Return the change that the Job needs, or None. `is_job_current` is True if it matches the spec."""
+    if spec.bootstrap is None or spec.suspend:
+        return None if job is None else JobAction.DELETE
+    if status is None or status.manual:
+        return None
+    if not status.is_pending:
+        # A running command is about to write its result. An ended one waits until the Job shows the success.
+        is_ending = job is not None and job.is_active and (job.is_running or (job.has_succeeded and not job.is_held))
+        return None if job is None or is_ending else JobAction.DELETE
+    if job is None:
+        return JobAction.CREATE
+    has_ended_without_effect = job.ended is not None and now >= job.ended + GRACE
+    return JobAction.REPLACE if has_ended_without_effect or not is_job_current else None
+
+
+def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | None) -> Finding | None:
+    """Return the reason why the store is not complete, or None if it is."""
+    if spec.suspend or (status is not None and not status.is_pending):
+        return None
+    if status is None:
+        text = "no replica has reported yet whether the topic needs the restore of spec.bootstrap"
+        return None if spec.bootstrap is None else Finding(Reason.RESTORING, text)
+    if spec.bootstrap is None or status.manual:
+        text = "clients are refused until `slkv restore` has finished; if it was interrupted, run it again"
+        return Finding(Reason.RESTORING, text)
+    if job is None:
+        return Finding(Reason.RESTORING, "clients are refused until the restore of spec.bootstrap has finished")
+    advice = "".join(
+        f"; {option} is spec.bootstrap.backup.{field}"
+        for option, field in FIELDS_BY_OPTION.items()
+        if option in job.error
+    )
+    if problem := _find_problem(job):
+        return Finding(Reason.RESTORE_FAILED, f"Job {job.name} fails, and is tried again: {problem}{advice}")
+    earlier = f"; an earlier attempt failed: {job.error}{advice}" if job.error else ""
+    return Finding(Reason.RESTORING, f"clients are refused until Job {job.name} has restored the data{earlier}")
+
+
+def describe_recovery(spec: Spec) -> str:
+    """Return the beginning of a sentence that says what the acceptance of a lost topic leads to."""
+    if spec.bootstrap is not None:
+        return "To accept the loss and fill a new topic from spec.bootstrap"
+    if spec.backup is None:
+        return "To accept the loss and start empty"
+    return (
+        f"To restore the newest backup in {spec.backup.destination.url}, first copy spec.backup.destination to "
+        f"spec.bootstrap.backup; without it, the store starts empty. Then, to accept the loss"
+    )
+
+
+def _find_problem(job: JobView) -> str:
+    if job.obstacle:
+        return f"its pod can't start: {job.obstacle}"
+    if job.failure:
+        return job.error or job.failure
+    return job.error if job.failed_attempts >= FAILED_ATTEMPTS_LIMIT and not job.has_succeeded else ""

@@ -1,0 +1,1 @@
+"""Builds a store's Deployment and other children, and decides when they may change."""

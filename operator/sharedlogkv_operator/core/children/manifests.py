@@ -1,0 +1,479 @@
+"""Build the manifests of a store's children, with one function for each kind.
+
+The operator uses server-side apply. So other programs and the API server may set any field that a manifest omits.
+"""
+
+import base64
+import hashlib
+import json
+from collections.abc import Mapping, Sequence
+from typing import Final, Literal
+
+from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object, get_objects
+from sharedlogkv_operator.core.model.kafka_login import build_environment, build_volume
+from sharedlogkv_operator.core.model.pods import read_template_variables
+from sharedlogkv_operator.core.model.resource import (
+    Identity,
+    PodTemplate,
+    Resource,
+    RolloutSpec,
+    SecretRole,
+    TlsMode,
+    WriteMode,
+)
+
+Manifest = dict[str, object]
+
+COMPONENT_LABEL: Final = "app.kubernetes.io/component"
+REPLICAS_SELECTOR: Final = f"app.kubernetes.io/managed-by={constants.FIELD_MANAGER},{COMPONENT_LABEL}=replica"
+"""Selects the pods of all stores."""
+TERMINATION_GRACE_SECONDS = 30
+IDEMPOTENCY_SECONDS: Final = 600
+"""Set with `spec.history`. By default, replicas would remember each `Idempotency-Key` for the whole history."""
+
+SERVICE_PORTS: Final = {"http": 80, "https": 443}
+MOUNT_ROOT: Final = "/etc/sharedlogkv"
+"""Each volume of the operator is mounted in this folder, under its name. The CRD reserves the folder and the names."""
+
+REPLICA_VOLUME, TLS_VOLUME, CLIENT_CA_VOLUME = "replica", "tls", "client-ca"
+
+
+class PodMonitorSettings(ApiStruct, frozen=True):
+    """The scrape interval of all PodMonitors, and the labels by which Prometheus selects them."""
+
+    interval: str = "30s"
+    labels: Mapping[str, str] = {}
+
+
+def build_deployment(resource: Resource, *, topic_id: str, owner: str, default_image: str) -> Manifest:
+    """Return the Deployment of the replicas. They serve only the topic with the id `topic_id`."""
+    labels = build_labels(resource.identity)
+    template = resource.spec.pod_template
+    pod_metadata: Manifest = {"labels": {**template.labels, **labels}}
+    if template.annotations:
+        pod_metadata["annotations"] = dict(template.annotations)
+    return _build_child(
+        resource.identity,
+        api_version="apps/v1",
+        kind="Deployment",
+        spec={
+            # With built-in autoscaling, the autoscaler's field manager owns the count.
+            **({} if resource.spec.is_autoscaled else {"replicas": resource.spec.replicas}),
+            "selector": {"matchLabels": build_selector(resource.identity)},
+            **_build_rollout_fields(resource.spec.rollout),
+            "revisionHistoryLimit": 3,
+            "template": {
+                "metadata": pod_metadata,
+                "spec": _build_pod_spec(
+                    resource, topic_id=topic_id, owner=owner, image=resource.spec.image or default_image
+                ),
+            },
+        },
+    )
+
+
+def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) -> Manifest:
+    """Return the Service through which clients reach the ready replicas."""
+    service, scheme = resource.spec.service, resource.spec.tls.scheme
+    ports = [
+        {"name": scheme, "port": SERVICE_PORTS[scheme], "protocol": "TCP", "targetPort": "http", "appProtocol": scheme}
+    ]
+    if resource.spec.etcd.enabled:
+        # The target is a name, so that a rollout sends no client to a pod without the port.
+        # There is no appProtocol, because the port has both gRPC and HTTP/1.1.
+        ports.append({"name": "etcd", "port": constants.ETCD_PORT, "protocol": "TCP", "targetPort": "etcd"})
+    spec: Manifest = {"type": service.type, "selector": build_selector(resource.identity), "ports": ports}
+    if service.load_balancer_class is not None:
+        spec["loadBalancerClass"] = service.load_balancer_class
+    # Kubernetes 1.29 refuses the field, and 1.30 has it behind a feature gate (KEP-4444).
+    if service.traffic_distribution != "None" and kubernetes_version >= (1, 31):
+        spec["trafficDistribution"] = service.traffic_distribution
+    manifest = _build_child(resource.identity, api_version="v1", kind="Service", spec=spec)
+    return add_metadata(manifest, "annotations", service.annotations) if service.annotations else manifest
+
+
+def build_endpoint(resource: Resource) -> str:
+    """Return the URL of the Service inside the cluster."""
+    return f"{resource.spec.tls.scheme}://{resource.identity.host}"
+
+
+def build_etcd_endpoint(resource: Resource) -> str | None:
+    """Return the URL of etcd's API inside the cluster, or None if the store does not serve it."""
+    return f"{build_endpoint(resource)}:{constants.ETCD_PORT}" if resource.spec.etcd.enabled else None
+
+
+def build_network_policy(
+    resource: Resource, *, admin_clients: Sequence[JsonObject] | None, jobs: Sequence[JsonObject] = ()
+) -> Manifest:
+    """Return the policy for connections to the store's pods.
+
+    With `admin_clients=None`, the admin port is open. `jobs` may reach the data port even if the spec limits clients.
+    """
+    template = resource.spec.pod_template
+    own_pods = {"podSelector": {"matchLabels": build_selector(resource.identity)}}
+    sidecar_ports = [
+        {"port": port["containerPort"], "protocol": port.get("protocol", "TCP")}
+        for container in (*template.containers, *template.init_containers)
+        for port in get_objects(container, "ports")
+        # A sidecar's port must never open the other two ports. A rule without a number would open all ports.
+        if port.get("containerPort") not in (None, constants.PEER_PORT, constants.ADMIN_PORT)
+    ]
+    etcd_ports = [{"port": constants.ETCD_PORT}] if resource.spec.etcd.enabled else []
+    rules = [
+        *_allow(resource.spec.network_policy.clients, {"port": constants.HTTP_PORT}, *etcd_ports, *sidecar_ports),
+        *([] if resource.spec.network_policy.clients is None else _allow(jobs, {"port": constants.HTTP_PORT})),
+        # In every write mode, because pods of the previous mode may still run.
+        *_allow([own_pods], {"port": constants.PEER_PORT}),
+        *_allow(admin_clients, {"port": constants.ADMIN_PORT}),
+    ]
+    spec: Manifest = {**own_pods, "policyTypes": ["Ingress"], "ingress": rules}
+    return _build_child(resource.identity, api_version="networking.k8s.io/v1", kind="NetworkPolicy", spec=spec)
+
+
+def _allow(sources: Sequence[JsonObject] | None, *ports: JsonObject) -> list[Manifest]:
+    """Return the ingress rule for these sources; None means all sources."""
+    if sources is not None and not sources:
+        return []  # Kubernetes reads an empty `from` as all sources.
+    return [{"from": list(sources or ()), "ports": [{"protocol": "TCP", **port} for port in ports]}]
+
+
+def build_secret(identity: Identity, name: str, entries: Mapping[str, bytes]) -> Manifest:
+    """Return a Secret that the store owns."""
+    data = {entry: base64.b64encode(value).decode() for entry, value in entries.items()}
+    content: Manifest = {"type": "Opaque", "data": data}
+    return build_object(identity, api_version="v1", kind="Secret", name=name, content=content)
+
+
+def build_pod_monitor(identity: Identity, settings: PodMonitorSettings) -> Manifest:
+    """Return the PodMonitor with which Prometheus scrapes the replicas. Each store has its own CA and token."""
+    token = {"name": identity.name_secret(SecretRole.OPERATOR), "key": constants.MONITOR_TOKEN_ENTRY}
+    bundle = {"name": identity.name_secret(SecretRole.REPLICA), "key": constants.CA_ENTRY}
+    endpoint = {
+        "port": "admin",
+        "path": "/metrics",
+        "interval": settings.interval,
+        "scheme": "https",
+        "tlsConfig": {"serverName": identity.host, "ca": {"secret": bundle}},
+        "authorization": {"credentials": token},
+    }
+    spec: Manifest = {
+        "selector": {"matchLabels": build_selector(identity)},
+        "podTargetLabels": [constants.STORE_LABEL],
+        "podMetricsEndpoints": [endpoint],
+    }
+    manifest = _build_child(identity, api_version="monitoring.coreos.com/v1", kind="PodMonitor", spec=spec)
+    return add_metadata(manifest, "labels", {**settings.labels, **build_selector(identity)})
+
+
+def build_pod_disruption_budget(resource: Resource) -> Manifest | None:
+    """Return the budget for evictions, or None if it is switched off or could never forbid an eviction."""
+    budget = resource.spec.disruption_budget
+    if not budget.enabled or resource.spec.replicas < (1 if budget.max_unavailable in (0, "0%") else 2):
+        return None
+    return _build_child(
+        resource.identity,
+        api_version="policy/v1",
+        kind="PodDisruptionBudget",
+        spec={
+            "maxUnavailable": budget.max_unavailable,
+            "selector": {"matchLabels": build_selector(resource.identity)},
+            # Replicas keep no data of their own, so an unready replica can always be evicted.
+            "unhealthyPodEvictionPolicy": "AlwaysAllow",
+        },
+    )
+
+
+def build_eviction_ban(resource: Resource) -> Manifest:
+    """Return a budget that allows no eviction, not even of an unready replica."""
+    spec: Manifest = {
+        "maxUnavailable": 0,
+        "selector": {"matchLabels": build_selector(resource.identity)},
+        "unhealthyPodEvictionPolicy": "IfHealthyBudget",
+    }
+    return _build_child(resource.identity, api_version="policy/v1", kind="PodDisruptionBudget", spec=spec)
+
+
+def build_labels(identity: Identity) -> dict[str, str]:
+    """Return the labels of all children and pods.
+
+    The store's own labels are not copied, because tools such as Argo CD track their objects by labels.
+    """
+    return {
+        "app.kubernetes.io/name": "sharedlogkv",
+        "app.kubernetes.io/instance": identity.name,
+        "app.kubernetes.io/managed-by": constants.FIELD_MANAGER,
+        **build_selector(identity),
+    }
+
+
+def build_owner_reference(identity: Identity) -> Manifest:
+    """Return the reference that makes the store the controller of a child."""
+    return {
+        "apiVersion": constants.API_VERSION,
+        "kind": constants.KIND,
+        "name": identity.name,
+        "uid": identity.uid,
+        "controller": True,
+        "blockOwnerDeletion": True,
+    }
+
+
+def build_selector(identity: Identity) -> dict[str, str]:
+    """Return the labels that select the store's pods. Never change them: a Deployment's selector is immutable."""
+    return {COMPONENT_LABEL: "replica", constants.STORE_LABEL: identity.name}
+
+
+def build_selector_text(identity: Identity) -> str:
+    """Return the selector as text, for the scale subresource and for list requests."""
+    return ",".join(f"{key}={value}" for key, value in sorted(build_selector(identity).items()))
+
+
+def build_log_url(bootstrap_servers: str, topic_name: str) -> str:
+    """Return the URL by which a replica finds its topic."""
+    return f"kafka://{bootstrap_servers}/{topic_name}"
+
+
+def parse_bootstrap_servers(deployment: JsonObject) -> str | None:
+    """Return the brokers in the Deployment's pod template, or None if it has no replica container."""
+    scheme, _, rest = read_template_variables(deployment).get(constants.ENV_LOG, "").partition("://")
+    brokers, slash, _ = rest.rpartition("/")
+    return brokers if scheme == "kafka" and slash else None
+
+
+def add_metadata(manifest: Manifest, field: Literal["labels", "annotations"], values: JsonObject) -> Manifest:
+    """Return a copy of the manifest with additional labels or annotations."""
+    metadata = get_object(manifest, "metadata")
+    return {**manifest, "metadata": {**metadata, field: {**get_object(metadata, field), **values}}}
+
+
+def compute_digest(value: object) -> str:
+    """Return a hash of a JSON value that fits into a label."""
+    text = json.dumps(value, sort_keys=True, separators=(",", ":"))
+    return hashlib.sha256(text.encode()).hexdigest()[:16]
+
+
+def build_pod_settings(template: PodTemplate) -> Manifest:
+    """Return the fields of the pod spec that replicas and Jobs share."""
+    optional = {
+        "serviceAccountName": template.service_account_name,
+        # The API server fills in this alias. Unless we own it too, it brings back a removed serviceAccountName.
+        "serviceAccount": template.service_account_name,
+        "runtimeClassName": template.runtime_class_name,
+        "priorityClassName": template.priority_class_name,
+        "imagePullSecrets": template.image_pull_secrets,
+        "nodeSelector": template.node_selector,
+        "tolerations": template.tolerations,
+    }
+    return {
+        "enableServiceLinks": False,
+        # No user or group id: the image has its own, and OpenShift refuses ids that it has not assigned.
+        "securityContext": {
+            "runAsNonRoot": True,
+            "seccompProfile": {"type": "RuntimeDefault"},
+            **template.security_context,
+        },
+        **{name: value for name, value in optional.items() if value},
+    }
+
+
+def build_container_security_context(template: PodTemplate) -> Manifest:
+    """Return the security context of the operator's containers. The defaults pass the level `restricted`."""
+    return {
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": True,
+        "capabilities": {"drop": ["ALL"]},
+        **template.container_security_context,
+    }
+
+
+def _build_child(identity: Identity, *, api_version: str, kind: str, spec: Manifest) -> Manifest:
+    """Return a child that has the name of the store."""
+    return build_object(identity, api_version=api_version, kind=kind, name=identity.name, content={"spec": spec})
+
+
+def build_object(identity: Identity, *, api_version: str, kind: str, name: str, content: Manifest) -> Manifest:
+    """Return an object that the store owns. `content` holds its top-level fields, such as `spec`."""
+    return {
+        "apiVersion": api_version,
+        "kind": kind,
+        "metadata": {
+            "name": name,
+            "namespace": identity.namespace,
+            "labels": build_labels(identity),
+            "ownerReferences": [build_owner_reference(identity)],
+        },
+        **content,
+    }
+
+
+def _build_rollout_fields(rollout: RolloutSpec) -> Manifest:
+    limits = {"maxSurge": rollout.max_surge, "maxUnavailable": rollout.max_unavailable}
+    fields: Manifest = {"strategy": {"type": "RollingUpdate", "rollingUpdate": limits}}
+    if rollout.progress_deadline_seconds is not None:
+        fields["progressDeadlineSeconds"] = round(rollout.progress_deadline_seconds)
+    return fields
+
+
+def _build_pod_spec(resource: Resource, *, topic_id: str, owner: str, image: str) -> Manifest:
+    template = resource.spec.pod_template
+    optional = {
+        "initContainers": list(template.init_containers),
+        "volumes": [*_build_volumes(resource), *template.volumes],
+        "affinity": template.affinity,
+        "topologySpreadConstraints": _build_spread_constraints(resource),
+    }
+    return {
+        "automountServiceAccountToken": template.automount_service_account_token,
+        "terminationGracePeriodSeconds": TERMINATION_GRACE_SECONDS,
+        **build_pod_settings(template),
+        "containers": [_build_container(resource, topic_id=topic_id, owner=owner, image=image), *template.containers],
+        **{name: value for name, value in optional.items() if value},
+    }
+
+
+def _build_container(resource: Resource, *, topic_id: str, owner: str, image: str) -> Manifest:
+    spec = resource.spec
+    environment: list[Manifest] = [
+        {"name": constants.ENV_LOG, "value": build_log_url(spec.kafka.bootstrap_servers, spec.topic.name)},
+        {"name": constants.ENV_TOPIC_ID, "value": topic_id},
+        {"name": constants.ENV_OWNER, "value": owner},
+        {"name": constants.ENV_WRITE_MODE, "value": spec.write_mode.value},
+        {"name": constants.ENV_NAME, "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}},
+        {"name": constants.ENV_HTTP_PORT, "value": str(constants.HTTP_PORT)},
+        {"name": constants.ENV_ADMIN_PORT, "value": str(constants.ADMIN_PORT)},
+        {"name": constants.ENV_SHED_AT_LAG_SECONDS, "value": f"{spec.reads.shed_at_lag_seconds:g}"},
+        {"name": constants.ENV_DEFAULT_CONSISTENCY, "value": spec.reads.default_consistency.value.lower()},
+        {"name": constants.ENV_DEFAULT_MAX_LAG_SECONDS, "value": str(spec.reads.max_lag_seconds)},
+        *build_environment(spec.kafka),
+        *_build_access_environment(resource),
+    ]
+    if all(variable["name"] != constants.ENV_ZONE for variable in spec.pod_template.env):
+        # Kubernetes 1.35 and newer copies this label from the node (KEP-4742). Without it, the variable is empty.
+        zone = {"fieldPath": "metadata.labels['topology.kubernetes.io/zone']"}
+        environment.append({"name": constants.ENV_ZONE, "valueFrom": {"fieldRef": zone}})
+    if resource.binding is not None and resource.binding.first_offset:
+        environment.append({"name": constants.ENV_FIRST_OFFSET, "value": str(resource.binding.first_offset)})
+    if resource.binding is not None and resource.binding.lost_revision:
+        environment.append({"name": constants.ENV_LOST_REVISION, "value": str(resource.binding.lost_revision)})
+    if spec.max_bytes is not None:
+        environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
+    if spec.history.retention_seconds is not None:
+        environment.append({"name": constants.ENV_IDEMPOTENCY_SECONDS, "value": str(IDEMPOTENCY_SECONDS)})
+    if not spec.console.enabled:
+        environment.append({"name": constants.ENV_CONSOLE, "value": "false"})
+    ports: list[Manifest] = [
+        {"name": "http", "containerPort": constants.HTTP_PORT, "protocol": "TCP"},
+        {"name": "admin", "containerPort": constants.ADMIN_PORT, "protocol": "TCP"},
+    ]
+    if spec.write_mode is WriteMode.LEADER:
+        environment += _build_leader_environment(spec.leader.lease_seconds)
+        ports.append({"name": "peer", "containerPort": constants.PEER_PORT, "protocol": "TCP"})
+        if spec.bootstrap is not None:
+            environment.append({"name": constants.ENV_AWAIT_RESTORE, "value": "true"})
+        # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
+        if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
+            environment.append({"name": constants.ENV_ETCD_PORT, "value": str(constants.ETCD_PORT)})
+            environment.append({"name": constants.ENV_ETCD_ADVERTISE_URLS, "value": etcd_endpoint})
+            ports.append({"name": "etcd", "containerPort": constants.ETCD_PORT, "protocol": "TCP"})
+    container: Manifest = {
+        "name": constants.CONTAINER,
+        "image": image,
+        "command": ["sharedlogkv-replica"],
+        "env": [*environment, *spec.pod_template.env],
+        "ports": ports,
+        "volumeMounts": [*_build_volume_mounts(resource), *spec.pod_template.volume_mounts],
+        # On a busy node, Python may take longer to start than the liveness probe allows.
+        "startupProbe": _build_probe("/livez", period_seconds=1, timeout_seconds=5, failures=600),
+        "livenessProbe": _build_probe("/livez", period_seconds=10, timeout_seconds=5),
+        "readinessProbe": _build_probe("/readyz", period_seconds=2, timeout_seconds=2),
+        "securityContext": build_container_security_context(spec.pod_template),
+    }
+    if spec.resources:
+        container["resources"] = dict(spec.resources)
+    return container
+
+
+def _build_volumes(resource: Resource) -> list[Manifest]:
+    """Return the volumes of the Secrets that a replica reads.
+
+    They are separate, because the kubelet does not update a volume while one of its Secrets is missing.
+    """
+    tls = resource.spec.tls
+    sources: dict[str, Manifest] = {REPLICA_VOLUME: {"secretName": resource.identity.name_secret(SecretRole.REPLICA)}}
+    if tls.secret_ref is not None:
+        sources[TLS_VOLUME] = {"secretName": tls.secret_ref.name}
+    if (client_ca := tls.client_ca_secret_ref) is not None:
+        # Only this entry, because the Secret may also have the CA's key.
+        items = [{"key": client_ca.key, "path": constants.CA_ENTRY}]
+        sources[CLIENT_CA_VOLUME] = {"secretName": client_ca.name, "items": items}
+    volumes: list[Manifest] = [{"name": name, "secret": source} for name, source in sources.items()]
+    if (kafka := build_volume(resource.spec.kafka)) is not None:
+        volumes.append(kafka)
+    return volumes
+
+
+def _build_volume_mounts(resource: Resource) -> list[Manifest]:
+    names = [volume["name"] for volume in _build_volumes(resource)]
+    return [{"name": name, "mountPath": f"{MOUNT_ROOT}/{name}", "readOnly": True} for name in names]
+
+
+def _build_access_environment(resource: Resource) -> list[Manifest]:
+    """Return the variables for TLS and for the access rules."""
+    tls, own = resource.spec.tls, f"{MOUNT_ROOT}/{REPLICA_VOLUME}"
+    values = {
+        constants.ENV_ACCESS_FILE: f"{own}/{constants.ACCESS_ENTRY}",
+        constants.ENV_INTERNAL_TLS_CERTIFICATE_FILE: f"{own}/{constants.CERTIFICATE_ENTRY}",
+        constants.ENV_INTERNAL_TLS_KEY_FILE: f"{own}/{constants.KEY_ENTRY}",
+        constants.ENV_INTERNAL_TLS_CA_FILE: f"{own}/{constants.CA_ENTRY}",
+        constants.ENV_INTERNAL_TLS_NAME: resource.identity.host,
+    }
+    if tls.mode is TlsMode.ENABLED:
+        folder = own if tls.secret_ref is None else f"{MOUNT_ROOT}/{TLS_VOLUME}"
+        values[constants.ENV_TLS_CERTIFICATE_FILE] = f"{folder}/{constants.CERTIFICATE_ENTRY}"
+        values[constants.ENV_TLS_KEY_FILE] = f"{folder}/{constants.KEY_ENTRY}"
+    if tls.client_ca_secret_ref is not None:
+        values[constants.ENV_TLS_CLIENT_CA_FILE] = f"{MOUNT_ROOT}/{CLIENT_CA_VOLUME}/{constants.CA_ENTRY}"
+    return [{"name": name, "value": value} for name, value in values.items()]
+
+
+def _build_leader_environment(lease_seconds: float) -> list[Manifest]:
+    """Return the variables for the election and for connections between replicas."""
+    return [
+        {"name": constants.ENV_LEASE_SECONDS, "value": f"{lease_seconds:g}"},
+        {"name": constants.ENV_PEER_PORT, "value": str(constants.PEER_PORT)},
+        # Kubernetes expands $(POD_IP) only if the variable is defined earlier in the list.
+        {"name": "POD_IP", "valueFrom": {"fieldRef": {"fieldPath": "status.podIP"}}},
+        {"name": constants.ENV_PEER_ADDRESS, "value": "$(POD_IP)"},
+        {
+            "name": constants.ENV_PEER_SECRET_FILE,
+            "value": f"{MOUNT_ROOT}/{REPLICA_VOLUME}/{constants.PEER_SECRET_ENTRY}",
+        },
+    ]
+
+
+def _build_probe(path: str, *, period_seconds: int, timeout_seconds: int, failures: int = 3) -> Manifest:
+    return {
+        "httpGet": {"path": path, "port": "admin", "scheme": "HTTPS"},
+        "periodSeconds": period_seconds,
+        "timeoutSeconds": timeout_seconds,
+        "failureThreshold": failures,
+    }
+
+
+def _build_spread_constraints(resource: Resource) -> list[Manifest]:
+    """Return the user's constraints, or by default a soft spread over zones and nodes."""
+    selector = {"matchLabels": build_selector(resource.identity)}
+    own = resource.spec.pod_template.topology_spread_constraints
+    if own is not None:
+        return [{"labelSelector": selector, **constraint} for constraint in own]
+    return [
+        {
+            "maxSkew": 1,
+            "topologyKey": key,
+            "whenUnsatisfiable": "ScheduleAnyway",
+            "labelSelector": selector,
+            "matchLabelKeys": ["pod-template-hash"],  # otherwise pods of the old template would skew a rollout
+        }
+        for key in ("topology.kubernetes.io/zone", "kubernetes.io/hostname")
+    ]

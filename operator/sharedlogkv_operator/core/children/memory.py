@@ -1,0 +1,48 @@
+"""Checks that a full store fits into the memory limit of its replicas. Source of the figures: docs/sizing.md."""
+
+import re
+from collections.abc import Sequence
+from decimal import Decimal
+from typing import Final
+
+from sharedlogkv_operator.core.json_fields import get_object
+from sharedlogkv_operator.core.model.pods import PodView
+from sharedlogkv_operator.core.model.resource import Spec
+
+MEBIBYTE: Final = 1 << 20
+OVERHEAD_BYTES: Final = 120 * MEBIBYTE
+"""The memory that a replica needs in addition to the size of the store."""
+
+MIN_ADVISED_BYTES: Final = 256 * MEBIBYTE
+
+_QUANTITY: Final = re.compile(r"(\+?[0-9.]+(?:[eE][-+]?[0-9]{1,2})?)([KMGTPE]i|[numkMGTPE]|)")
+_FACTORS: Final = {
+    **{suffix: Decimal(1000) ** power for power, suffix in enumerate(("n", "u", "m", "", *"kMGTPE"), start=-3)},
+    **{f"{letter}i": Decimal(1024) ** power for power, letter in enumerate("KMGTPE", start=1)},
+}
+
+
+def describe_oversize(spec: Spec, pods: Sequence[PodView]) -> str | None:
+    """Return a warning if the replicas would run out of memory before the store is full.
+
+    Without a limit in the spec, the limit of the pods counts, because a LimitRange may have set it.
+    """
+    limit = get_object(spec.resources, "limits").get("memory") or next((pod.memory_limit for pod in pods), None)
+    limit_bytes = parse_quantity(str(limit))
+    if not limit_bytes:
+        return None
+    max_bytes = spec.max_bytes or limit_bytes // 2
+    if max_bytes + OVERHEAD_BYTES <= limit_bytes:
+        return None
+    size = f"spec.maxBytes is {max_bytes}" if spec.max_bytes else "spec.maxBytes defaults to half of the memory"
+    advised_mebibytes = -(-max(2 * max_bytes, MIN_ADVISED_BYTES) // MEBIBYTE)
+    return (
+        f"{size}, and a replica needs {OVERHEAD_BYTES // MEBIBYTE}Mi more, but the memory limit is {limit}. So the "
+        f"replicas run out of memory before the store is full; give them {advised_mebibytes}Mi, or lower maxBytes"
+    )
+
+
+def parse_quantity(text: str) -> int | None:
+    """Return the whole number that a quantity of Kubernetes stands for, or None if the text is no quantity."""
+    found = _QUANTITY.fullmatch(text)
+    return None if found is None else int(Decimal(found[1]) * _FACTORS[found[2]])

@@ -1,0 +1,1 @@
+"""The resource and the observed objects, parsed into the values that all decisions use."""

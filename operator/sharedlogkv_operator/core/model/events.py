@@ -1,0 +1,135 @@
+"""The Kubernetes events of a store: one for each action of the operator, and one for each change of a condition."""
+
+import hashlib
+from collections.abc import Mapping, Sequence
+from datetime import datetime
+from enum import Enum
+from typing import Final
+
+from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.json_fields import get_object
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Event, format_time
+from sharedlogkv_operator.core.model.resource import Identity
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.text import shorten
+
+MAX_MESSAGE_LENGTH: Final = 1024
+"""The API server's limit."""
+
+
+class EventReason(Enum):
+    """The reasons of events that report an action. Other events have the reason of their condition."""
+
+    TOPIC_CREATED = "TopicCreated"
+    TOPIC_ADOPTED = "TopicAdopted"
+    TOPIC_RECONFIGURED = "TopicReconfigured"
+    TOPIC_DELETED = "TopicDeleted"
+    TOPIC_LOSS_ACCEPTED = "TopicLossAccepted"
+    FIRST_OFFSET_RECORDED = "FirstOffsetRecorded"
+    TOPIC_KEPT = "TopicKept"
+    SCALED = "Scaled"
+    LEADER_TRANSFERRED = "LeaderTransferred"
+    LEADER_TRANSFER_FAILED = "LeaderTransferFailed"
+    TOPIC_TAKEN_OVER = "TopicTakenOver"
+    TAKE_OVER_FAILED = "TakeOverFailed"
+    MIGRATED = "Migrated"
+    STARTED_EMPTY = "StartedEmpty"
+
+
+NORMAL_REASONS: Final = frozenset(
+    reason.value
+    for reason in (
+        Reason.SERVING,
+        Reason.UPGRADE_PENDING,
+        Reason.TOPIC_BOUND,
+        Reason.ROLLING_OUT,
+        Reason.SUSPENDED,
+        Reason.PAUSED,
+        Reason.PLANNING,
+        Reason.ELECTED,
+        Reason.WRITE_MODE_CHANGING,
+        Reason.CHILD_TERMINATING,
+        Reason.DELETING,
+        Reason.RESTORING,
+        Reason.BACKUP_SUCCEEDED,
+    )
+)
+"""A change to any other reason is a warning."""
+
+CONDITIONS_WITH_EVENTS: Final = (
+    "TopicReady",
+    "LeaderElected",
+    "Ready",
+    "BackedUp",
+    "Deprecated",
+    "FieldsIgnored",
+    "Oversized",
+)
+
+SILENT_REASONS: Final = frozenset({Reason.PROGRESSING.value, Reason.LEADER_UNKNOWN.value, Reason.BACKUP_PENDING.value})
+"""A change to these reasons has no event."""
+
+BINDING_ACTIONS: Final = frozenset({EventReason.TOPIC_CREATED.value, EventReason.TOPIC_ADOPTED.value})
+"""These events replace the event `TopicBound`."""
+
+
+def derive_events(
+    before: Mapping[str, Condition], after: Sequence[Condition], actions: Sequence[Event] = ()
+) -> tuple[Event, ...]:
+    """Return the events of a pass: its actions, then each new status or reason of a condition.
+
+    A new message alone has no event, because messages contain counts. Conditions with the same reason share one event.
+    """
+    current = {condition.type: condition for condition in after}
+    events, skipped = list(actions), set(SILENT_REASONS)
+    if any(action.reason in BINDING_ACTIONS for action in actions):
+        skipped.add(Reason.TOPIC_BOUND.value)
+    for new in (current[type_] for type_ in CONDITIONS_WITH_EVENTS if type_ in current):
+        old = before.get(new.type)
+        if new.reason not in skipped and (old is None or (old.status, old.reason) != (new.status, new.reason)):
+            events.append(Event(_is_warning(old, new), new.reason, new.message))
+        skipped.add(new.reason)
+    return tuple(events)
+
+
+def _is_warning(old: Condition | None, new: Condition) -> bool:
+    if new.reason == Reason.REPLICAS_NOT_READY.value:  # This is normal while a store starts.
+        return old is not None and old.status is ConditionStatus.TRUE and old.reason != Reason.SUSPENDED.value
+    return new.reason not in NORMAL_REASONS
+
+
+def build_event(event: Event, identity: Identity, *, now: datetime, instance: str) -> dict[str, object]:
+    """Return the manifest of a core/v1 Event. `instance` names the operator's process.
+
+    Equal events of a resource have the same name, so that repetitions can be counted.
+    """
+    text = f"{identity.uid}\0{event.reason}\0{event.message}"
+    digest = hashlib.sha256(text.encode()).hexdigest()[:16]
+    return {
+        "apiVersion": "v1",
+        "kind": "Event",
+        "metadata": {"name": f"{identity.name}.{digest}", "namespace": identity.namespace},
+        "involvedObject": {
+            "apiVersion": constants.API_VERSION,
+            "kind": constants.KIND,
+            "namespace": identity.namespace,
+            "name": identity.name,
+            "uid": identity.uid,
+            "resourceVersion": identity.resource_version,
+        },
+        "type": "Warning" if event.is_warning else "Normal",
+        "reason": event.reason,
+        "message": shorten(event.message, MAX_MESSAGE_LENGTH),
+        "count": 1,
+        "firstTimestamp": format_time(now),
+        "lastTimestamp": format_time(now),
+        "source": {"component": constants.FIELD_MANAGER, "host": instance},
+        "reportingComponent": constants.FIELD_MANAGER,
+        "reportingInstance": instance,
+    }
+
+
+def move_to_lease(event: dict[str, object], namespace: str, name: str) -> dict[str, object]:
+    """Return the manifest of an event for a Lease. An event must be in the namespace of its object."""
+    lease = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "namespace": namespace, "name": name}
+    return {**event, "metadata": {**get_object(event, "metadata"), "namespace": namespace}, "involvedObject": lease}

@@ -1,0 +1,531 @@
+"""The SharedLogKV resource as typed values.
+
+Each struct mirrors an object of the CRD, with `snake_case` for `camelCase`. The CRD describes and validates the fields
+and fills in their defaults. So a field has a default here only if it may be absent from a stored resource.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime
+from enum import Enum
+from typing import Self, TypeVar
+
+import msgspec
+from msgspec import structs
+
+from sharedlogkv_operator.core.autoscaler.policy import Policy
+from sharedlogkv_operator.core.constants import MIN_COMPACTION_LAG
+from sharedlogkv_operator.core.errors import ResourceGone, SpecInvalid
+from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_object
+from sharedlogkv_operator.core.model.backup_spec import BackupSpec, BootstrapSpec, JobTemplate
+from sharedlogkv_operator.core.model.kafka_login import KafkaSpec, SecretKey, SecretName
+from sharedlogkv_operator.core.model.spec_forms import normalize_spec
+
+T = TypeVar("T")
+
+
+class WriteMode(Enum):
+    """Selects the replicas that write to the topic."""
+
+    LEADER = "Leader"
+    LEADERLESS = "Leaderless"
+    READ_ONLY = "ReadOnly"
+
+
+class Consistency(Enum):
+    """Consistency level of a read."""
+
+    EVENTUAL = "Eventual"
+    BOUNDED = "Bounded"
+    LINEARIZABLE = "Linearizable"
+    SESSION = "Session"  # deprecated: `reconcile.legacy` replaces it
+
+
+class ReclaimPolicy(Enum):
+    """Policy for the topic of a deleted resource."""
+
+    RETAIN = "Retain"
+    DELETE = "Delete"
+
+
+class AdoptionPolicy(Enum):
+    """Policy for a topic that existed before the resource."""
+
+    NEVER = "Never"
+    IF_COMPATIBLE = "IfCompatible"
+    ALWAYS = "Always"
+
+
+class DriftPolicy(Enum):
+    """Policy for topic settings that differ from the spec."""
+
+    ENFORCE = "Enforce"
+    WARN = "Warn"
+
+
+class ScalingMode(Enum):
+    """Source of the replica count."""
+
+    NONE = "None"
+    BUILT_IN = "BuiltIn"
+    EXTERNAL = "External"  # deprecated: `reconcile.legacy` replaces it
+
+
+class AccessMode(Enum):
+    """Tells if the data port needs credentials."""
+
+    AUTHENTICATED = "Authenticated"
+    OPEN = "Open"
+
+
+class TlsMode(Enum):
+    """Tells if the data port has TLS."""
+
+    ENABLED = "Enabled"
+    DISABLED = "Disabled"
+
+
+class SecretRole(Enum):
+    """The Secrets that a store owns, in the order of writing. `core.access.store_secrets` describes them."""
+
+    OPERATOR = "operator"
+    ADMIN = "admin"
+    REPLICA = "replica"
+
+
+class TopicSpec(ApiStruct, frozen=True):
+    """`spec.topic`."""
+
+    replication_factor: int
+    min_in_sync_replicas: int
+    adoption_policy: AdoptionPolicy
+    drift_policy: DriftPolicy
+    reclaim_policy: ReclaimPolicy
+    allow_data_loss: bool
+    name: str = ""  # `parse_resource` fills in "<namespace>.<name>"
+    config: Mapping[str, str] = {}  # `parse_resource` adds the setting for `spec.history`
+
+    @property
+    def is_reclaimed(self) -> bool:
+        """True if the topic is deleted together with the resource."""
+        return self.allow_data_loss and self.reclaim_policy is ReclaimPolicy.DELETE
+
+
+class LeaderSpec(ApiStruct, frozen=True):
+    """`spec.leader`."""
+
+    lease_seconds: float
+
+
+class ReadsSpec(ApiStruct, frozen=True):
+    """`spec.reads`."""
+
+    default_consistency: Consistency
+    max_lag_seconds: float
+    shed_at_lag_seconds: float
+    max_lag_ms: int | None = None  # deprecated: `reconcile.legacy` replaces it
+
+
+class ScaleUp(ApiStruct, frozen=True):
+    """`spec.autoscaling.behavior.scaleUp`."""
+
+    stabilization_window_seconds: float
+
+
+class ScaleDown(ApiStruct, frozen=True):
+    """`spec.autoscaling.behavior.scaleDown`."""
+
+    stabilization_window_seconds: float
+    period_seconds: float
+
+
+class ScalingBehavior(ApiStruct, frozen=True):
+    """`spec.autoscaling.behavior`."""
+
+    scale_up: ScaleUp
+    scale_down: ScaleDown
+
+
+class Autoscaling(ApiStruct, frozen=True):
+    """`spec.autoscaling`."""
+
+    mode: ScalingMode
+    min_replicas: int
+    max_replicas: int
+    target_lag_seconds: float
+    catch_up_seconds: float
+    read_utilization: int
+    behavior: ScalingBehavior
+    max_broker_egress_bytes_per_second: int | None = None
+
+    @property
+    def policy(self) -> Policy:
+        """The settings in the autoscaler's units."""
+        return Policy(
+            min_replicas=self.min_replicas,
+            max_replicas=self.max_replicas,
+            target_lag_seconds=self.target_lag_seconds,
+            catch_up_seconds=self.catch_up_seconds,
+            read_utilization=self.read_utilization / 100,
+            max_broker_egress_bytes_per_second=self.max_broker_egress_bytes_per_second,
+            scale_up_window_seconds=self.behavior.scale_up.stabilization_window_seconds,
+            scale_down_window_seconds=self.behavior.scale_down.stabilization_window_seconds,
+            scale_down_period_seconds=self.behavior.scale_down.period_seconds,
+        )
+
+
+class PodTemplate(ApiStruct, frozen=True):
+    """`spec.podTemplate`."""
+
+    labels: Mapping[str, str] = {}
+    annotations: Mapping[str, str] = {}
+    topology_spread_constraints: Sequence[JsonObject] | None = None
+    node_selector: JsonObject | None = None
+    tolerations: Sequence[JsonObject] | None = None
+    affinity: JsonObject | None = None
+    priority_class_name: str | None = None
+    image_pull_secrets: Sequence[JsonObject] | None = None
+    service_account_name: str | None = None
+    automount_service_account_token: bool = False
+    runtime_class_name: str | None = None
+    security_context: Mapping[str, object] = {}
+    container_security_context: Mapping[str, object] = {}
+    env: Sequence[JsonObject] = ()
+    volumes: Sequence[JsonObject] = ()
+    volume_mounts: Sequence[JsonObject] = ()
+    containers: Sequence[JsonObject] = ()
+    init_containers: Sequence[JsonObject] = ()
+
+
+class RolloutSpec(ApiStruct, frozen=True):
+    """`spec.rollout`. A text is a percentage."""
+
+    max_surge: int | str = 1
+    max_unavailable: int | str = 0
+    progress_deadline_seconds: float | None = None
+
+    @property
+    def stops_replicas_first(self) -> bool:
+        """True if a replica may stop before its successor is ready."""
+        return self.max_unavailable not in (0, "0%")
+
+
+class DisruptionBudgetSpec(ApiStruct, frozen=True):
+    """`spec.disruptionBudget`. A text is a percentage."""
+
+    enabled: bool = True
+    max_unavailable: int | str = 1
+
+
+class InheritedMetadata(ApiStruct, frozen=True):
+    """`spec.inheritedMetadata`."""
+
+    labels: Mapping[str, str] = {}
+    annotations: Mapping[str, str] = {}
+
+
+class ServiceSpec(ApiStruct, frozen=True):
+    """`spec.service`."""
+
+    type: str
+    traffic_distribution: str
+    annotations: Mapping[str, str] = {}
+    load_balancer_class: str | None = None
+
+
+class EtcdSpec(ApiStruct, frozen=True):
+    """`spec.etcd`."""
+
+    enabled: bool = False
+
+
+class ConsoleSpec(ApiStruct, frozen=True):
+    """`spec.console`."""
+
+    enabled: bool = True
+
+
+class HistorySpec(ApiStruct, frozen=True):
+    """`spec.history`."""
+
+    retention_seconds: float | None = None
+
+
+class NetworkPolicySpec(ApiStruct, frozen=True):
+    """`spec.networkPolicy`."""
+
+    enabled: bool
+    clients: Sequence[JsonObject] | None = None
+
+
+class ServiceAccount(ApiStruct, frozen=True):
+    """An item of `spec.access.users[].serviceAccounts`."""
+
+    name: str
+    namespace: str | None = None
+
+
+class User(ApiStruct, frozen=True):
+    """An item of `spec.access.users`."""
+
+    name: str
+    rules: Sequence[JsonObject]
+    secret_name: str | None = None
+    token_secret_refs: Sequence[SecretKey] = ()
+    token_hashes: Sequence[str] = ()
+    common_names: Sequence[str] = ()
+    service_accounts: Sequence[ServiceAccount] = ()
+    limits: JsonObject | None = None
+
+
+class AccessSpec(ApiStruct, frozen=True):
+    """`spec.access`."""
+
+    mode: AccessMode
+    users: Sequence[User] = ()
+    limits: Mapping[str, object] = {}
+    cors_origins: Sequence[str] = ()
+
+    @property
+    def has_service_accounts(self) -> bool:
+        """True if a user logs in with the token of a service account."""
+        return any(user.service_accounts for user in self.users)
+
+
+class TlsSpec(ApiStruct, frozen=True):
+    """`spec.tls`."""
+
+    mode: TlsMode
+    ca_overlap_seconds: float
+    secret_ref: SecretName | None = None
+    dns_names: Sequence[str] = ()
+    client_ca_secret_ref: SecretKey | None = msgspec.field(default=None, name="clientCASecretRef")
+
+    @property
+    def scheme(self) -> str:
+        """The URL scheme of the data port."""
+        return "https" if self.mode is TlsMode.ENABLED else "http"
+
+    @property
+    def secret_names(self) -> list[str]:
+        """The names of the referenced Secrets."""
+        return [source.name for source in (self.secret_ref, self.client_ca_secret_ref) if source is not None]
+
+
+class Spec(ApiStruct, frozen=True, kw_only=True):
+    """`spec`."""
+
+    kafka: KafkaSpec
+    topic: TopicSpec
+    write_mode: WriteMode
+    leader: LeaderSpec
+    reads: ReadsSpec
+    max_lag_seconds: int | None = None  # deprecated: `reconcile.legacy` replaces it
+    suspend: bool
+    replicas: int  # `parse_resource` sets 0 for a suspended store
+    autoscaling: Autoscaling
+    max_bytes: int | None = None
+    image: str | None = None
+    resources: Mapping[str, object] = {}
+    pod_template: PodTemplate = PodTemplate()
+    rollout: RolloutSpec = RolloutSpec()
+    disruption_budget: DisruptionBudgetSpec = DisruptionBudgetSpec()
+    inherited_metadata: InheritedMetadata = InheritedMetadata()
+    service: ServiceSpec
+    etcd: EtcdSpec = EtcdSpec()
+    network_policy: NetworkPolicySpec
+    access: AccessSpec
+    tls: TlsSpec
+    console: ConsoleSpec = ConsoleSpec()
+    history: HistorySpec = HistorySpec()
+    backup: BackupSpec | None = None
+    bootstrap: BootstrapSpec | None = None
+    job_template: JobTemplate = JobTemplate()
+
+    @property
+    def is_autoscaled(self) -> bool:
+        """True if the built-in autoscaler sets the replica count."""
+        return self.autoscaling.mode is ScalingMode.BUILT_IN and self.replicas > 0
+
+
+class TopicOrigin(Enum):
+    """Tells if the operator created the topic for this resource. An adopted topic is never deleted."""
+
+    CREATED = "Created"
+    ADOPTED = "Adopted"
+
+
+class TopicBinding(ApiStruct, frozen=True):
+    """`status.topic`: the topic that the resource is bound to."""
+
+    name: str
+    id: str
+    origin: TopicOrigin | None = None
+    store_id: str | None = None  # None until a replica has read it in the log
+    exempt_from_prefixes: bool = False  # True if the namespace's topic prefixes do not apply to this topic
+    first_offset: int | None = None  # None until the operator has recorded it; see `core.topic.first_offset`
+    beginning_lost: bool = False
+    skips_after_rollout: bool = False  # For these three fields, see `core.topic.lost_revisions`.
+    pending_skip: int | None = None
+    lost_revision: int | None = None
+
+    @property
+    def is_created(self) -> bool:
+        """True if the operator created the topic for this resource."""
+        return self.origin is TopicOrigin.CREATED
+
+
+class Identity(ApiStruct, frozen=True):
+    """`metadata`: identifies the resource and its version."""
+
+    namespace: str
+    name: str
+    uid: str
+    generation: int
+    resource_version: str
+    finalizers: tuple[str, ...] = ()
+    deletion_time: datetime | None = msgspec.field(default=None, name="deletionTimestamp")
+    creation_timestamp: str = ""  # RFC 3339 in UTC, so the text sorts like the time
+    annotations: Mapping[str, str] = {}
+
+    @property
+    def key(self) -> str:
+        """`<namespace>/<name>`."""
+        return f"{self.namespace}/{self.name}"
+
+    @property
+    def host(self) -> str:
+        """The DNS name of the store's Service."""
+        return f"{self.name}.{self.namespace}.svc"
+
+    def name_secret(self, role: SecretRole) -> str:
+        """Return the name of one of the store's own Secrets."""
+        return f"{self.name}-{role.value}"
+
+    @property
+    def secret_names(self) -> list[str]:
+        """The names of the three Secrets that every store has."""
+        return [self.name_secret(role) for role in SecretRole]
+
+
+@dataclass(frozen=True, slots=True)
+class PartialResource:
+    """A SharedLogKV without its spec. This is enough to write the status, also if the spec can't be parsed.
+
+    Attributes:
+        raw: the object as the API server sent it.
+        identity: its metadata.
+    """
+
+    raw: JsonObject
+    identity: Identity
+
+    @property
+    def annotations(self) -> Mapping[str, str]:
+        """`metadata.annotations`."""
+        return self.identity.annotations
+
+    @property
+    def status(self) -> JsonObject:
+        """The raw status; empty before the first pass."""
+        return get_object(self.raw, "status")
+
+
+@dataclass(frozen=True, slots=True)
+class IgnoredFields:
+    """The paths of the fields that another release has written, and that have no effect now.
+
+    Attributes:
+        unknown: stored fields that this operator does not know.
+        pruned: fields that an older CRD has removed; see `core.model.saved_spec`.
+        error: the reason why the pruned fields were not written back; empty if the CRD still lacks them.
+    """
+
+    unknown: tuple[str, ...] = ()
+    pruned: tuple[str, ...] = ()
+    error: str = ""
+
+    def has_any_in(self, section: str) -> bool:
+        """Return True if a field below this path is ignored."""
+        return any(path.startswith(f"{section}.") for path in (*self.unknown, *self.pruned))
+
+
+@dataclass(frozen=True, slots=True)
+class Resource(PartialResource):
+    """A SharedLogKV.
+
+    Attributes:
+        spec: the desired state.
+        binding: the topic that the resource is bound to; None if it is not bound yet.
+        deprecations: advice for each deprecated field or value in the stored spec.
+        ignored: the fields that have no effect.
+    """
+
+    spec: Spec
+    binding: TopicBinding | None
+    deprecations: tuple[str, ...] = ()
+    ignored: IgnoredFields = IgnoredFields()
+
+    @property
+    def access_secret_names(self) -> list[str]:
+        """The names of the store's own Secrets, and of the Secrets in `spec.access` and `spec.tls`."""
+        tokens = (source.name for user in self.spec.access.users for source in user.token_secret_refs)
+        generated = (user.secret_name for user in self.spec.access.users if user.secret_name)
+        return sorted({*self.identity.secret_names, *tokens, *generated, *self.spec.tls.secret_names})
+
+    def after_write(self, written: JsonObject | None) -> Self:
+        """Return this resource with the status, finalizers and version from the API server's response to a write.
+
+        A pass acts on one generation, so the spec stays. If a user changed the spec meanwhile, the version stays too.
+        Conditional writes then fail, and the next pass acts on the new spec.
+
+        Raises:
+            ResourceGone: `written` is None.
+        """
+        if written is None:
+            raise ResourceGone(f"{self.identity.key} was deleted")
+        latest, identity = parse_partial_resource(written), self.identity
+        if latest.identity.generation == identity.generation:
+            identity = structs.replace(
+                identity, resource_version=latest.identity.resource_version, finalizers=latest.identity.finalizers
+            )
+        raw = {**self.raw, "status": latest.status}
+        return replace(self, raw=raw, identity=identity, binding=_parse_binding(latest))
+
+
+def parse_partial_resource(raw: JsonObject) -> PartialResource:
+    """Parse only the metadata of a SharedLogKV.
+
+    Raises:
+        SpecInvalid: the metadata is incomplete.
+    """
+    return PartialResource(raw, _convert(raw.get("metadata"), Identity, path="metadata"))
+
+
+def parse_resource(raw: JsonObject) -> Resource:
+    """Parse a SharedLogKV.
+
+    Raises:
+        SpecInvalid: a field is missing or has a wrong type, so the installed CRD is of another version.
+    """
+    partial = parse_partial_resource(raw)
+    identity, spec = partial.identity, _convert(normalize_spec(raw.get("spec")), Spec, path="spec")
+    topic = structs.replace(spec.topic, name=spec.topic.name or f"{identity.namespace}.{identity.name}")
+    if (seconds := spec.history.retention_seconds) is not None:
+        topic = structs.replace(topic, config={**topic.config, MIN_COMPACTION_LAG: str(round(seconds * 1000))})
+    spec = structs.replace(spec, topic=topic, replicas=0 if spec.suspend else spec.replicas)
+    return Resource(raw, identity, spec, _parse_binding(partial))
+
+
+def _parse_binding(resource: PartialResource) -> TopicBinding | None:
+    topic = resource.status.get("topic")
+    return None if topic is None else _convert(topic, TopicBinding, path="status.topic")
+
+
+def _convert(value: object, struct: type[T], *, path: str) -> T:
+    try:
+        return msgspec.convert(value, struct)
+    except msgspec.ValidationError as error:
+        problem = str(error).replace("`$", f"`{path}")
+        remedy = "change the value, or install the operator and the CRD of the release that knows it"
+        raise SpecInvalid(f"{path} can't be read ({problem}): {remedy}") from error

@@ -1,0 +1,511 @@
+"""Decides about the topic, from the spec, the observed topic and the resource's binding.
+
+The first rule that applies decides:
+
+1. The resource is bound and the topic is missing: `TopicLost`. The operator does not create it again.
+2. The resource is bound and the topic has another id: `TopicReplaced`. The operator does not use the new topic.
+3. The topic is missing: it is created if there are enough brokers. A ReadOnly store waits for it instead.
+4. Kafka does not report a setting that the store needs: `KafkaUnsupported`. It may ignore the setting.
+5. The resource is not bound: the topic is adopted if it has one partition, and `adoptionPolicy` allows that.
+6. Settings that differ from the spec are corrected or reported, by `driftPolicy`. A ReadOnly store changes nothing.
+
+Two kinds of settings are special:
+
+- `cleanup.policy` of an adopted topic is changed only with `allowDataLoss`, because compaction deletes records.
+- `MINIMUM_SETTINGS` are raised even under `adoptionPolicy: IfCompatible`, because this deletes no data.
+"""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from typing import Final
+
+from msgspec import structs
+
+from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.backup.restore import describe_recovery
+from sharedlogkv_operator.core.children.adoption import is_owned_or_adoptable, names_topic
+from sharedlogkv_operator.core.constants import MIN_COMPACTION_LAG
+from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
+from sharedlogkv_operator.core.model.pods import read_first_offset, read_number, read_template_variables
+from sharedlogkv_operator.core.model.resource import (
+    AdoptionPolicy,
+    DriftPolicy,
+    Resource,
+    Spec,
+    TopicBinding,
+    TopicOrigin,
+    TopicSpec,
+    WriteMode,
+)
+from sharedlogkv_operator.core.reasons import Reason
+
+CLEANUP_POLICY: Final = "cleanup.policy"
+UNCLEAN_ELECTION: Final = "unclean.leader.election.enable"
+MIN_ISR: Final = "min.insync.replicas"
+MAX_COMPACTION_LAG: Final = "max.compaction.lag.ms"
+NO_TOPIC_ID: Final = "A" * 22
+"""The id of every topic on a broker without topic ids (KIP-516)."""
+
+COMPACTION_LOSS: Final = "compaction deletes records without a key, and all but the newest record of each key"
+
+CREATION_DEFAULTS: Final[Mapping[str, str]] = {
+    "min.compaction.lag.ms": str(10 * 60 * 1000),  # a record stays readable this long, even if its key is overwritten
+    "delete.retention.ms": str(7 * 24 * 60 * 60 * 1000),  # a replay that takes longer could resurrect a deleted key
+    "segment.ms": str(60 * 60 * 1000),  # the open segment is never compacted
+    "max.message.bytes": str(2 * 1024 * 1024),  # a value of 1 MiB, with its key and framing
+}
+"""Settings of a topic that we create, unless the spec says otherwise. An adopted topic keeps its own."""
+
+OWNED_SETTINGS: Final[Mapping[str, str]] = {
+    CLEANUP_POLICY: "compact",
+    "message.timestamp.type": "LogAppendTime",  # one clock for lag, and for the broker's expiry of producers
+    UNCLEAN_ELECTION: "false",  # an unclean election loses acknowledged writes
+}
+"""Settings without which the store breaks its guarantees. The CRD refuses them in `topic.config`."""
+
+
+MINIMUM_SETTINGS: Final[Mapping[str, int]] = {
+    MIN_COMPACTION_LAG: 10 * 60 * 1000,  # for retries with an Idempotency-Key, and replicas cut off for minutes
+    "delete.retention.ms": 60 * 60 * 1000,  # for replicas that start, or that were cut off
+}
+"""Minimum values on every topic that a store writes, in ms. Smaller values in the spec are raised."""
+
+
+@dataclass(frozen=True, slots=True)
+class ObservedTopic:
+    """A topic as Kafka describes it.
+
+    Attributes:
+        id: the topic id.
+        partitions: the number of partitions.
+        replication_factor: the replication factor of partition 0.
+        config: the effective settings, including defaults of the broker.
+        acls: the ACL operations that our Kafka user has on it; None if Kafka does not report them.
+    """
+
+    id: str
+    partitions: int
+    replication_factor: int
+    config: Mapping[str, str]
+    acls: frozenset[str] | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class CreateTopic:
+    """There is no topic yet: create it with one partition."""
+
+    name: str
+    replication_factor: int
+    config: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class UseTopic:
+    """The topic is usable: apply `alterations`, and bind the resource to `id`.
+
+    Attributes:
+        id: the topic id.
+        adopted: True if the resource is not bound to the topic yet, and the operator did not create it.
+        alterations: the settings to change, with their new values.
+        reason: reason of the condition `TopicReady`.
+        message: message of that condition.
+        missing_acls: the ACL operations that the replicas need and lack.
+    """
+
+    id: str
+    adopted: bool
+    alterations: Mapping[str, str]
+    reason: Reason
+    message: str
+    missing_acls: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class RefuseTopic:
+    """The topic can't be created or used; `reason` and `message` say why."""
+
+    reason: Reason
+    message: str
+
+
+TopicDecision = CreateTopic | UseTopic | RefuseTopic
+
+
+@dataclass(frozen=True, slots=True)
+class Difference:
+    """A difference between topic and spec. `setting` is the Kafka setting and value that would correct it, if any."""
+
+    name: str
+    actual: str
+    wanted: str
+    setting: tuple[str, str] | None = None
+    advice: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.name}: is {self.actual}, must be {self.wanted}" + (f" ({self.advice})" if self.advice else "")
+
+
+def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding | None:
+    """Return the binding in the Deployment of a resource that has lost its status; None if it has no binding.
+
+    A restored Deployment counts too. The Deployment does not record the topic's origin, so the topic counts as adopted
+    and is never deleted.
+    """
+    name, topic_id = resource.spec.topic.name, read_template_variables(deployment).get(constants.ENV_TOPIC_ID)
+    if topic_id is None or not names_topic(deployment, name):
+        return None
+    has_owner = bool(get_objects(deployment, "metadata", "ownerReferences"))
+    if has_owner and not is_owned_or_adoptable(deployment, resource):
+        return None
+    template = get_object(deployment, "spec", "template")
+    return TopicBinding(
+        name,
+        topic_id,
+        TopicOrigin.ADOPTED,
+        first_offset=read_first_offset(template),
+        beginning_lost=constants.PAUSE_LABEL in get_object(deployment, "metadata", "labels"),
+        lost_revision=read_number(template, constants.ENV_LOST_REVISION),
+    )
+
+
+def may_bind(resource: Resource) -> bool:
+    """Return True if a pass might give the resource its first binding, or another binding."""
+    requests = {constants.ACCEPT_LOSS_ANNOTATION, constants.TAKE_OVER_ANNOTATION}
+    return resource.binding is None or not requests.isdisjoint(resource.annotations)
+
+
+def find_bound_id(resource: Resource, observed: ObservedTopic | None) -> str | None:
+    """Return the id of the topic that the resource is bound to; None if it is not bound.
+
+    If this topic was lost or replaced, either of two annotations ends the binding:
+
+    - `accept-topic-loss` with the id of the bound topic.
+    - `take-over` with the id of the store, if another topic (usually a copy) has the name now.
+
+    Both need `allowDataLoss`, because the operator does not check that a topic is a copy.
+    """
+    if resource.binding is None:
+        return None
+    if not resource.spec.topic.allow_data_loss:
+        return resource.binding.id
+    is_lost = observed is None or observed.id != resource.binding.id
+    accepted_id = resource.annotations.get(constants.ACCEPT_LOSS_ANNOTATION)
+    is_accepted = accepted_id == resource.binding.id
+    store_id = resource.annotations.get(constants.TAKE_OVER_ANNOTATION)
+    is_taken_over = observed is not None and store_id is not None and store_id == resource.binding.store_id
+    return None if is_lost and (is_accepted or is_taken_over) else resource.binding.id
+
+
+def decide_topic(
+    spec: Spec,
+    observed: ObservedTopic | None,
+    *,
+    bound_id: str | None,
+    broker_count: int,
+    is_created: bool = False,
+    store_id: str | None = None,
+) -> TopicDecision:
+    """Return the decision by the rules of this module.
+
+    Args:
+        spec: the desired state.
+        observed: the topic that has the name now; None if there is none.
+        bound_id: the result of `find_bound_id`.
+        broker_count: the number of live brokers; used only if the topic is missing.
+        is_created: True if the operator created the observed topic for this resource.
+        store_id: id of the store in the bound topic; None if it is not known.
+    """
+    topic = spec.topic
+    if observed is None:
+        return _decide_absent(spec, bound_id=bound_id, broker_count=broker_count)
+    if bound_id is not None and observed.id != bound_id:
+        copy = ""
+        if store_id is not None:
+            annotation = f"{constants.TAKE_OVER_ANNOTATION}={store_id}"
+            copy = f"If it is a copy, set topic.allowDataLoss to true and annotate this SharedLogKV with {annotation}. "
+        if bound_id == NO_TOPIC_ID:
+            copy = f"Kafka had no topic ids at the binding, so it may be the same topic; treat it as a copy. {copy}"
+        return RefuseTopic(
+            Reason.TOPIC_REPLACED,
+            f"topic {topic.name} has the id {observed.id}, but this resource is bound to {bound_id}: it is another "
+            f"topic, and may hold other data. Replicas refuse it. {copy}To accept the loss of {bound_id} and go on "
+            f"with the data that is there, {_format_acceptance(bound_id)}.",
+        )
+    if (refusal := _refuse_unreported_settings(spec, observed)) is not None:
+        return refusal
+    if bound_id is None and is_created:
+        # Completing the settings of a new topic is part of its creation, so `driftPolicy: Warn` does not prevent it.
+        spec = structs.replace(spec, topic=structs.replace(topic, drift_policy=DriftPolicy.ENFORCE))
+    is_adopting = bound_id is None and not is_created
+    if is_adopting and topic.adoption_policy is AdoptionPolicy.NEVER and spec.write_mode is not WriteMode.READ_ONLY:
+        return RefuseTopic(
+            Reason.TOPIC_NOT_ADOPTED,
+            f"topic {topic.name} exists, id {observed.id}, and topic.adoptionPolicy is Never: name another topic, "
+            f"delete this topic, or set the policy to IfCompatible.",
+        )
+    if differences := _find_obstacles(spec, observed, is_bound=not is_adopting):
+        text = f"topic {topic.name} exists and can't be used: {_describe(spec, differences)}"
+        return RefuseTopic(Reason.TOPIC_INCOMPATIBLE, text)
+    decision = _use(spec, observed, adopted=is_adopting)
+    if CLEANUP_POLICY in decision.alterations and not is_created and not topic.allow_data_loss:
+        actual = observed.config.get(CLEANUP_POLICY, "unset")
+        return RefuseTopic(
+            Reason.DATA_LOSS_NOT_ALLOWED,
+            f"topic {topic.name} has {CLEANUP_POLICY}={actual}, but a store needs {OWNED_SETTINGS[CLEANUP_POLICY]}, "
+            f"and {COMPACTION_LOSS}. The operator did not create this topic, so it changes nothing there. To keep the "
+            f"records, create a SharedLogKV with another topic.name. To accept the loss, set topic.allowDataLoss to "
+            f"true.",
+        )
+    return decision
+
+
+def _find_missing_acls(spec: Spec, observed: ObservedTopic) -> list[str]:
+    """Return the ACL operations that the replicas lack. They log in as the same user as the operator."""
+    needed = ["Read"] if spec.write_mode is WriteMode.READ_ONLY else ["Read", "Write"]
+    return [] if observed.acls is None else [acl for acl in needed if acl not in observed.acls]
+
+
+def build_topic_config(topic: TopicSpec) -> dict[str, str]:
+    """Return all settings of a new topic. The spec overrides the defaults, but not `OWNED_SETTINGS`."""
+    return {
+        **CREATION_DEFAULTS,
+        **_raise_to_minimum(topic.config),
+        **OWNED_SETTINGS,
+        MIN_ISR: str(topic.min_in_sync_replicas),
+    }
+
+
+def omit_defaults(creation: CreateTopic, broker_defaults: Mapping[str, str]) -> CreateTopic:
+    """Return the request without the settings that equal the broker's default.
+
+    Managed Kafka services refuse some settings even with their default value, above all the unclean leader election.
+    If the broker hides this default, Apache Kafka's default is assumed; `decide_topic` corrects a wrong guess.
+    `cleanup.policy` is always sent, because a later change of its default would delete records.
+    """
+    defaults = {UNCLEAN_ELECTION: "false", **broker_defaults}
+    config = {
+        key: value
+        for key, value in creation.config.items()
+        if key == CLEANUP_POLICY or not _is_equal(defaults.get(key), value)
+    }
+    return replace(creation, config=config)
+
+
+def _decide_absent(spec: Spec, *, bound_id: str | None, broker_count: int) -> TopicDecision:
+    topic = spec.topic
+    if bound_id is not None:
+        return RefuseTopic(
+            Reason.TOPIC_LOST,
+            f"topic {topic.name} with the id {bound_id} is gone, and the data with it. It is not created again by "
+            f"itself. {describe_recovery(spec)}, {_format_acceptance(bound_id)}.",
+        )
+    if spec.write_mode is WriteMode.READ_ONLY:
+        return RefuseTopic(
+            Reason.TOPIC_ABSENT,
+            f"there is no topic {topic.name} on {spec.kafka.bootstrap_servers}: writeMode ReadOnly serves a topic that "
+            f"others create and write.",
+        )
+    if topic.replication_factor > broker_count:
+        brokers = "1 broker" if broker_count == 1 else f"{broker_count} brokers"
+        return RefuseTopic(
+            Reason.NOT_ENOUGH_BROKERS,
+            f"topic.replicationFactor is {topic.replication_factor}, but {spec.kafka.bootstrap_servers} has "
+            f"{brokers} up: "
+            f"add brokers, or lower topic.replicationFactor and topic.minInSyncReplicas.",
+        )
+    return CreateTopic(topic.name, topic.replication_factor, build_topic_config(topic))
+
+
+def _refuse_unreported_settings(spec: Spec, observed: ObservedTopic) -> RefuseTopic | None:
+    """Return the refusal of a topic with settings that the operator can't check. Setting them would never end."""
+    topic, writes = spec.topic, spec.write_mode is not WriteMode.READ_ONLY
+    needed = {*OWNED_SETTINGS, *MINIMUM_SETTINGS, MIN_ISR} if writes else {CLEANUP_POLICY}
+    if missing := sorted(needed.difference(observed.config)):
+        return RefuseTopic(
+            Reason.KAFKA_UNSUPPORTED,
+            f"{spec.kafka.bootstrap_servers} does not report {', '.join(missing)} of topic {topic.name}, so it may "
+            f"ignore what the store's guarantees depend on. Use Apache Kafka, or a service that has these settings.",
+        )
+    if writes and (missing := sorted(set(topic.config).difference(observed.config))):
+        return RefuseTopic(
+            Reason.KAFKA_REFUSED,
+            f"unknown topic config: {spec.kafka.bootstrap_servers} does not report {', '.join(missing)} of topic "
+            f"{topic.name}. Correct the name in topic.config, or remove the setting.",
+        )
+    return None
+
+
+def _find_obstacles(spec: Spec, observed: ObservedTopic, *, is_bound: bool) -> list[Difference]:
+    """Return the differences that make the topic unusable, because the operator can't or may not correct them."""
+    topic, for_readers = spec.topic, _reader_differences(observed)
+    if not is_bound and observed.partitions != 1:
+        advice = "a topic can't lose partitions: use another one"
+        for_readers.insert(0, Difference("partitions", str(observed.partitions), "1", advice=advice))
+    if spec.write_mode is WriteMode.READ_ONLY:
+        return for_readers
+    for_readers += _compaction_lag_conflicts(topic, observed)
+    for_writers = _writer_differences(spec, observed)
+    if not is_bound and topic.adoption_policy is not AdoptionPolicy.ALWAYS:
+        may_alter = topic.drift_policy is DriftPolicy.ENFORCE
+        return for_readers + [
+            difference for difference in for_writers if not (may_alter and _only_keeps_longer(difference, observed))
+        ]
+    if topic.drift_policy is DriftPolicy.WARN:
+        kept = {*OWNED_SETTINGS, *MINIMUM_SETTINGS}
+        return for_readers + [difference for difference in for_writers if difference.name in kept]
+    return [difference for difference in for_readers if difference.setting is None]
+
+
+def _only_keeps_longer(difference: Difference, observed: ObservedTopic) -> bool:
+    """Return True if correcting the difference only makes Kafka keep records longer."""
+    name, setting = difference.name, difference.setting
+    return name in MINIMUM_SETTINGS and setting is not None and _number(observed.config.get(name)) < _number(setting[1])
+
+
+def _format_acceptance(topic_id: str) -> str:
+    annotation = f"{constants.ACCEPT_LOSS_ANNOTATION}={topic_id}"
+    return f"set topic.allowDataLoss to true and annotate this SharedLogKV with {annotation}"
+
+
+def _format_reassignment(spec: Spec, actual: int) -> str:
+    """Return the command that raises the replication factor. Kafka has no setting for that."""
+    copies = ",".join(f"ID{number}" for number in range(1, spec.topic.replication_factor + 1))
+    partition = f'{{"topic":"{spec.topic.name}","partition":0,"replicas":[{copies}]}}'
+    return (
+        f"if Kafka keeps no more copies because its storage does, as AutoMQ, lower topic.replicationFactor and "
+        f"topic.minInSyncReplicas to {actual}; otherwise "
+        f'raise it with the ids of {spec.topic.replication_factor} brokers for {copies}: echo \'{{"version":1,'
+        f'"partitions":[{partition}]}}\' > copies.json; kafka-reassign-partitions.sh --bootstrap-server '
+        f"{spec.kafka.bootstrap_servers} --reassignment-json-file copies.json --execute"
+    )
+
+
+def _use(spec: Spec, observed: ObservedTopic, *, adopted: bool) -> UseTopic:
+    topic = spec.topic
+    reason, message = Reason.TOPIC_BOUND, f"bound to topic {topic.name}, id {observed.id}"
+    alterations: dict[str, str] = {}
+    if spec.write_mode is not WriteMode.READ_ONLY:
+        drifts = [
+            difference
+            for difference in _reader_differences(observed) + _writer_differences(spec, observed)
+            if difference.setting is not None
+        ]
+        if topic.drift_policy is DriftPolicy.ENFORCE:
+            alterations = {difference.setting[0]: difference.setting[1] for difference in drifts if difference.setting}
+        elif drifts:
+            reason, message = (
+                Reason.TOPIC_DRIFTED,
+                f"{message}; not corrected because driftPolicy is Warn: {_describe(spec, drifts)}",
+            )
+        if MIN_ISR in alterations and observed.replication_factor < topic.min_in_sync_replicas:
+            # A higher value protects nothing: Kafka caps it, and older brokers refuse every write.
+            del alterations[MIN_ISR]
+            if _number(observed.config.get(MIN_ISR)) < observed.replication_factor:
+                alterations[MIN_ISR] = str(observed.replication_factor)
+        if observed.replication_factor < topic.replication_factor:
+            reason = Reason.REPLICATION_FACTOR_LOW if reason is Reason.TOPIC_BOUND else reason
+            message += (
+                f"; its replication factor is {observed.replication_factor}, not {topic.replication_factor}: "
+                f"{_format_reassignment(spec, observed.replication_factor)}"
+            )
+        if _number(observed.config.get(MIN_ISR)) > topic.min_in_sync_replicas:
+            message += f"; its {MIN_ISR} is {observed.config[MIN_ISR]}, more than the spec asks, and is not lowered"
+    if observed.partitions != 1:
+        reason, message = Reason.PARTITIONS_ADDED, f"{_describe_added_partitions(spec, observed)}; {message}"
+    return UseTopic(observed.id, adopted, alterations, reason, message, _find_missing_acls(spec, observed))
+
+
+def _describe_added_partitions(spec: Spec, observed: ObservedTopic) -> str:
+    text = f"the topic has {observed.partitions} partitions, and the store reads only partition 0"
+    if spec.write_mode is WriteMode.READ_ONLY:
+        text += ", so it misses all records that the topic's producers write to the others"
+    if spec.image is not None:
+        text += "; an older replica can't start on such a topic, so update spec.image before a pod restarts"
+    return text
+
+
+def _reader_differences(observed: ObservedTopic) -> list[Difference]:
+    """Return the differences that matter in every write mode."""
+    differences = []
+    if not _is_equal(observed.config.get(CLEANUP_POLICY), OWNED_SETTINGS[CLEANUP_POLICY]):
+        difference = _setting_difference(observed, CLEANUP_POLICY, OWNED_SETTINGS[CLEANUP_POLICY])
+        differences.append(replace(difference, advice=COMPACTION_LOSS))
+    return differences
+
+
+def _compaction_lag_conflicts(topic: TopicSpec, observed: ObservedTopic) -> list[Difference]:
+    """Return the difference if Kafka would refuse to raise `min.compaction.lag.ms`, because its maximum is lower.
+
+    The operator does not raise the maximum, because the topic's owner may rely on it to delete data in time. A maximum
+    in the spec is set like any other setting.
+    """
+    max_lag_ms = observed.config.get(MAX_COMPACTION_LAG)
+    least_ms = _raise_to_minimum(topic.config).get(MIN_COMPACTION_LAG, str(MINIMUM_SETTINGS[MIN_COMPACTION_LAG]))
+    if MAX_COMPACTION_LAG in topic.config or max_lag_ms is None or _number(max_lag_ms) >= _number(least_ms):
+        return []
+    advice = f"Kafka then refuses {MIN_COMPACTION_LAG}={least_ms}, which the store needs"
+    return [Difference(MAX_COMPACTION_LAG, max_lag_ms, f"{least_ms} or more", advice=advice)]
+
+
+def _writer_differences(spec: Spec, observed: ObservedTopic) -> list[Difference]:
+    """Return the differences that matter only if the store writes."""
+    topic, differences = spec.topic, []
+    if observed.replication_factor < topic.replication_factor:
+        wanted = f"{topic.replication_factor} or more"
+        advice = _format_reassignment(spec, observed.replication_factor)
+        differences.append(Difference("replication factor", str(observed.replication_factor), wanted, advice=advice))
+    if _number(observed.config.get(MIN_ISR)) < topic.min_in_sync_replicas:
+        wanted = str(topic.min_in_sync_replicas)
+        differences.append(
+            Difference(MIN_ISR, observed.config.get(MIN_ISR, "unset"), f"{wanted} or more", setting=(MIN_ISR, wanted))
+        )
+    for key, wanted in {**_raise_to_minimum(topic.config), **OWNED_SETTINGS}.items():
+        if key != CLEANUP_POLICY and not _is_equal(observed.config.get(key), wanted):
+            differences.append(_setting_difference(observed, key, wanted))
+    for key, least in MINIMUM_SETTINGS.items():
+        if key not in topic.config and _number(observed.config.get(key)) < least:
+            differences.append(replace(_setting_difference(observed, key, str(least)), wanted=f"{least} or more"))
+    return differences
+
+
+def _raise_to_minimum(config: Mapping[str, str]) -> dict[str, str]:
+    """Return the settings of a spec, raised to `MINIMUM_SETTINGS`."""
+    return {
+        key: str(max(_number(value), MINIMUM_SETTINGS.get(key, 0))) if key in MINIMUM_SETTINGS else value
+        for key, value in config.items()
+    }
+
+
+def _setting_difference(observed: ObservedTopic, key: str, wanted: str) -> Difference:
+    return Difference(key, observed.config.get(key, "unset"), wanted, setting=(key, wanted))
+
+
+def _describe(spec: Spec, differences: Sequence[Difference]) -> str:
+    """Return a message with each difference, and the command that corrects the settings."""
+    text = "; ".join(map(str, differences)) + "."
+    settings = [difference.setting for difference in differences if difference.setting is not None]
+    if not settings:
+        return text
+    # Kafka's tool takes brackets around a value that holds commas.
+    values = ",".join(f"{key}=[{value}]" if "," in value else f"{key}={value}" for key, value in settings)
+    return (
+        f"{text} To correct the settings, if other users of the topic agree: kafka-configs.sh --bootstrap-server "
+        f"{spec.kafka.bootstrap_servers} --alter --entity-type topics --entity-name {spec.topic.name} "
+        f"--add-config '{values}'"
+    )
+
+
+def _is_equal(actual: str | None, wanted: str) -> bool:
+    """Compare two values of a setting. Kafka may format numbers and lists differently."""
+    if actual is None:
+        return False
+    if actual.strip().lower() == wanted.strip().lower():
+        return True
+    try:
+        return float(actual) == float(wanted)
+    except ValueError:
+        return [item.strip() for item in actual.split(",")] == [item.strip() for item in wanted.split(",")]
+
+
+def _number(text: str | None) -> int:
+    return int(text) if text is not None and text.isdecimal() else 0
