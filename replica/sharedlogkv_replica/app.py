@@ -46,12 +46,12 @@ from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, own_address
 from sharedlogkv_replica.peers.endpoint import PeerEndpoint
 from sharedlogkv_replica.peers.server import PeerServer
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.leader_mode import LeaderSettings
-from sharedlogkv_replica.replication.memory_keeper import MemoryKeeper
-from sharedlogkv_replica.replication.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
-from sharedlogkv_replica.replication.write_queue import QueueLimits
+from sharedlogkv_replica.replication.resources.memory_keeper import MemoryKeeper
+from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.counters import Histogram

@@ -35,8 +35,8 @@ from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, KafkaSecurity
 from sharedlogkv_replica.log.open import complete_log_url
 from sharedlogkv_replica.peers.address import complete_address
-from sharedlogkv_replica.replication.cgroup import read_memory_limit_bytes
-from sharedlogkv_replica.replication.write_queue import QueueLimits
+from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
+from sharedlogkv_replica.replication.resources.cgroup import read_memory_limit_bytes
 
 PREFIX: Final = "SLKV_REPLICA_"
 

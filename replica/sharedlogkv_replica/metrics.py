@@ -29,9 +29,9 @@ from sharedlogkv_replica.grpc_server.status import CODE_NAMES
 from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.peers.counters import PeerCounters
-from sharedlogkv_replica.replication.cgroup import read_cpu_limit
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouter
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
-from sharedlogkv_replica.replication.write_router import WriteRouter
+from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.counters import Histogram, ServiceCounters
 

@@ -21,7 +21,7 @@ from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.kafka import log as kafka_log
 from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
-from sharedlogkv_replica.replication import follower
+from sharedlogkv_replica.replication.follow import follower
 from sharedlogkv_replica.replication.replica import Replica
 
 LATE_SECONDS: Final = 0.05

@@ -18,10 +18,10 @@ The code of each action, below replica/sharedlogkv_replica/:
 | action      | code |
 |-------------|------|
 | WriteRecord | a writer without a leader |
-| WriteBatch  | a leader: replication/committer.py `_commit` |
-| Read        | core/reads/completeness.py `add`, replication/follower.py `_hold` and `_show_held` |
-| ObserveEnd  | core/reads/completeness.py `observe_end`, replication/follower.py `ask_end` |
-| FailReader  | core/reads/completeness.py `restart`, replication/follower.py `_drop_held` |
+| WriteBatch  | a leader: replication/commit/committer.py `_commit` |
+| Read        | core/reads/completeness.py `add`, replication/follow/follower.py `_hold` and `_show_held` |
+| ObserveEnd  | core/reads/completeness.py `observe_end`, replication/follow/follower.py `ask_end` |
+| FailReader  | core/reads/completeness.py `restart`, replication/follow/follower.py `_drop_held` |
 
 Compaction has no action of its own. Instead, a reader may miss every record that compaction may have removed by then.
 

@@ -31,9 +31,9 @@ The code of each action, below replica/sharedlogkv_replica/:
 |--------------|------|
 | StartClaim   | core/leadership/election.py `_start_claim`, log/fenced_writer.py `_claim` |
 | BecomeLeader | core/leadership/election.py `_continue_term` |
-| SendWrite, SendHeartbeat | replication/committer.py `_commit` |
+| SendWrite, SendHeartbeat | replication/commit/committer.py `_commit` |
 | Resign       | core/leadership/election.py `_resign` |
-| Acknowledge  | core/leadership/election.py `_accept_claim` and `renew_lease`, replication/applied_state.py `apply_own_batch` |
+| Acknowledge  | core/leadership/election.py `_accept_claim` and `renew_lease`, replication/state/applied_state.py `apply_own_batch` |
 | LoseAnswer   | the error `OutcomeUnknown`, after which core/leadership/election.py gives up the claim |
 | ApplyRecord  | core/leadership/leader_history.py `apply`, core/leadership/election.py `_apply_record` |
 | ReachLog, ReachLogLate | Kafka appends a batch or refuses it (docs/adr/0004-leadership-by-producer-epoch.md) |
@@ -256,7 +256,7 @@ Symmetry == Permutations(Replicas \ Old)
 WritesArePlannedOnNewestState ==
     \A i \in 1..Len(log) : log[i].kind = "write" => log[i].plannedOn = Last("write", i)
 
-(* See replication/local_leader.py. A read that arrives while a batch is in flight waits for the end of this batch. *)
+(* See replication/leadership/local_leader.py. A read that arrives while a batch is in flight waits for the end of this batch. *)
 GivesReadIndex(me) ==
     /\ me.state = "LEADING"
     /\ me.lease > 0

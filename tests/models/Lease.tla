@@ -40,8 +40,8 @@ The code of each action, below replica/sharedlogkv_replica/:
 |------------------------|------|
 | Claim, BecomeLeader, StepDown | core/leadership/election.py, core/lease/lease_timers.py, core/lease/checkpoint_epoch.py |
 | PlanGrant, PlanKeepalive, PlanPut, PlanRevocation, PlanExpiry, PlanCheckpoint | core/writes/batch_planner.py |
-| QueueExpiry            | replication/lease_expiry.py |
-| ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/write_queue.py `_plan`, replication/committer.py `_send` |
+| QueueExpiry            | replication/leadership/lease_expiry.py |
+| ConfirmAtOnce, SendBatch, Acknowledge, FailBatch | replication/commit/write_queue.py `_plan`, replication/commit/committer.py `_send` |
 | ReachLog               | Kafka appends a batch |
 | Compact                | Kafka compacts the topic |
 

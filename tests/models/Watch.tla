@@ -27,10 +27,10 @@ The code of each action, below replica/sharedlogkv_replica/:
 
 | action              | code |
 |---------------------|------|
-| Apply, SkipGap      | replication/history_recorder.py `record` and `restart` |
+| Apply, SkipGap      | replication/state/history_recorder.py `record` and `restart` |
 | Trim                | core/changes/history.py `trim`, core/changes/feeds.py `trim` |
 | OpenFeed, CloseFeed | core/changes/feeds.py `open` and `close`, also for other watches of the same range |
-| Connect, Disconnect | replication/watches.py `open` and `close` |
+| Connect, Disconnect | replication/state/watches.py `open` and `close` |
 | ReadFeed, ReadWindow, SendHistoryGone | core/changes/feeds.py `read` |
 | SendProgress        | http_api/watch.py `WatchStream.read` |
 | ChangeReplica       | the client |

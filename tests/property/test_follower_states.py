@@ -14,7 +14,7 @@ from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_c
 from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Entry, Position, Revision
 from sharedlogkv_replica.core.storage.store import Versioned
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import BreakingLog

@@ -13,8 +13,8 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.core.control_records import BatchHeader, Claim, ProducerFenced, ProducerIdentity
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, ReplicaError
-from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.in_doubt import InDoubtBatches, SentBatch
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from tests.support import virtual_time
 from tests.support.replica.sent_batches import OURS, TERM, Sent, SentBatches
 from tests.support.replica.transactions import repeated, written

@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.health.overload import MAX_SHED_SHARE, is_urgent, share_to_shed
 from sharedlogkv_replica.log.kafka.reader import BATCH_RECORDS, HANDED_OVER_BATCHES
-from sharedlogkv_replica.replication.follower import URGENT_BATCHES
-from sharedlogkv_replica.replication.load_shedding import CHECK_SECONDS
+from sharedlogkv_replica.replication.follow.follower import URGENT_BATCHES
+from sharedlogkv_replica.replication.follow.load_shedding import CHECK_SECONDS
 
 RECORD_SECONDS = 5e-6
 REFUSAL_SECONDS = 10e-6

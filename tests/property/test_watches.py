@@ -23,7 +23,7 @@ from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.errors import HistoryGone, NotReady
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.property.store_model import KEYS
 from tests.property.written_log import WrittenLog
 from tests.support import virtual_time

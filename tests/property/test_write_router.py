@@ -27,9 +27,9 @@ from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from tests.support import virtual_time
 from tests.support.replica.network import Network
 from tests.support.replica.peers import identity

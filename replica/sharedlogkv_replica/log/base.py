@@ -10,7 +10,7 @@ The tests in tests/support/log/contract.py check every rule for every implementa
 3. `end()` returns a position above every record that was acknowledged before the call, whichever process appended it.
    Exception: for a few seconds after a change of the partition's leader, the old leader may report a lower end.
 4. `append(entries)` adds one atomic batch. Make one call at a time: the caller collects writes into batches
-   (replication/committer.py).
+   (replication/commit/committer.py).
 5. `identify()` finds out whether the log was replaced, so call it regularly. A log can be deleted and created anew
    under the same name. Readers and writers do not notice this while the new log is longer than the old one was. A
    writer does notice a shorter log, or lost records, because an acknowledged offset is then not above the previous one

@@ -28,7 +28,7 @@ from sharedlogkv_replica.peers.messages import (
     ReportRequest,
     decode_responses,
 )
-from sharedlogkv_replica.replication.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 
 _WRITE_BUFFER_BYTES = 4 * FRAME_TARGET_BYTES  # asyncio's default of 64 KiB is less than one frame
 

@@ -13,7 +13,7 @@ from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector, connect_tcp
 from sharedlogkv_replica.peers.server import PeerServer
-from sharedlogkv_replica.replication.leader import Leader, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import Leader, PeerReport
 
 logger = logging.getLogger(__name__)
 

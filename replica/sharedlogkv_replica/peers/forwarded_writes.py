@@ -10,7 +10,7 @@ from sharedlogkv_replica.peers.client_connection import PeerClientConnection
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.messages import PeerResponse, WriteRequest
 from sharedlogkv_replica.peers.responses import result_of
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 
 LEADER_TIMEOUT_SHARE: Final = 0.9
 """Share of the time until a write's deadline that the leader may use. Then its answer arrives before the deadline. Only

@@ -1,7 +1,7 @@
 """A leader on another replica, behind one persistent connection. A lost connection is opened again.
 
 A `RemoteLeader` has no queue. While its `is_ready` is false, the write router keeps the writes
-(`replication/write_router.py`). The callback `on_ready` tells the router when to send again.
+(`replication/leadership/write_router.py`). The callback `on_ready` tells the router when to send again.
 """
 
 import asyncio
@@ -33,8 +33,8 @@ from sharedlogkv_replica.peers.messages import (
     ReadIndexRequest,
     ReadIndexResponse,
 )
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 
 logger = logging.getLogger(__name__)
 

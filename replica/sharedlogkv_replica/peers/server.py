@@ -23,7 +23,7 @@ from sharedlogkv_replica.peers.messages import (
     ReadIndexResponse,
 )
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
-from sharedlogkv_replica.replication.leader import Leader, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import Leader, PeerReport
 
 
 class PeerServer:

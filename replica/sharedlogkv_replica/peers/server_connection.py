@@ -37,8 +37,8 @@ from sharedlogkv_replica.peers.messages import (
     decode_requests,
 )
 from sharedlogkv_replica.peers.responses import response_bound_bytes, response_of
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 
 if TYPE_CHECKING:
     from sharedlogkv_replica.peers.server import PeerServer

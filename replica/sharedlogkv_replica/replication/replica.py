@@ -36,16 +36,16 @@ from sharedlogkv_replica.errors import (
     WaitTimeout,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
-from sharedlogkv_replica.replication.committer import Committer
-from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.leader import ConnectLeader
-from sharedlogkv_replica.replication.leader_mode import LeaderMode, LeaderSettings, describe_leader
-from sharedlogkv_replica.replication.load_shedding import LoadShedder
-from sharedlogkv_replica.replication.log_monitor import LogMonitor
-from sharedlogkv_replica.replication.loss_reporter import report_losses
-from sharedlogkv_replica.replication.memory_meter import MemoryMeter
-from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
+from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.loss_reporter import report_losses
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
+from sharedlogkv_replica.replication.follow.follower import Follower
+from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
+from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
+from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderMode, LeaderSettings, describe_leader
+from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 
 VERSION: Final = __version__
 COMPILED: Final = not records.__file__.endswith(".py")

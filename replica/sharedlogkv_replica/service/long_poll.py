@@ -6,7 +6,7 @@ from collections.abc import Callable
 from sharedlogkv_replica.core.access.authorization import KeyRange
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import HistoryGone, NotReady
-from sharedlogkv_replica.replication.watches import Watches
+from sharedlogkv_replica.replication.state.watches import Watches
 
 
 class LongPoll:

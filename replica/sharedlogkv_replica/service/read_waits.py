@@ -1,8 +1,8 @@
 """The waits of reads at each consistency level: carries out the decisions of `core.reads.read_consistency`.
 
 A read is answered now, waits for the revision of its token, first asks how far the map must get, or is refused. A
-waiting read is one future without a task (replication/waiters.py). Concurrent reads share their requests
-(replication/singleflight.py).
+waiting read is one future without a task (replication/state/waiters.py). Concurrent reads share their requests
+(replication/state/singleflight.py).
 """
 
 import asyncio
@@ -26,7 +26,7 @@ from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConsistencyUnavailable, OutcomeUnknown, TokenOfAnotherLog, WaitTimeout
 from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.replication.singleflight import Singleflight
+from sharedlogkv_replica.replication.state.singleflight import Singleflight
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,7 +6,7 @@ import json
 import pytest
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication.lease_expiry import CHECK_SECONDS
+from sharedlogkv_replica.replication.leadership.lease_expiry import CHECK_SECONDS
 from sharedlogkv_replica.service.past import MAX_SCANS
 from tests.support.eventually import eventually
 from tests.support.replica import etcd

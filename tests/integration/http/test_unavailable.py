@@ -7,7 +7,7 @@ import pytest
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication import open_transaction
+from sharedlogkv_replica.replication.follow import open_transaction
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 from tests.support.replica.http import serving

@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import START, Entry, LogRecord, Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.values import weak_version
-from sharedlogkv_replica.replication.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.eventually import eventually
 from tests.support.replica.access import OPEN_WITH_ADMIN, bearer
 from tests.support.replica.http import Reply, Service, serving

@@ -10,7 +10,7 @@ from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
-from sharedlogkv_replica.replication.log_monitor import LogMonitor
+from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.contract import LogContract, TransactionContract

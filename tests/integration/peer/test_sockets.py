@@ -17,8 +17,8 @@ from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import encode_frame, frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from tests.support.eventually import eventually
 from tests.support.replica import transactions
 from tests.support.replica.peers import LOG, SECRET, VALUE_LIMIT_BYTES, ScriptedLeader, led_by

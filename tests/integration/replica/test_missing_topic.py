@@ -9,7 +9,7 @@ from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.http_server.problems import report_error
 from sharedlogkv_replica.log.open import open_log
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.kafka import KafkaCluster
 

@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.api import EtcdApi
 from sharedlogkv_replica.grpc_server.call import CallContext
-from sharedlogkv_replica.replication.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service

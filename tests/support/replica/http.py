@@ -30,7 +30,7 @@ from sharedlogkv_replica.http_server.handler import Handler
 from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
-from sharedlogkv_replica.replication.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.read_waits import ReadOptions

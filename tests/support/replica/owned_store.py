@@ -7,7 +7,7 @@ from contextlib import asynccontextmanager
 from sharedlogkv_replica.core.control_records import Ownership, decode_control_record
 from sharedlogkv_replica.core.records import START, Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker

@@ -15,9 +15,9 @@ from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import Connect, PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from tests.support.replica.network import Network
 from tests.support.replica.transactions import repeated, written
 

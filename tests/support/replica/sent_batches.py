@@ -12,10 +12,10 @@ from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import WriteResult
 from sharedlogkv_replica.errors import ReplicaError
-from sharedlogkv_replica.replication.commit_delay import CommitDelay
-from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
-from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteQueue
+from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
+from sharedlogkv_replica.replication.commit.in_doubt import InDoubtBatches, SentBatch
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_queue import QueueLimits, WriteQueue
 from tests.support.replica.transactions import put
 
 TERM = Term(10)

@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Offset, lease_id_of, records_from
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.http_api.leases import render_lease_page
-from sharedlogkv_replica.replication.replay import no_garbage_collection
+from sharedlogkv_replica.replication.follow.replay import no_garbage_collection
 from sharedlogkv_replica.service.pages import PAGE_SCAN_LEASES, LeasePageQuery, scan_leases
 from sharedlogkv_replica.service.request_ids import digest
 

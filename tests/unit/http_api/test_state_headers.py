@@ -15,7 +15,7 @@ from sharedlogkv_replica.http_api.state_headers import lag_header, later, state_
 from sharedlogkv_replica.http_api.writes import WriteEndpoints
 from sharedlogkv_replica.http_server.messages import Request, Response
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.read_waits import ReadOptions

@@ -85,7 +85,7 @@ from sharedlogkv_replica.peers.messages import (
     frame_limit_bytes,
 )
 from sharedlogkv_replica.peers.responses import response_bound_bytes, response_of, result_of
-from sharedlogkv_replica.replication.pending_write import transaction_bound_bytes
+from sharedlogkv_replica.replication.commit.pending_write import transaction_bound_bytes
 from tests.support.replica.transactions import condition_failed, delete, if_absent, if_version, put, repeated, written
 
 LEASE = LeaseId("694d77aa9e38260f")

@@ -25,8 +25,8 @@ from sharedlogkv_replica.peers.messages import (
 )
 from sharedlogkv_replica.peers.remote_leader import Connect, PeerConnector, RemoteLeader
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.eventually import eventually
 from tests.support.replica.network import Network
 from tests.support.replica.peers import ScriptedLeader, identity, peer_server

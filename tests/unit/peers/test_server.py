@@ -31,7 +31,7 @@ from sharedlogkv_replica.peers.messages import (
 )
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.peers.server_connection import PeerServerConnection
-from sharedlogkv_replica.replication.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.eventually import eventually
 from tests.support.replica import transactions
 from tests.support.replica.network import Network, Pipe

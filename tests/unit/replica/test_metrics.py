@@ -16,9 +16,9 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.counters import PeerCounters
-from sharedlogkv_replica.replication.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.counters import Histogram, ServiceCounters
 from tests.support.eventually import eventually

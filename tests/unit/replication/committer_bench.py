@@ -23,10 +23,10 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
-from sharedlogkv_replica.replication.committer import Committer
-from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.write_queue import QueueLimits
+from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
 

@@ -12,11 +12,11 @@ from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.log.base import LogDescription
-from sharedlogkv_replica.replication.committer import Committer
-from sharedlogkv_replica.replication.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.leader import PeerReport
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.follow.follower import Follower
+from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.log.memory import FaultyLog, MemoryBroker
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv_replica.replication.cgroup import (
+from sharedlogkv_replica.replication.resources.cgroup import (
     SocketMemory,
     read_cpu_limit,
     read_memory_limit_bytes,

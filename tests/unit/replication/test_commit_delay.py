@@ -5,7 +5,7 @@ from collections.abc import Coroutine
 
 import pytest
 
-from sharedlogkv_replica.replication.commit_delay import CommitDelay
+from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
 from tests.support import virtual_time
 
 MILLISECOND = 0.001

@@ -9,8 +9,8 @@ import pytest
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
 from sharedlogkv_replica.errors import LogRefused, LogReplaced
-from sharedlogkv_replica.replication import follower
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow import follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 

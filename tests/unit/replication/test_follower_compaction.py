@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, Revision
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.base import LogDescription
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog

@@ -11,10 +11,10 @@ import pytest
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS, Moment
 from sharedlogkv_replica.core.records import Entry, Position
-from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.held_batches import HELD_LIMIT_RECORDS
-from sharedlogkv_replica.replication.memory_guard import FIRST_RETRY_SECONDS
-from sharedlogkv_replica.replication.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.follow.follower import Follower
+from sharedlogkv_replica.replication.follow.held_batches import HELD_LIMIT_RECORDS
+from sharedlogkv_replica.replication.follow.memory_guard import FIRST_RETRY_SECONDS
+from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker

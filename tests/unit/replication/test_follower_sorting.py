@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.log.memory import FaultyLog, MemoryBroker
 
 KEYS = [b"%d" % (number * 7919 % 10_000) for number in range(10_000)]

@@ -11,9 +11,9 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.storage.foreign_records import NO_VERSION
 from sharedlogkv_replica.core.writes.transactions import Get, Transaction, TransactionResult
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication.batch_builder import REWRITE_INTERVAL_SECONDS
+from sharedlogkv_replica.replication.commit.batch_builder import REWRITE_INTERVAL_SECONDS
+from sharedlogkv_replica.replication.commit.write_queue import BATCH_RECORDS
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
-from sharedlogkv_replica.replication.write_queue import BATCH_RECORDS
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog

@@ -15,7 +15,7 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.writes.transactions import RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import NoLeader
-from sharedlogkv_replica.replication.write_queue import WriteCounters
+from sharedlogkv_replica.replication.commit.write_queue import WriteCounters
 from tests.support.replica.sent_batches import OURS, SentBatches
 from tests.support.replica.transactions import condition_failed, deleted, repeated, written
 

@@ -14,7 +14,7 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, WaitTimeout
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import HANG_TIMEOUT_SECONDS, Replica
 from tests.support import virtual_time
 from tests.support.eventually import eventually

@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset, Position
-from sharedlogkv_replica.replication.leader import Leader, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import Leader, PeerReport
 from tests.support.eventually import eventually
 from tests.support.replica.peers import Cluster, led_by
 from tests.unit.replication.write_routing import A, cluster, put

@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.control_records import CLAIM_KEY, Claim, decode_co
 from sharedlogkv_replica.core.lease.lease_records import encode_lease, lease_key
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.writes.transactions import DescribeLease, GrantLease, KeepLeaseAlive, Put, Transaction
-from sharedlogkv_replica.replication.lease_expiry import CHECK_SECONDS, CHECKPOINTS_PER_CHECK
+from sharedlogkv_replica.replication.leadership.lease_expiry import CHECK_SECONDS, CHECKPOINTS_PER_CHECK
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
 from tests.support import virtual_time
 from tests.support.eventually import eventually

@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.transactions import ExpireLease, GrantLease, KeepLeaseAlive, Put, Transaction
 from sharedlogkv_replica.errors import LeaseNotFound
-from sharedlogkv_replica.replication.lease_expiry import CHECK_SECONDS, expire_leases
+from sharedlogkv_replica.replication.leadership.lease_expiry import CHECK_SECONDS, expire_leases
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker

@@ -9,9 +9,9 @@ import pytest
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Batch, Offset, Position
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.load import LoadMeter
-from sharedlogkv_replica.replication.load_shedding import LoadShedder
+from sharedlogkv_replica.replication.follow.follower import Follower
+from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
+from sharedlogkv_replica.replication.resources.load import LoadMeter
 from tests.support.log.memory import MemoryBroker
 
 BATCH = Batch([(Offset(0), b"key", b"value", None), (Offset(1), b"key", None, None)], Position(2), 1)

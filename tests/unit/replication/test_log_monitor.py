@@ -7,7 +7,7 @@ import pytest
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.log_monitor import CHECK_SECONDS, LogMonitor
+from sharedlogkv_replica.replication.follow.log_monitor import CHECK_SECONDS, LogMonitor
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.background import in_background
 from tests.support.eventually import eventually

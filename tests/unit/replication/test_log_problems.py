@@ -9,7 +9,7 @@ from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import TakeOverRefused
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.replica import QUIET_SECONDS
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker

@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.control_records import LOSS_KEY, SKIP_KEY, Ownersh
 from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import HistoryGone, ReadOnlyStore, ReplicaError
-from sharedlogkv_replica.replication.leader_mode import LeaderSettings
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support import virtual_time
 from tests.support.eventually import eventually

@@ -7,8 +7,8 @@ from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, Sh
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.replication.memory_keeper import MIN_REQUESTS, MemoryKeeper
-from sharedlogkv_replica.replication.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.resources.memory_keeper import MIN_REQUESTS, MemoryKeeper
+from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 

@@ -10,7 +10,7 @@ import pytest
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import Entry, Position
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
 

@@ -7,7 +7,7 @@ import pytest
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.writes.transactions import REQUEST_ID_LIMIT_BYTES, RequestId
 from sharedlogkv_replica.errors import NoLeader, ReplicaError
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
 from tests.support.replica.owned_store import await_owner, owned_replica

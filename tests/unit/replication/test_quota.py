@@ -13,8 +13,8 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from sharedlogkv_replica.log.throttle import MAX_PAUSE_SECONDS
 from sharedlogkv_replica.peers.responses import response_of, result_of
+from sharedlogkv_replica.replication.commit.write_queue import QUOTA_WARNING_SECONDS, QueueLimits
 from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.replication.write_queue import QUOTA_WARNING_SECONDS, QueueLimits
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
 from tests.support.replica.owned_store import owned_replica

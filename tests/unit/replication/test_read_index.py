@@ -9,7 +9,7 @@ from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.fenced_writer import FencedWriter
-from sharedlogkv_replica.replication.local_leader import LocalLeader
+from sharedlogkv_replica.replication.leadership.local_leader import LocalLeader
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault

@@ -6,8 +6,8 @@ import pytest
 
 from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.errors import LogUnavailable, WaitTimeout
-from sharedlogkv_replica.replication.singleflight import Singleflight
-from sharedlogkv_replica.replication.waiters import Waiters
+from sharedlogkv_replica.replication.state.singleflight import Singleflight
+from sharedlogkv_replica.replication.state.waiters import Waiters
 from tests.support.eventually import eventually
 from tests.unit.replication.map_position import MapPosition
 

@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.storage.store import Event
 from sharedlogkv_replica.core.writes.transactions import Put, Transaction
 from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
 from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.replication.watches import Watches
+from sharedlogkv_replica.replication.state.watches import Watches
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker

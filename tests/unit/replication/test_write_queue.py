@@ -1,4 +1,4 @@
-"""When the answer to a write may leave: the table in `replication/write_queue.py`."""
+"""When the answer to a write may leave: the table in `replication/commit/write_queue.py`."""
 
 import asyncio
 
@@ -22,9 +22,9 @@ from sharedlogkv_replica.core.writes.transactions import (
     TransactionResult,
 )
 from sharedlogkv_replica.errors import LeaseNotFound, NoLeader, RecordTooLarge
-from sharedlogkv_replica.replication.commit_delay import CommitDelay
-from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteQueue
+from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_queue import QueueLimits, WriteQueue
 from tests.support.replica.transactions import condition_failed, delete, deleted, if_absent, put, repeated, written
 
 pytestmark = pytest.mark.asyncio

@@ -6,7 +6,7 @@ import pytest
 
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER
 from sharedlogkv_replica.errors import NoLeader
-from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from tests.support import virtual_time
 from tests.support.replica.peers import ScriptedLeader, leading
 from tests.support.replica.transactions import written

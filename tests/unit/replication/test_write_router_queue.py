@@ -8,7 +8,7 @@ from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown
 from sharedlogkv_replica.peers.limits import PeerLimits
-from sharedlogkv_replica.replication.write_router import WriteRouterLimits
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouterLimits
 from tests.support.eventually import eventually
 from tests.support.replica import transactions
 from tests.support.replica.peers import leading, led_by

@@ -6,7 +6,7 @@ from contextlib import asynccontextmanager
 
 from sharedlogkv_replica.core.writes.transactions import RequestId, Transaction
 from sharedlogkv_replica.peers.limits import PeerLimits
-from sharedlogkv_replica.replication.write_router import WriteRouterLimits
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouterLimits
 from tests.support.eventually import eventually
 from tests.support.replica import transactions
 from tests.support.replica.peers import Cluster, ScriptedLeader, forwarding_cluster

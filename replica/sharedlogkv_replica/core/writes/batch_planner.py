@@ -17,7 +17,7 @@ A transaction runs as in etcd:
 `core/writes/restore_planner.py` runs the steps of a restore. Until it is finished, all other transactions are refused.
 
 An error in any step undoes the whole transaction. The planner knows every result before the batch is appended.
-`replication/write_queue.py` decides when a result may be sent.
+`replication/commit/write_queue.py` decides when a result may be sent.
 
 **Size limit.** A transaction fails with `StoreFull` if it makes the store larger, and leaves it above
 `Store.max_bytes`. If it creates neither a key nor a lease, it may exceed this limit by a tenth. So may a restore.

@@ -15,7 +15,7 @@ can't be used again: the broker recognizes duplicates by the sequence alone, so 
 without writing it. So after `OutcomeUnknown` or a cancellation, the caller must use another producer identity.
 
 Under a quota, batches are sent without waiting for the broker's pause, so that heartbeats and claims arrive in time.
-`replication/write_queue.py` holds back the writes of clients.
+`replication/commit/write_queue.py` holds back the writes of clients.
 
 Invariants:
 

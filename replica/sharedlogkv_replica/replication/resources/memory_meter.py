@@ -4,7 +4,11 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.core.health.memory_budget import MAX_TRANSFER_BYTES, MemoryBudget, Shortage
-from sharedlogkv_replica.replication.cgroup import SocketMemory, read_memory_limit_bytes, read_used_memory_bytes
+from sharedlogkv_replica.replication.resources.cgroup import (
+    SocketMemory,
+    read_memory_limit_bytes,
+    read_used_memory_bytes,
+)
 
 
 class MemoryMeter:

@@ -8,10 +8,10 @@ from typing import Final
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.errors import ReplicaError
-from sharedlogkv_replica.replication.applied_state import AppliedState
-from sharedlogkv_replica.replication.committer import Committer
-from sharedlogkv_replica.replication.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 RENEWAL_TIMEOUT_SECONDS: Final = 0.5
 """Longest wait of the leader for the heartbeat that renews the read lease. A read without an index uses a barrier."""

@@ -23,13 +23,13 @@ from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
-from sharedlogkv_replica.replication.committer import Committer
-from sharedlogkv_replica.replication.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.leader import ConnectLeader
-from sharedlogkv_replica.replication.lease_expiry import expire_leases
-from sharedlogkv_replica.replication.local_leader import LocalLeader
-from sharedlogkv_replica.replication.write_router import WriteRouter, WriteRouterLimits
+from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.follow.follower import Follower
+from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
+from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
+from sharedlogkv_replica.replication.leadership.lease_expiry import expire_leases
+from sharedlogkv_replica.replication.leadership.local_leader import LocalLeader
+from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 
 _LIKELY_CAUSES: Final = {
     PeerFault.TIMEOUT: "a NetworkPolicy or firewall probably drops the packets; allow this port between the replicas",

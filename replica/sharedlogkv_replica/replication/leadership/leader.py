@@ -8,13 +8,13 @@ from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.errors import PeerRefused
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 
 
 class Leader(Protocol):
     """Operations that only the leader can carry out.
 
-    `replication/local_leader.py` implements them for this replica, and `peers/remote_leader.py` for other ones.
+    `replication/leadership/local_leader.py` implements them for this replica, and `peers/remote_leader.py` for other ones.
     """
 
     @property

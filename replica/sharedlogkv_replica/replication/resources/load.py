@@ -12,7 +12,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from sharedlogkv_replica.core.records import Batch
-from sharedlogkv_replica.replication.cgroup import read_cpu_limit
+from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
 
 
 class LoadMeter:

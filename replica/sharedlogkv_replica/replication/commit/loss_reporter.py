@@ -10,8 +10,8 @@ import logging
 from typing import Final
 
 from sharedlogkv_replica.errors import ReplicaError
-from sharedlogkv_replica.replication.committer import Committer
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.follow.follower import Follower
 
 logger = logging.getLogger(__name__)
 

@@ -11,7 +11,7 @@ import time
 from typing import Final
 
 from sharedlogkv_replica.core.health.overload import SHEDDING_BEGINS_AT, is_urgent, share_to_shed
-from sharedlogkv_replica.replication.follower import Follower
+from sharedlogkv_replica.replication.follow.follower import Follower
 
 logger = logging.getLogger(__name__)
 

@@ -52,19 +52,19 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
-from sharedlogkv_replica.replication.applied_state import AppliedState
-from sharedlogkv_replica.replication.held_batches import HeldBatches
-from sharedlogkv_replica.replication.memory_guard import RELEASE_SECONDS, MapNearLimit, MemoryGuard, MemoryTooLow
-from sharedlogkv_replica.replication.memory_meter import MemoryMeter
-from sharedlogkv_replica.replication.open_transaction import OpenTransaction
-from sharedlogkv_replica.replication.replay import Replay, ReplayTimeCheck, no_garbage_collection, release_map
+from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
+from sharedlogkv_replica.replication.follow.memory_guard import RELEASE_SECONDS, MapNearLimit, MemoryGuard, MemoryTooLow
+from sharedlogkv_replica.replication.follow.open_transaction import OpenTransaction
+from sharedlogkv_replica.replication.follow.replay import Replay, ReplayTimeCheck, no_garbage_collection, release_map
+from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 logger = logging.getLogger(__name__)
 
 POLL_SECONDS: Final = 1.0
 """Interval at which the log is asked for its end and its id. A replaced log is noticed after this interval and the time
 of the answer. If the new log is shorter than the map, the next write notices it too
-(replication/in_flight.py)."""
+(replication/commit/in_flight.py)."""
 MIN_POLL_SECONDS: Final = 0.05
 """Shortest interval, while records are held back until the end is known."""
 

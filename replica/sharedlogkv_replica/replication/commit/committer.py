@@ -4,7 +4,7 @@ While one batch is in flight, the next one collects writes. So all writes of a b
 and throughput rises with the load. Measurements showed no gain from more than one batch in flight.
 
 This module decides when to append, and waits for the log. The steps before and after this wait need no coroutine, and
-are compiled: `replication/batch_builder.py` decides what a batch contains, and `replication/in_flight.py` carries out
+are compiled: `replication/commit/batch_builder.py` decides what a batch contains, and `replication/commit/in_flight.py` carries out
 the result of its append.
 
 In the write mode `Leader`, a batch is appended under the leader's claim (`FencedWriter`). Claims and resignations are
@@ -50,12 +50,12 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
-from sharedlogkv_replica.replication.applied_state import AppliedState
-from sharedlogkv_replica.replication.batch_builder import BatchBuilder
-from sharedlogkv_replica.replication.commit_delay import CommitDelay
-from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
-from sharedlogkv_replica.replication.in_flight import InFlightBatch
-from sharedlogkv_replica.replication.write_queue import QueueLimits, WriteQueue
+from sharedlogkv_replica.replication.commit.batch_builder import BatchBuilder
+from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
+from sharedlogkv_replica.replication.commit.in_doubt import InDoubtBatches, SentBatch
+from sharedlogkv_replica.replication.commit.in_flight import InFlightBatch
+from sharedlogkv_replica.replication.commit.write_queue import QueueLimits, WriteQueue
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 MAX_STANDBYS: Final = 8
 """Maximum number of standbys in a batch header. A name has up to 63 bytes."""

@@ -15,7 +15,7 @@ from sharedlogkv_replica.core.changes.history import History
 from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.replication.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 
 logger = logging.getLogger(__name__)
 

@@ -1,4 +1,4 @@
-"""Decides what the committer's next batch contains, and builds its records. `replication/committer.py` appends them.
+"""Decides what the committer's next batch contains, and builds its records. `replication/commit/committer.py` appends them.
 
 A batch contains the waiting writes. In the write mode `Leader`, it begins with a batch header, which carries the term.
 A batch header without writes is a heartbeat.
@@ -38,9 +38,9 @@ from sharedlogkv_replica.core.lost_revisions import FILL_LIMIT_OFFSETS
 from sharedlogkv_replica.core.records import BARRIER, Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
-from sharedlogkv_replica.replication.applied_state import AppliedState
-from sharedlogkv_replica.replication.in_doubt import SentBatch
-from sharedlogkv_replica.replication.write_queue import PlannedWrite, WriteQueue
+from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
+from sharedlogkv_replica.replication.commit.write_queue import PlannedWrite, WriteQueue
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 REWRITE_INTERVAL_SECONDS: Final = 1.0
 """Shortest time between two batches that rewrite foreign records, so that writes of clients are not held up."""

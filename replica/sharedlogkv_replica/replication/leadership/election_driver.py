@@ -40,9 +40,9 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, LogUnavailable, NoLeader, NoStandby, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
-from sharedlogkv_replica.replication.committer import MAX_STANDBYS, Committer
-from sharedlogkv_replica.replication.follower import Follower
-from sharedlogkv_replica.replication.leader import PeerReport
+from sharedlogkv_replica.replication.commit.committer import MAX_STANDBYS, Committer
+from sharedlogkv_replica.replication.follow.follower import Follower
+from sharedlogkv_replica.replication.leadership.leader import PeerReport
 
 logger = logging.getLogger(__name__)
 

@@ -10,7 +10,7 @@ A batch is added before it is sent, and removed once its outcome is known. The f
 | the map applies `ProducerFenced` for this producer id | `NoLeader`: nothing was written |
 | one of these two records follows a gap in the offsets | `OutcomeUnknown` |
 | a batch of several writes is too large (`RecordTooLarge`) | none yet: the writes return to the queue |
-| the deadline of a write comes (`replication/write_queue.py`) | `OutcomeUnknown` for this write |
+| the deadline of a write comes (`replication/commit/write_queue.py`) | `OutcomeUnknown` for this write |
 | the map is dropped, or the replica stops | `OutcomeUnknown` |
 
 The batch header in the log proves that the batch was written. The map may apply it before the acknowledgement arrives.
@@ -23,7 +23,7 @@ from collections.abc import Sequence
 from sharedlogkv_replica.core.control_records import BatchHeader, ControlRecord, Term, rules_out_batches
 from sharedlogkv_replica.core.records import START, Entry, Offset, Position
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError
-from sharedlogkv_replica.replication.write_queue import PlannedWrite, WriteQueue
+from sharedlogkv_replica.replication.commit.write_queue import PlannedWrite, WriteQueue
 
 
 class SentBatch:

@@ -55,8 +55,8 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
 from sharedlogkv_replica.log.throttle import Throttle
-from sharedlogkv_replica.replication.commit_delay import CommitDelay
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 
 REQUEST_LIMIT_BYTES: Final = REQUEST_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
 """Maximum size of one request in a batch header. JSON may double the length of an id."""

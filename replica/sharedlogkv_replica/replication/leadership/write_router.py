@@ -41,8 +41,8 @@ from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
-from sharedlogkv_replica.replication.leader import ConnectLeader, Leader
-from sharedlogkv_replica.replication.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, Leader
 
 
 @dataclass(slots=True)

@@ -12,7 +12,7 @@ from typing import Final
 
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.records import Offset
-from sharedlogkv_replica.replication.waiters import Waiters
+from sharedlogkv_replica.replication.state.waiters import Waiters
 
 _JOINED_PER_TURN: Final = 500
 """Number of reads that receive the answer in one turn of the event loop. Other work runs between the turns."""

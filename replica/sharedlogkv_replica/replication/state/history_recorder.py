@@ -26,7 +26,7 @@ from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.storage.store import Event, Store
-from sharedlogkv_replica.replication.watches import Watches
+from sharedlogkv_replica.replication.state.watches import Watches
 
 
 class HistoryRecorder:

@@ -7,13 +7,13 @@ The result of the append decides about the writes, and about the claim:
 | acknowledged | are answered; a leader applies the batch to its map at once | holds |
 | `LogUnavailable`, `LogRefused`, `RecordTooLarge` | fail: nothing was written | holds |
 | `Fenced` | fail with `NoLeader`: nothing was written, and another replica leads | lost |
-| `OutcomeUnknown` with a term | wait until the log shows the outcome (`replication/in_doubt.py`) | lost |
+| `OutcomeUnknown` with a term | wait until the log shows the outcome (`replication/commit/in_doubt.py`) | lost |
 | `OutcomeUnknown` without a term | fail with this error | there is none |
 
 After a failure, the next batch tests the log, and new writes are refused until it ends (a half-open circuit breaker).
 If a batch of several writes is too large for the log, its writes are sent again in smaller batches.
 
-For each batch, `replication/committer.py` calls `begin`, then `succeed` or `fail` unless it is cancelled, then `end`.
+For each batch, `replication/commit/committer.py` calls `begin`, then `succeed` or `fail` unless it is cancelled, then `end`.
 """
 
 import asyncio
@@ -24,11 +24,11 @@ from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.own_batches import OwnBatches
-from sharedlogkv_replica.replication.applied_state import AppliedState
-from sharedlogkv_replica.replication.batch_builder import BatchBuilder
-from sharedlogkv_replica.replication.commit_delay import CommitDelay
-from sharedlogkv_replica.replication.in_doubt import InDoubtBatches, SentBatch
-from sharedlogkv_replica.replication.write_queue import BATCH_RECORDS, WriteQueue
+from sharedlogkv_replica.replication.commit.batch_builder import BatchBuilder
+from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
+from sharedlogkv_replica.replication.commit.in_doubt import InDoubtBatches, SentBatch
+from sharedlogkv_replica.replication.commit.write_queue import BATCH_RECORDS, WriteQueue
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 
 class InFlightBatch:

@@ -16,7 +16,7 @@ from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.core.storage.live_records import LiveRecords, LiveRecordScan
 from sharedlogkv_replica.errors import LogUnavailable, NotReady
-from sharedlogkv_replica.replication.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 
 logger = logging.getLogger(__name__)
 

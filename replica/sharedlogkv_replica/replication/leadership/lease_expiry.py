@@ -14,9 +14,9 @@ from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.writes.transactions import CheckpointLease, ExpireLease, Transaction
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
-from sharedlogkv_replica.replication.committer import APPEND_TIMEOUT_SECONDS, Committer
-from sharedlogkv_replica.replication.pending_write import PendingWrite
-from sharedlogkv_replica.replication.replay import free_garbage
+from sharedlogkv_replica.replication.commit.committer import APPEND_TIMEOUT_SECONDS, Committer
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.follow.replay import free_garbage
 
 logger = logging.getLogger(__name__)
 

@@ -38,9 +38,9 @@ from sharedlogkv_replica.errors import (
     NotReady,
     ReplicaError,
 )
-from sharedlogkv_replica.replication.history_recorder import HistoryRecorder
-from sharedlogkv_replica.replication.load import LoadMeter
-from sharedlogkv_replica.replication.waiters import Waiters
+from sharedlogkv_replica.replication.resources.load import LoadMeter
+from sharedlogkv_replica.replication.state.history_recorder import HistoryRecorder
+from sharedlogkv_replica.replication.state.waiters import Waiters
 
 logger = logging.getLogger(__name__)
 

@@ -1,0 +1,1 @@
+"""The applied state, and the watchers and requests that wait for it to advance."""
