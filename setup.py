@@ -71,7 +71,7 @@ COMPILED = (
     #
     "etcd_api/api",
     "etcd_api/encoding",
-    "etcd_api/gateway_call",
+    "etcd_api/gateway/call",
     "etcd_api/headers",
     "etcd_api/kv",
     "etcd_api/leases",

@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Final, final
 
 from sharedlogkv_replica.core.health.readiness import Reason
-from sharedlogkv_replica.etcd_api.gateway import Gateway
-from sharedlogkv_replica.etcd_api.gateway_errors import restate_problem
+from sharedlogkv_replica.etcd_api.gateway.errors import restate_problem
+from sharedlogkv_replica.etcd_api.gateway.handler import Gateway
 from sharedlogkv_replica.grpc_server.call import Api, CallContext
 from sharedlogkv_replica.grpc_server.connection import GrpcConnection
 from sharedlogkv_replica.grpc_server.framing import ANONYMOUS_LIMIT_BYTES

@@ -8,7 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.etcd_api.gateway_json import MAX_VALUES, parse_requests, render_response
+from sharedlogkv_replica.etcd_api.gateway.json_mapping import MAX_VALUES, parse_requests, render_response
 from sharedlogkv_replica.grpc_server.status import INVALID_ARGUMENT, StatusError
 
 _NUMBERS = st.integers(-(2**63), 2**63 - 1)

@@ -19,8 +19,8 @@ from typing import Any, Final, final
 
 from google.protobuf.message import Message
 
-from sharedlogkv_replica.etcd_api.gateway_errors import JSON_HEADERS, build_error_response, render_error_line
-from sharedlogkv_replica.etcd_api.gateway_json import parse_requests, render_response
+from sharedlogkv_replica.etcd_api.gateway.errors import JSON_HEADERS, build_error_response, render_error_line
+from sharedlogkv_replica.etcd_api.gateway.json_mapping import parse_requests, render_response
 from sharedlogkv_replica.grpc_server.call import STALLED_SECONDS, CallContext, Method, RpcCall
 from sharedlogkv_replica.grpc_server.framing import check_size
 from sharedlogkv_replica.grpc_server.status import CANCELLED, OK, StatusError

@@ -7,7 +7,7 @@ from urllib.parse import parse_qs
 import orjson
 
 from sharedlogkv_replica.etcd_api.cluster import ETCD_VERSION
-from sharedlogkv_replica.etcd_api.gateway_errors import JSON_HEADERS
+from sharedlogkv_replica.etcd_api.gateway.errors import JSON_HEADERS
 from sharedlogkv_replica.http_server.messages import NO_STORE, Response
 
 _TEXT_HEADERS: Final = b"Content-Type: text/plain; charset=utf-8\r\n" + NO_STORE

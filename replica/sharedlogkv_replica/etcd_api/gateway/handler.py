@@ -10,9 +10,9 @@ from google.protobuf.message import Message
 
 from sharedlogkv_replica.errors import AccessDenied, ReplicaError
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.etcd_api.gateway_call import GatewayCall
-from sharedlogkv_replica.etcd_api.gateway_errors import GatewayRefused, build_error_response
-from sharedlogkv_replica.etcd_api.gateway_probes import PROBE_PATHS, answer_probe
+from sharedlogkv_replica.etcd_api.gateway.call import GatewayCall
+from sharedlogkv_replica.etcd_api.gateway.errors import GatewayRefused, build_error_response
+from sharedlogkv_replica.etcd_api.gateway.probes import PROBE_PATHS, answer_probe
 from sharedlogkv_replica.grpc_server.call import NO_DEADLINE, CallContext, Method, RpcCall, parse_authorization
 from sharedlogkv_replica.grpc_server.framing import parse_timeout
 from sharedlogkv_replica.grpc_server.status import NOT_FOUND, UNIMPLEMENTED, StatusError
