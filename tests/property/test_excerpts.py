@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharedlogkv.cli.excerpts import format_values, format_visibly
-from sharedlogkv.cli.text import unescape_bytes
+from sharedlogkv.cli.terminal.text import unescape_bytes
 
 PARTS = st.one_of(st.binary(max_size=3), st.sampled_from([b" ", b"...", b"(empty)", b"a" * 70, b"ab " * 2000]))
 VALUES = st.lists(PARTS, max_size=4).map(b"".join)

@@ -7,11 +7,11 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import NoReturn
 
-from sharedlogkv.cli import signals, streams
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.completion import show_completion_script
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus, Signalled
 from sharedlogkv.cli.serve import serve
+from sharedlogkv.cli.terminal import signals, streams
 from sharedlogkv.dependencies import explain_missing_package
 
 

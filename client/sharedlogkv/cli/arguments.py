@@ -9,7 +9,7 @@ from typing import Any, Final, NoReturn
 from sharedlogkv import __version__
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli import completion, serve
-from sharedlogkv.cli.text import escape_text, unescape_bytes
+from sharedlogkv.cli.terminal.text import escape_text, unescape_bytes
 from sharedlogkv.commit import add_version_option
 
 DEFAULT_TIMEOUT_SECONDS: Final = 20.0

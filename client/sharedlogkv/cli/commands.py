@@ -5,7 +5,7 @@ from argparse import Namespace
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping
 from typing import Final, TypeVar
 
-from sharedlogkv.cli import results, streams
+from sharedlogkv.cli import results
 from sharedlogkv.cli.backup.restore import restore_backup
 from sharedlogkv.cli.backup.save import save_backup
 from sharedlogkv.cli.endpoint_status import UNUSED_PREFIX
@@ -13,8 +13,9 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.lock import run_with_lock
 from sharedlogkv.cli.past.differences import show_diff
 from sharedlogkv.cli.past.undo import undo
-from sharedlogkv.cli.progress_bar import show_progress
-from sharedlogkv.cli.text import escape_text, format_table
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import show_progress
+from sharedlogkv.cli.terminal.text import escape_text, format_table
 from sharedlogkv.client import Consistency, Delete, Refused, ResultsLost, Store, Unavailable, Watch
 
 _T = TypeVar("_T")

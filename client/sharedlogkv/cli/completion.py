@@ -4,7 +4,7 @@ import argparse
 from collections.abc import Mapping
 from typing import Final
 
-from sharedlogkv.cli import streams
+from sharedlogkv.cli.terminal import streams
 
 SHELLS: Final = ("bash", "zsh", "fish")
 

@@ -8,9 +8,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from sharedlogkv import client
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.serve import require_local_store
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv.inputs.saved import parse_token
 from sharedlogkv.inputs.typed import parse_path

@@ -4,20 +4,20 @@ import argparse
 import contextlib
 from collections.abc import Mapping
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.arguments import MIGRATION_COMMANDS
 from sharedlogkv.cli.backup.listing import list_backups
 from sharedlogkv.cli.backup.restore import verify_backup
 from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.connection import parse_connection, translate_error
 from sharedlogkv.cli.endpoint_status import show_endpoints
-from sharedlogkv.cli.event_loop import run_until_signalled
 from sharedlogkv.cli.migration.command import migrate
 from sharedlogkv.cli.plugin.backup import request_backup
 from sharedlogkv.cli.plugin.console import serve_console
 from sharedlogkv.cli.plugin.discovery import connect
 from sharedlogkv.cli.plugin.status import show_store
 from sharedlogkv.cli.plugin.store_list import show_stores
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.event_loop import run_until_signalled
 from sharedlogkv.cli.transaction_input import parse_transaction
 from sharedlogkv.client import StoreError
 

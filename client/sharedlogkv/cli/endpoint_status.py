@@ -5,10 +5,10 @@ import dataclasses
 from argparse import Namespace
 from typing import Any, Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.connection import Connection, translate_error
 from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.cli.text import format_lag, format_table
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_lag, format_table
 from sharedlogkv.client import StoreError
 from sharedlogkv.client.model import parse_token
 

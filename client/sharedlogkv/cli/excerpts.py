@@ -12,7 +12,7 @@ import zlib
 from collections.abc import Sequence
 from typing import Final, TypeAlias
 
-from sharedlogkv.cli.text import escape_bytes, escape_text
+from sharedlogkv.cli.terminal.text import escape_bytes, escape_text
 
 WHOLE_CHARACTERS: Final = 60
 """A value of up to this length is shown whole."""

@@ -7,9 +7,9 @@ import socket
 from argparse import Namespace
 from typing import Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandExited, Signalled
 from sharedlogkv.cli.process_group import ProcessGroup, handle_signals
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client import HeldLock, Store
 from sharedlogkv.client.keepalives import TRUSTED_FRACTION
 from sharedlogkv.client.model import build_member

@@ -4,7 +4,7 @@ import re
 from datetime import UTC, datetime, time, timedelta
 from typing import Final, TypeAlias
 
-from sharedlogkv.cli.text import format_duration
+from sharedlogkv.cli.terminal.text import format_duration
 from sharedlogkv.inputs.typed import parse_seconds
 
 Point: TypeAlias = int | datetime

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
 from sharedlogkv.cli.excerpts import format_values, format_visibly
-from sharedlogkv.cli.text import escape_bytes, escape_text, format_count, format_size, format_table, shorten
+from sharedlogkv.cli.terminal.text import escape_bytes, escape_text, format_count, format_size, format_table, shorten
 from sharedlogkv.client import Change, Event, Get, Item, LeaseStatus, Operation, OperationResult, Put
 from sharedlogkv.client.model import build_member, to_bytes
 

@@ -7,9 +7,9 @@ import socket
 from functools import partial
 from typing import Final, Literal
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.text import escape_text
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import escape_text
 
 HOST: Final = "127.0.0.1"
 DEFAULT_PORT: Final = 8080

@@ -10,8 +10,8 @@ from collections.abc import Iterator
 import pytest
 
 from sharedlogkv.cli.errors import Signalled
-from sharedlogkv.cli.event_loop import run_until_signalled
-from sharedlogkv.cli.signals import list_handled, raise_signalled
+from sharedlogkv.cli.terminal.event_loop import run_until_signalled
+from sharedlogkv.cli.terminal.signals import list_handled, raise_signalled
 
 LINES = 600
 """Several turns of the event loop."""

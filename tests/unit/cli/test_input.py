@@ -10,7 +10,7 @@ from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.commands import COMMANDS
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.text import escape_bytes
+from sharedlogkv.cli.terminal.text import escape_bytes
 from sharedlogkv.cli.transaction_input import Transaction, parse_transaction
 from sharedlogkv.client import Compare, Delete, Get, Put
 from tests.support.replica.cli import DOCUMENT

@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from sharedlogkv.cli import results
-from sharedlogkv.cli.text import escape_bytes, format_duration, format_size, format_table
+from sharedlogkv.cli.terminal.text import escape_bytes, format_duration, format_size, format_table
 from sharedlogkv.client import Change, Delete, Event, Get, Item, Operation, OperationResult, Put
 
 

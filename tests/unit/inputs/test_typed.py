@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from sharedlogkv.cli.text import format_duration, format_size
+from sharedlogkv.cli.terminal.text import format_duration, format_size
 from sharedlogkv.inputs.addresses import Broker, complete_store_url, parse_brokers, parse_origin
 from sharedlogkv.inputs.typed import (
     parse_boolean,

@@ -18,7 +18,7 @@ from typing import Final, NamedTuple, Self
 from sharedlogkv.cli.backup.header import NO_STORE, Header
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.points import Point, format_moment
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal.text import format_count
 
 UNKNOWN_STORE: Final = "unknown"
 """The word for `NO_STORE` in lists and in `--store`."""

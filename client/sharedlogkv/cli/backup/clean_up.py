@@ -7,14 +7,14 @@ import contextlib
 from argparse import Namespace
 from dataclasses import replace
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.catalog import Backup, choose_backup
 from sharedlogkv.cli.backup.folder import Folder
 from sharedlogkv.cli.backup.header import NO_STORE
 from sharedlogkv.cli.backup.retention import select_expired
 from sharedlogkv.cli.backup.summary import Summary
 from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count
 
 
 def clean_up(folder: Folder | None, summary: Summary, arguments: Namespace, *, problem: str) -> Summary:

@@ -5,13 +5,13 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.catalog import Backup, NameParts, choose_backup, group_by_store
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES, ForeignFile, NotABackup, parse_head
 from sharedlogkv.cli.backup.header import NO_STORE, Header
 from sharedlogkv.cli.backup.locations import Location
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.terminal import streams
 
 _THREADS: Final = 8
 

@@ -3,12 +3,12 @@
 from argparse import Namespace
 from typing import Any
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.catalog import UNKNOWN_STORE, Backup, group_by_store
 from sharedlogkv.cli.backup.folder import read_folder
 from sharedlogkv.cli.backup.locations import parse_location
 from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.cli.text import format_count, format_size, format_table
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count, format_size, format_table
 
 
 def list_backups(arguments: Namespace) -> None:

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import IO, Final
 
-from sharedlogkv.cli import streams
+from sharedlogkv.cli.terminal import streams
 
 ABANDONED_SECONDS: Final = 3600
 """A running command locks its file. The age protects that of an earlier release, or of a host with separate locks."""

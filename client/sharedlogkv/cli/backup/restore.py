@@ -9,7 +9,6 @@ from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
 from typing import IO, Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup, encode_json
 from sharedlogkv.cli.backup.folder import read_folder
 from sharedlogkv.cli.backup.header import Header
@@ -19,8 +18,9 @@ from sharedlogkv.cli.backup.summary import Summary, check_result_file, show_resu
 from sharedlogkv.cli.backup.target import Target
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.points import format_moment
-from sharedlogkv.cli.progress_bar import show_phase
 from sharedlogkv.cli.results import format_key
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.client import Refused, Store
 from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member

@@ -7,7 +7,6 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.adoption import find_adopted_revision
 from sharedlogkv.cli.backup.catalog import build_name, find_store_id
 from sharedlogkv.cli.backup.clean_up import clean_up
@@ -20,8 +19,9 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.past.states import ListedState, Present, State, read_pages
 from sharedlogkv.cli.points import format_moment
-from sharedlogkv.cli.progress_bar import show_phase
-from sharedlogkv.cli.text import format_count, shorten
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import show_phase
+from sharedlogkv.cli.terminal.text import format_count, shorten
 from sharedlogkv.client import Store
 from sharedlogkv.client.model import Json
 from sharedlogkv.client.transport import Transport

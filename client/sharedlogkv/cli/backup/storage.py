@@ -12,9 +12,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import IO, Final, Protocol, TypeAlias
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.partial_files import replace_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.typed import parse_path
 
 STANDARD_STREAM: Final = "-"

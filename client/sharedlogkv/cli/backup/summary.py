@@ -6,11 +6,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.backup.storage import LocalStorage
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.text import escape_text, format_count, format_size, shorten
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import escape_text, format_count, format_size, shorten
 from sharedlogkv.inputs.typed import parse_path
 
 _WARNINGS: Final = 5

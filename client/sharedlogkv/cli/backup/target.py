@@ -7,7 +7,7 @@ import time
 from dataclasses import dataclass
 from typing import Final, Self
 
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import Unavailable
 from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import Json

@@ -3,13 +3,13 @@
 from argparse import Namespace
 from typing import Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.copier import Summary, copy_all
 from sharedlogkv.cli.migration.gateway import Gateway, Login, open_gateway
 from sharedlogkv.cli.migration.target import EtcdTarget, StoreTarget
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.inputs.saved import parse_password
 
 _STORE_MEMBER_NAME: Final = "sharedlogkv"

@@ -5,14 +5,14 @@ import itertools
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.gateway import Gateway
 from sharedlogkv.cli.migration.leases import SourceLeases, hold_leases, renew_and_verify_leases
 from sharedlogkv.cli.migration.snapshot import KeyValue, Snapshot
 from sharedlogkv.cli.migration.target import MARKER_KEY, Target
-from sharedlogkv.cli.progress_bar import show_phase
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import show_phase
+from sharedlogkv.cli.terminal.text import format_count
 
 
 @dataclass(frozen=True, slots=True)

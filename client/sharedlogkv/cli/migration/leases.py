@@ -7,7 +7,7 @@ from typing import Final, Self
 
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.migration.gateway import CallRefused, Gateway
-from sharedlogkv.cli.progress_bar import show_phase
+from sharedlogkv.cli.terminal.progress_bar import show_phase
 
 KEEPALIVES_PER_TTL: Final = 3
 

@@ -17,8 +17,8 @@ from typing import ClassVar, Final
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.gateway import CallRefused, Gateway, Message, encode_bytes, revision_of
 from sharedlogkv.cli.migration.snapshot import KeyValue, Snapshot
-from sharedlogkv.cli.progress_bar import show_phase
-from sharedlogkv.cli.text import escape_bytes, format_count, shorten
+from sharedlogkv.cli.terminal.progress_bar import show_phase
+from sharedlogkv.cli.terminal.text import escape_bytes, format_count, shorten
 
 MARKER_KEY: Final = b"sharedlog.dev/unfinished-copy"
 

@@ -8,11 +8,12 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any, Final, Literal, TypeAlias
 
-from sharedlogkv.cli import results, streams
+from sharedlogkv.cli import results
 from sharedlogkv.cli.excerpts import format_values, format_visibly
 from sharedlogkv.cli.past.states import State, open_states
 from sharedlogkv.cli.points import describe_point
-from sharedlogkv.cli.text import format_duration
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_duration
 from sharedlogkv.client import Item, Store
 from sharedlogkv.client.model import Json, build_member, parse_item, parse_member
 

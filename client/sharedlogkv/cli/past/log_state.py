@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Final
 
 import aiohttp
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.points import Point, format_moment
-from sharedlogkv.cli.progress_bar import show_phase
-from sharedlogkv.cli.text import format_duration
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import show_phase
+from sharedlogkv.cli.terminal.text import format_duration
 from sharedlogkv.client import Unavailable
 from sharedlogkv.client.errors import build_error
 from sharedlogkv.client.messages import OpenBody, Request

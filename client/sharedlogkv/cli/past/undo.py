@@ -12,7 +12,6 @@ from collections.abc import Iterable
 from datetime import UTC, datetime
 from typing import Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.differences import CountedState, describe_keys, describe_no_match
 from sharedlogkv.cli.past.log_state import LogState, open_log_state
@@ -21,7 +20,8 @@ from sharedlogkv.cli.past.undo_leases import LEASE_REASONS, LeaseRules
 from sharedlogkv.cli.past.undo_plan import UndoPlan
 from sharedlogkv.cli.past.undo_writes import carry_out
 from sharedlogkv.cli.points import describe_point
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client import HistoryGone, Store
 from sharedlogkv.client.model import build_member
 from sharedlogkv.client.transport import Transport

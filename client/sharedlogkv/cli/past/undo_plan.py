@@ -9,7 +9,7 @@ from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.past.differences import Difference, Kind, compare_states
 from sharedlogkv.cli.past.states import State
 from sharedlogkv.cli.past.undo_leases import LeaseRules, Reason
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal.text import format_count
 
 SHOWN_CREATIONS: Final = 20
 """A creation destroys nothing, so the plan shows only the first ones. It shows all other writes."""

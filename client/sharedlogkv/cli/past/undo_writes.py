@@ -3,12 +3,12 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.past.differences import Difference
 from sharedlogkv.cli.past.undo_leases import Reason
 from sharedlogkv.cli.past.undo_plan import UndoPlan
-from sharedlogkv.cli.progress_bar import show_phase
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.client import Compare, ConditionFailed, Delete, LeaseNotFound, Operation, Put, Refused, Store
 from sharedlogkv.client.deletion import PART_KEYS
 from sharedlogkv.client.messages import Request, percent_encode

@@ -7,11 +7,11 @@ from argparse import Namespace
 from collections.abc import Sequence
 from typing import Final
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE, StoreResource, find_store
 from sharedlogkv.cli.plugin.kubectl import Kubectl, Manifest
-from sharedlogkv.cli.text import escape_text, format_count, format_size
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import escape_text, format_count, format_size
 
 POLL_SECONDS: Final = 1.0
 _STARTING_REASONS: Final = ("ContainerCreating", "PodInitializing", "ErrImagePull")

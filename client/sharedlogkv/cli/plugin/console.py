@@ -14,11 +14,11 @@ from urllib.parse import quote
 
 from yarl import URL
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import connect, find_store
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.client.store import build_tls_context
 
 _CHUNK_BYTES: Final = 64 << 10

@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from sharedlogkv.cli.plugin.next_steps import Step
 from sharedlogkv.cli.plugin.report import Backup, Condition, Replica, Report, ResourceEvent
-from sharedlogkv.cli.text import (
+from sharedlogkv.cli.terminal.text import (
     MISSING,
     escape_text,
     format_count,

@@ -10,13 +10,13 @@ from typing import Final, TypeVar
 
 import aiohttp
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import Credentials, StoreResource, find_store, list_cluster_options
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Manifest
 from sharedlogkv.cli.plugin.next_steps import choose_next_steps
 from sharedlogkv.cli.plugin.report import build_report, is_running
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.files import UnusableFile, create_client_context, read_file
 from sharedlogkv.inputs.typed import parse_path
 

@@ -3,11 +3,11 @@
 from argparse import Namespace
 from datetime import UTC, datetime
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.plugin.discovery import RESOURCE, build_kubectl, describe_namespace
 from sharedlogkv.cli.plugin.kubectl import Manifest
-from sharedlogkv.cli.text import format_duration, format_table
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_duration, format_table
 
 
 async def show_stores(arguments: Namespace) -> None:

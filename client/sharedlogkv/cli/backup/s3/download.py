@@ -10,7 +10,7 @@ from botocore.exceptions import ClientError, FlexibleChecksumError
 from sharedlogkv.cli.backup.s3.attempts import Requests
 from sharedlogkv.cli.backup.s3.failures import BadAnswer, get_code, get_http_status
 from sharedlogkv.cli.backup.s3.urls import Address, parse_url
-from sharedlogkv.cli.progress_bar import show_phase
+from sharedlogkv.cli.terminal.progress_bar import show_phase
 
 if TYPE_CHECKING:
     from types_boto3_s3 import S3Client

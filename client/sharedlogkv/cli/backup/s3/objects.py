@@ -9,7 +9,6 @@ from typing import IO, TYPE_CHECKING
 
 from botocore.exceptions import ClientError
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.s3.attempts import Requests
 from sharedlogkv.cli.backup.s3.download import Download, fetch_head
 from sharedlogkv.cli.backup.s3.failures import BadAnswer, get_code, get_http_status
@@ -17,6 +16,7 @@ from sharedlogkv.cli.backup.s3.upload import Upload
 from sharedlogkv.cli.backup.s3.urls import Address, parse_url
 from sharedlogkv.cli.backup.storage import StoredFile, Write
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.terminal import streams
 
 if TYPE_CHECKING:
     from types_boto3_s3 import S3Client

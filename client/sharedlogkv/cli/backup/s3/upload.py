@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING, Any, Final
 
 from botocore.exceptions import ClientError
 
-from sharedlogkv.cli import streams
 from sharedlogkv.cli.backup.s3.attempts import Requests
 from sharedlogkv.cli.backup.s3.download import fetch_head
 from sharedlogkv.cli.backup.s3.failures import BadAnswer, get_code, get_http_status
 from sharedlogkv.cli.backup.s3.urls import parse_url
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.terminal import streams
 
 if TYPE_CHECKING:
     from types_boto3_s3 import S3Client

@@ -7,8 +7,8 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from sharedlogkv.cli import streams
-from sharedlogkv.cli.text import format_count
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count
 from sharedlogkv.client.retries import logger
 
 BAR_COLUMNS: Final = 30

@@ -13,7 +13,7 @@ from functools import partial
 from types import FrameType
 
 from sharedlogkv.cli.errors import Signalled
-from sharedlogkv.cli.signals import list_handled, raise_signalled
+from sharedlogkv.cli.terminal.signals import list_handled, raise_signalled
 
 
 def run_until_signalled(command: Coroutine[object, None, None]) -> None:

@@ -9,7 +9,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.cli.text import escape_text
+from sharedlogkv.cli.terminal.text import escape_text
 from sharedlogkv.inputs.typed import parse_path
 
 INPUT_LIMIT_BYTES: Final = 65 << 20
