@@ -154,8 +154,8 @@ fuzz-short: venv ## Fuzz each target with a few thousand inputs
 	$(BIN)/python -m tests.fuzz
 
 .PHONY: simulate
-simulate: venv ## Run the autoscaler's simulation, and update tests/simulation/README.md
-	$(BIN)/python -m tests.simulation
+simulate: venv ## Run the autoscaler's simulation, and update tests/autoscaler/README.md
+	$(BIN)/python -m tests.autoscaler
 
 ##@ On a cluster
 

@@ -9,11 +9,11 @@ from sharedlogkv_operator.core.autoscaler.decision import Rule
 from sharedlogkv_operator.core.autoscaler.model import SLOW_APPEND_SECONDS
 from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS
 from sharedlogkv_operator.core.autoscaler.snapshot import NOISE_WINDOW_SECONDS
-from tests.simulation.foresight import BOOT_SECONDS, CATCH_UP_SECONDS, Bounds, find_bounds
-from tests.simulation.report import OURS, SEEDS, draw, render_table, render_waste
-from tests.simulation.scalers import SYNC_SECONDS, TARGET_LAG_SECONDS, Ours, Restarted
-from tests.simulation.scenarios import SCALERS, SCENARIOS, Result, Scenario, play
-from tests.simulation.world import RECORD_COST, REPLAY_RECORDS, REQUEST_COST
+from tests.autoscaler.foresight import BOOT_SECONDS, CATCH_UP_SECONDS, Bounds, find_bounds
+from tests.autoscaler.report import OURS, SEEDS, draw, render_table, render_waste
+from tests.autoscaler.scalers import SYNC_SECONDS, TARGET_LAG_SECONDS, Ours, Restarted
+from tests.autoscaler.scenarios import SCALERS, SCENARIOS, Result, Scenario, play
+from tests.autoscaler.world import RECORD_COST, REPLAY_RECORDS, REQUEST_COST
 
 pytestmark = pytest.mark.slow
 

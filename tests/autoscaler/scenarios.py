@@ -5,8 +5,8 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from tests.simulation.scalers import MIN_REPLICAS, TARGET_LAG_SECONDS, Cpu, MaxLag, Ours, Scaler, SumLag
-from tests.simulation.world import Rate, World, pulse, steady
+from tests.autoscaler.scalers import MIN_REPLICAS, TARGET_LAG_SECONDS, Cpu, MaxLag, Ours, Scaler, SumLag
+from tests.autoscaler.world import Rate, World, pulse, steady
 
 HOUR = 3600
 

@@ -1,11 +1,11 @@
-"""`python -m tests.simulation` runs every scenario and writes the results into the README.md of this folder."""
+"""`python -m tests.autoscaler` runs every scenario and writes the results into the README.md of this folder."""
 
 import functools
 from pathlib import Path
 
-from tests.simulation.foresight import Bounds, find_bounds
-from tests.simulation.report import draw, render_table, render_waste
-from tests.simulation.scenarios import SCALERS, SCENARIOS, Result, play
+from tests.autoscaler.foresight import Bounds, find_bounds
+from tests.autoscaler.report import draw, render_table, render_waste
+from tests.autoscaler.scenarios import SCALERS, SCENARIOS, Result, play
 
 PAGE = Path(__file__).with_name("README.md")
 PICTURE = Path(__file__).with_name("autoscaling.svg")

@@ -4,9 +4,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from statistics import mean
 
-from tests.simulation.foresight import Bounds
-from tests.simulation.scalers import MAX_REPLICAS
-from tests.simulation.scenarios import SCALERS, SCENARIOS, Result, Scenario
+from tests.autoscaler.foresight import Bounds
+from tests.autoscaler.scalers import MAX_REPLICAS
+from tests.autoscaler.scenarios import SCALERS, SCENARIOS, Result, Scenario
 
 SEEDS = (1, 2, 3)
 Results = Callable[[str, str, int], Result]

@@ -9,9 +9,9 @@ import math
 from dataclasses import dataclass
 
 from sharedlogkv_operator.core.autoscaler.policy import Policy
-from tests.simulation.scalers import MAX_REPLICAS, MIN_REPLICAS, TARGET_LAG_SECONDS
-from tests.simulation.scenarios import Result, Scenario, play
-from tests.simulation.world import IDLE_CPU, RECORD_COST, REPLAY_RECORDS, REQUEST_COST, START_SECONDS, World
+from tests.autoscaler.scalers import MAX_REPLICAS, MIN_REPLICAS, TARGET_LAG_SECONDS
+from tests.autoscaler.scenarios import Result, Scenario, play
+from tests.autoscaler.world import IDLE_CPU, RECORD_COST, REPLAY_RECORDS, REQUEST_COST, START_SECONDS, World
 
 BOOT_SECONDS = START_SECONDS + int(REPLAY_RECORDS * RECORD_COST) + 1
 CATCH_UP_SECONDS = int(Policy().catch_up_seconds)

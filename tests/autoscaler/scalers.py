@@ -15,7 +15,7 @@ from sharedlogkv_operator.core.autoscaler.observation import Observation, PodObs
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.rules import decide
 from sharedlogkv_operator.core.autoscaler.state import State, dump_state, load_state
-from tests.simulation.world import RECORD_BYTES, Replica, World
+from tests.autoscaler.world import RECORD_BYTES, Replica, World
 
 MIN_REPLICAS = 2
 MAX_REPLICAS = 20
