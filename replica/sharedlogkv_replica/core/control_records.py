@@ -18,7 +18,7 @@ newer one tells how the changes are numbered.
 | `\0U` | `UnreachableReport` | A follower can't connect to the leader (`core/leadership/reachability.py`). |
 | `\0Slkv/compact` | `Compaction` | A client of etcd's API has given up the revisions below this one. |
 | `\0Slkv/restore` | `Restore` | How far the restore of a backup has come (`core/writes/restore_planner.py`). |
-| `\0Slkv/loss` | `LossReport` | A replica knows that the log has lost records (`core/topic/lost_revisions.py`). |
+| `\0Slkv/loss` | `LossReport` | A replica knows that the log has lost records (`core/lost_revisions.py`). |
 | `\0Slkv/skip` | `RevisionSkip` | The revisions continue above the lost ones, and the history begins here. |
 
 **Batches.** A batch is one atomic append, so its records follow the batch header without a gap. A batch header without

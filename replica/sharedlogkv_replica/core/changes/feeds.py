@@ -74,7 +74,8 @@ class Watch:
         quiet_through: the ranges have no unread event up to this revision. It is kept apart from `revision`, because
             a restart of the history resets it.
         with_previous: True if it needs the previous values of the events.
-        on_ready: called in a round (`replication/state/watches.py`) when a read may return something new. It must not raise.
+        on_ready: called in a round (`replication/state/watches.py`) when a read may return something new. It must not
+            raise.
         has_lost_map: True if the map was dropped while the watch was open.
     """
 

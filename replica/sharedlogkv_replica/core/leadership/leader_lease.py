@@ -10,7 +10,8 @@ leader tells its peers and the operator that it leads. So it keeps its term thro
 | `long_lease_end` | answers a read after another batch |
 | `append_deadline`, one more long lease later | appends, but answers no reads; then it steps down |
 
-The read lease of an idle leader ends between two heartbeats. The next read renews it (`replication/leadership/local_leader.py`).
+The read lease of an idle leader ends between two heartbeats. The next read renews it
+(`replication/leadership/local_leader.py`).
 
 The lease counts from the time *before* the batch was sent. Other replicas count it from the time at which they receive
 the batch (`core/leadership/leader_history.py`). So the lease ends here before it ends for them.

@@ -1,4 +1,4 @@
-"""Decides what the committer's next batch contains, and builds its records. `replication/commit/committer.py` appends them.
+"""Decides what the committer's next batch contains, and builds its records. `committer.py` appends them.
 
 A batch contains the waiting writes. In the write mode `Leader`, it begins with a batch header, which carries the term.
 A batch header without writes is a heartbeat.
@@ -13,7 +13,7 @@ with a record that says so (`core/revisions.py`).
 |---|---|
 | The map has not applied the leader's last batch. | none: writes can't be planned, and heartbeats continue |
 | The log does not name its owner yet (`core/leadership/ownership.py`). | the owner; writes wait until the map has it |
-| The log has lost records (`core/topic/lost_revisions.py`). | a skip; writes wait until the map has it |
+| The log has lost records (`core/lost_revisions.py`). | a skip; writes wait until the map has it |
 | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
 | otherwise | the effects of the waiting writes |
 """

@@ -4,8 +4,7 @@ While one batch is in flight, the next one collects writes. So all writes of a b
 and throughput rises with the load. Measurements showed no gain from more than one batch in flight.
 
 This module decides when to append, and waits for the log. The steps before and after this wait need no coroutine, and
-are compiled: `replication/commit/batch_builder.py` decides what a batch contains, and `replication/commit/in_flight.py` carries out
-the result of its append.
+are compiled: `batch_builder.py` decides what a batch contains, and `in_flight.py` carries out the result of its append.
 
 In the write mode `Leader`, a batch is appended under the leader's claim (`FencedWriter`). Claims and resignations are
 appended between two batches.

@@ -13,7 +13,7 @@ The result of the append decides about the writes, and about the claim:
 After a failure, the next batch tests the log, and new writes are refused until it ends (a half-open circuit breaker).
 If a batch of several writes is too large for the log, its writes are sent again in smaller batches.
 
-For each batch, `replication/commit/committer.py` calls `begin`, then `succeed` or `fail` unless it is cancelled, then `end`.
+For each batch, `committer.py` calls `begin`, then `succeed` or `fail` unless it is cancelled, then `end`.
 """
 
 import asyncio

@@ -1,4 +1,4 @@
-"""Tells the other replicas of a loss through the log. `core/topic/lost_revisions.py` has the rules.
+"""Tells the other replicas of a loss through the log. `core/lost_revisions.py` has the rules.
 
 The report does not wait for the replay. Otherwise a replica that has not seen the loss could finish its replay first,
 and give the lost revisions to new writes.

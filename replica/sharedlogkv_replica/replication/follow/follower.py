@@ -18,7 +18,7 @@ Records become visible in steps, so that reads only see states that the log went
 | a replay fails with one of these errors | dropped | NotReady; the next run replays |
 | another log has the name (`LogReplaced`) | dropped | NotReady until the original log is back |
 | the next records were deleted with the log's beginning, after the replay | kept, as the only copy | reads on |
-| the log has lost the next position in another way (`LogTruncated`) | dropped | replay; see `core/topic/lost_revisions.py` |
+| the log has lost the next position in another way (`LogTruncated`) | dropped | replay; see `core/lost_revisions.py` |
 | offsets are missing after an outage longer than the log keeps deletions | dropped, unless the only copy | replay |
 | too many records are held back (`held_batches.py`) | kept | NotReady; a replay continues from the map's position |
 | the map is about to exceed the memory limit | dropped | see `memory_guard.py` |

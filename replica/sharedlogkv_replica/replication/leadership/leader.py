@@ -14,7 +14,7 @@ from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 class Leader(Protocol):
     """Operations that only the leader can carry out.
 
-    `replication/leadership/local_leader.py` implements them for this replica, and `peers/remote_leader.py` for other ones.
+    `local_leader.py` implements them for this replica, and `peers/remote_leader.py` for other ones.
     """
 
     @property
