@@ -104,7 +104,6 @@ COMPILED = (
     "http_api/writes",
     #
     "http_server/connection",
-    "http_server/counters",
     "http_server/header_cache",
     "http_server/messages",
     "http_server/output",
@@ -121,6 +120,10 @@ COMPILED = (
     "peers/frames",
     "peers/responses",
     "peers/server_connection",
+    #
+    "ports/counters",
+    "ports/state",
+    "ports/transfers",
     #
     "replication/state/applied_state",
     "replication/commit/batch_builder",
@@ -150,7 +153,6 @@ COMPILED = (
     "service/session",
     "service/state",
     "service/transaction_rights",
-    "service/transfers",
     "service/watch",
     "service/watch_cache",
     "service/writes",

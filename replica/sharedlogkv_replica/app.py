@@ -37,8 +37,6 @@ from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.open import open_log
@@ -46,6 +44,9 @@ from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, own_address
 from sharedlogkv_replica.peers.endpoint import PeerEndpoint
 from sharedlogkv_replica.peers.server import PeerServer
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
@@ -58,7 +59,6 @@ from sharedlogkv_replica.service.counters import Histogram
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service
-from sharedlogkv_replica.service.transfers import Transfers
 
 if TYPE_CHECKING:
     from sharedlogkv_replica.etcd_api.port import EtcdPort
@@ -125,7 +125,7 @@ class App:
         self._add_tls("admin", *internal_files)
         if self.peers is not None:
             self._add_tls("peer", *internal_files)
-        counters = HttpCounters()
+        counters = PortCounters()
         clock, audit = CoarseClock(), AuditLog()
         self._data_guard = Guard(OPEN_POLICY, clock=clock, audit=audit)
         self._admin_guard = Guard(OPEN_POLICY, clock=CoarseClock(), audit=audit)
@@ -160,7 +160,7 @@ class App:
         )
         admin = AdminHandler(self.replica, metrics=metrics.exposition, guard=self._admin_guard)
         # The admin port has a small budget of its own, so that probes are answered in any shortage.
-        admin_state = ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, HttpCounters())
+        admin_state = ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, PortCounters())
         admin_state.transfers = Transfers(MemoryBudget(max_transfer_bytes=MIN_TRANSFER_BYTES))
         self.admin = HttpServer(admin_state)
         self._stop = asyncio.Event()

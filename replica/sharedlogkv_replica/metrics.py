@@ -26,9 +26,9 @@ from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.grpc_server.call import Method
 from sharedlogkv_replica.grpc_server.status import CODE_NAMES
-from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.peers.counters import PeerCounters
+from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
@@ -186,7 +186,7 @@ def _select(source: object, *names: str, prefix: str = "") -> dict[str, float]:
     return {prefix + name: getattr(source, name) for name in names}
 
 
-def _read_replica(replica: Replica, service: ServiceCounters, http: HttpCounters) -> dict[str, Value]:
+def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters) -> dict[str, Value]:
     """Return the metrics of the map, of reads and of the HTTP server."""
     state, follower, readiness = replica.state, replica.follower, replica.readiness
     replay, now = follower.replay, time.monotonic()
@@ -339,7 +339,7 @@ class Metrics(Collector):
         self,
         replica: Replica,
         log: LogCounters,
-        http: HttpCounters,
+        http: PortCounters,
         *,
         service: ServiceCounters,
         budget: MemoryBudget,

@@ -10,11 +10,11 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.memory import MemoryLog
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.read_waits import ReadOptions
@@ -76,7 +76,7 @@ async def answers(pieces: list[bytes], *, expected: int, settle: bool) -> tuple[
     work = asyncio.create_task(replica.run())
     try:
         await eventually(lambda: replica.readiness.ready)
-        clock, counters = CoarseClock(), HttpCounters()
+        clock, counters = CoarseClock(), PortCounters()
         service = Service(replica, guard=open_guard(clock), read_defaults=ReadOptions(timeout_seconds=5))
         handler = DataHandler(service, counters=counters)
         server = HttpServer(ServerState(handler, Limits(pipelined_requests=3), clock, counters))

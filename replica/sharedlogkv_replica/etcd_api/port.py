@@ -19,11 +19,11 @@ from sharedlogkv_replica.grpc_server.connection import GrpcConnection
 from sharedlogkv_replica.grpc_server.framing import ANONYMOUS_LIMIT_BYTES
 from sharedlogkv_replica.grpc_server.http2 import PREFACE
 from sharedlogkv_replica.http_server.connection import HttpConnection
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
-from sharedlogkv_replica.service.transfers import Transfers
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.transfers import Transfers
 
 ALPN: Final = ("http/1.1", "h2")
 """A client that offers both, such as curl, gets the gateway. Clients of gRPC offer only `h2`."""
@@ -45,7 +45,7 @@ class EtcdPort(HttpServer):
         self,
         api: Api,
         *,
-        counters: HttpCounters,
+        counters: PortCounters,
         limits: Limits,
         transfers: Transfers,
         find_health_problem: Callable[[], str],

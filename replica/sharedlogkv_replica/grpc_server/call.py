@@ -19,11 +19,11 @@ from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.errors import NotReady, Overloaded
 from sharedlogkv_replica.grpc_server.status import DEADLINE_EXCEEDED, OK, StatusError
-from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.session import Session
-from sharedlogkv_replica.service.transfers import Transfers
 
 NO_DEADLINE: Final = float("inf")
 STALLED_SECONDS: Final = 3.0

@@ -30,8 +30,8 @@ from sharedlogkv_replica.grpc_server.http2 import Headers, Http2
 from sharedlogkv_replica.grpc_server.output import Http2Output
 from sharedlogkv_replica.grpc_server.status import CANCELLED, UNIMPLEMENTED, StatusError
 from sharedlogkv_replica.grpc_server.stream import Http2Stream, Intake
-from sharedlogkv_replica.http_server.connection import UNCOUNTED_BYTES
-from sharedlogkv_replica.http_server.server_state import ServedConnection, ServerState
+from sharedlogkv_replica.ports.state import PortState, ServedConnection
+from sharedlogkv_replica.ports.transfers import UNCOUNTED_BYTES
 from sharedlogkv_replica.service.session import Session
 
 MAX_CALLS: Final = 10_000
@@ -59,7 +59,7 @@ class GrpcConnection:
     """
 
     def __init__(
-        self, server: ServerState, context: CallContext, connections: Listener[ServedConnection], session: Session
+        self, server: PortState, context: CallContext, connections: Listener[ServedConnection], session: Session
     ) -> None:
         self._server = server
         self._context = context

@@ -21,8 +21,8 @@ from sharedlogkv_replica.grpc_server.call import STALLED_SECONDS
 from sharedlogkv_replica.grpc_server.framing import OK_TRAILERS, RESPONSE_HEADERS, render_prefix, render_trailers
 from sharedlogkv_replica.grpc_server.http2 import Headers, Http2
 from sharedlogkv_replica.grpc_server.status import INTERNAL
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.service.transfers import Transfers
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.transfers import Transfers
 
 logger = logging.getLogger(__name__)
 
@@ -216,7 +216,7 @@ class Http2Output:
         transport: asyncio.Transport,
         http2: Http2,
         transfers: Transfers,
-        counters: HttpCounters,
+        counters: PortCounters,
         on_output: Callable[[], None],
     ) -> None:
         transport.set_write_buffer_limits(0)  # so the buffer holds one write at most, and only while it is paused

@@ -25,7 +25,7 @@ from sharedlogkv_replica.grpc_server.framing import (
 from sharedlogkv_replica.grpc_server.http2 import STREAM_WINDOW_BYTES, Headers
 from sharedlogkv_replica.grpc_server.output import Http2Output, Responder
 from sharedlogkv_replica.grpc_server.status import DEADLINE_EXCEEDED, HTTP_STATUSES, INTERNAL, StatusError
-from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.service.session import Session
 
 INPUT_LIMIT_BYTES: Final = 16 * 1024 * 1024
@@ -57,7 +57,7 @@ class Intake:
         postponed: unary calls that wait until `unread_bytes` is below its limit, the oldest first.
     """
 
-    def __init__(self, context: CallContext, output: Http2Output, counters: HttpCounters) -> None:
+    def __init__(self, context: CallContext, output: Http2Output, counters: PortCounters) -> None:
         self.context = context
         self.output = output
         self.counters = counters

@@ -11,9 +11,9 @@ from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.revisions import lease_of
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_api.values import FRESHNESS, VALUE_TYPE
-from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.http_server.messages import UNESCAPED_BYTES, Request, begin_head, render_head
 from sharedlogkv_replica.http_server.problems import problem
+from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.service.reads import SHED_REASON
 from sharedlogkv_replica.service.service import Service
 
@@ -27,7 +27,7 @@ _TARGET_BYTES: Final = len(KEY_PATH) + KEY_LIMIT_BYTES
 class FastGet:
     """Answers simple reads with complete responses. `counters` are those of the server."""
 
-    def __init__(self, service: Service, counters: HttpCounters) -> None:
+    def __init__(self, service: Service, counters: PortCounters) -> None:
         self._guard = service.guard
         self._clock = service.guard.clock
         self._state = service.state

@@ -30,10 +30,10 @@ from sharedlogkv_replica.http_api.state_headers import lag_header, state_headers
 from sharedlogkv_replica.http_api.values import FRESHNESS
 from sharedlogkv_replica.http_api.writes import WriteEndpoints
 from sharedlogkv_replica.http_server import cors
-from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.http_server.messages import Answer, Request, Response
 from sharedlogkv_replica.http_server.router import READ_METHODS, Endpoint, Router
 from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
+from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.service.permissions import (
     READER,
     READER_OF_ALL,
@@ -66,7 +66,7 @@ class DataHandler:
         router: the endpoints.
     """
 
-    def __init__(self, service: Service, *, counters: HttpCounters, has_console: bool = True) -> None:
+    def __init__(self, service: Service, *, counters: PortCounters, has_console: bool = True) -> None:
         self.fields = _FIELDS
         self.guard = service.guard
         self._state = service.state

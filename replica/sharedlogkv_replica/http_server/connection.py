@@ -41,13 +41,13 @@ from sharedlogkv_replica.http_server.messages import (
 from sharedlogkv_replica.http_server.output import Output
 from sharedlogkv_replica.http_server.parser import BODY, CHUNK_BYTES, CLOSED, HEAD, IDLE, RequestParser
 from sharedlogkv_replica.http_server.problems import problem, report_error
-from sharedlogkv_replica.http_server.server_state import ServedConnection, ServerState
+from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.ports.state import ServedConnection
+from sharedlogkv_replica.ports.transfers import UNCOUNTED_BYTES
 from sharedlogkv_replica.service.session import Session
 
 MIN_CONNECTIONS: Final = 256
 """Number of connections that a server keeps and accepts in any shortage of memory."""
-UNCOUNTED_BYTES: Final = 4096
-"""A connection that holds less has no transfer. Most requests arrive and leave without touching the budget."""
 _REQUEST_BYTES: Final = 300
 """Approximate memory of a parsed request, beside its header and its body."""
 _PARTS_AT_ONCE: Final = 1000

@@ -11,7 +11,7 @@ import asyncio
 from typing import Final, final
 
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES, MemoryBudget
-from sharedlogkv_replica.http_server.counters import HttpCounters
+from sharedlogkv_replica.ports.counters import PortCounters
 
 _BUFFER_BYTES: Final = (
     LARGE_BYTES // 2
@@ -29,7 +29,7 @@ class Output:
         is_blocked: True while the output is paused or has a backlog. No further response should be made then.
     """
 
-    def __init__(self, transport: asyncio.Transport, budget: MemoryBudget, counters: HttpCounters) -> None:
+    def __init__(self, transport: asyncio.Transport, budget: MemoryBudget, counters: PortCounters) -> None:
         transport.set_write_buffer_limits(_BUFFER_BYTES)
         self._transport = transport
         self._budget = budget

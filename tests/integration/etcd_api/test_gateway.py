@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.ports.limits import Limits
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.etcd import connect, put, serving_etcd

@@ -9,7 +9,7 @@ import pytest_asyncio
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import DenialReason
-from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.service.audit import LINES_PER_SECOND
 from sharedlogkv_replica.service.guard import MAX_CACHED_CREDENTIALS
 from tests.support.eventually import eventually

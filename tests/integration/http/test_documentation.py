@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.problems import PROBLEMS
+from sharedlogkv_replica.ports.limits import Limits
 from tests.support.replica import examples
 from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 

@@ -6,7 +6,7 @@ import time
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.ports.limits import Limits
 from tests.support.eventually import eventually
 from tests.support.replica.http import Client, read_reply, request, serving
 from tests.support.replica.transport import RecordingTransport

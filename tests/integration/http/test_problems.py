@@ -15,8 +15,8 @@ import pytest
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api import listing
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.problems import PROBLEMS
+from sharedlogkv_replica.ports.limits import Limits
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 from tests.support.replica.http import Client, Reply, Service, request, serving

@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.transactions import Put, Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api import watch as watch_module
-from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.ports.limits import Limits
 from tests.integration.http.watch_stream import WatchStream, changes_of, open_watch
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault

@@ -25,17 +25,17 @@ from sharedlogkv_replica.etcd_api.api import EtcdApi
 from sharedlogkv_replica.etcd_api.port import ALPN, EtcdPort
 from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.http_server.handler import Handler
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service as ReplicaService
-from sharedlogkv_replica.service.transfers import Transfers
 from tests.support.certificates import Certificate, client_context
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
@@ -212,7 +212,7 @@ class Service:
     clients: list[Client] = field(default_factory=list)
 
     @property
-    def counters(self) -> HttpCounters:
+    def counters(self) -> PortCounters:
         """The data port's counters."""
         return self.server.state.counters
 
@@ -327,7 +327,7 @@ async def serving(
         first_offset=first_offset,
         leader=election if write_mode is WriteMode.LEADER else None,
     )
-    clock, counters = CoarseClock(), HttpCounters()
+    clock, counters = CoarseClock(), PortCounters()
     read_defaults = ReadOptions(read_timeout_seconds, default_level, default_max_lag_ms)
     rules = ReplicaService(replica, guard=open_guard(clock), read_defaults=read_defaults)
     data = DataHandler(rules, counters=counters, has_console=has_console)
@@ -335,7 +335,7 @@ async def serving(
     server = HttpServer(ServerState(handler or data, limits or Limits(), clock, counters, transfers=transfers))
     metrics = b"# TYPE slkv_replica_up gauge\nslkv_replica_up 1.0\n"
     admin_handler = AdminHandler(replica, metrics=lambda: metrics, guard=open_guard())
-    admin = HttpServer(ServerState(admin_handler, Limits(), admin_handler.guard.clock, HttpCounters()))
+    admin = HttpServer(ServerState(admin_handler, Limits(), admin_handler.guard.clock, PortCounters()))
     await server.listen(LOOPBACK, 0, tls.tls if tls else None)
     await admin.listen(LOOPBACK, 0, tls.tls if tls else None)
     etcd = await _open_etcd_port(rules, server.state, tls, value_limit_bytes) if has_etcd_port else None

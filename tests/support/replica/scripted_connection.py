@@ -5,12 +5,12 @@ import functools
 from collections.abc import Callable
 
 from sharedlogkv_replica.http_server.connection import HttpConnection
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.messages import Answer, Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.http_server.problems import problem
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.replica.access import open_guard
 from tests.support.replica.http import request
@@ -159,7 +159,7 @@ def connect(
 ) -> tuple[ScriptedHandler, HttpConnection, RecordingTransport]:
     """Return a new connection with its handler and its transport."""
     handler = ScriptedHandler()
-    server = HttpServer(ServerState(handler, limits or Limits(), clock or CoarseClock(), HttpCounters()))
+    server = HttpServer(ServerState(handler, limits or Limits(), clock or CoarseClock(), PortCounters()))
     connection = server.connect()
     return handler, connection, RecordingTransport(connection)
 

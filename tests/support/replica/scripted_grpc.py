@@ -15,9 +15,9 @@ from sharedlogkv_replica.errors import AccessDenied, NotReady, Overloaded
 from sharedlogkv_replica.etcd_api.port import EtcdPort
 from sharedlogkv_replica.grpc_server import status
 from sharedlogkv_replica.grpc_server.call import bidirectional_stream, unary
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
-from sharedlogkv_replica.service.transfers import Transfers
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.transfers import Transfers
 from tests.support.replica.access import open_guard
 from tests.support.replica.transport import RecordingTransport
 
@@ -110,7 +110,7 @@ class ScriptedPort:
 
     def __init__(self, api=None, *, transfer_bytes=64 * MIB, **limits):
         self.api = api or ScriptedApi()
-        self.budget, self.counters = MemoryBudget(max_transfer_bytes=transfer_bytes), HttpCounters()
+        self.budget, self.counters = MemoryBudget(max_transfer_bytes=transfer_bytes), PortCounters()
         self.transfers, self.health_problem = Transfers(self.budget), ""
         self.port = EtcdPort(
             self.api,

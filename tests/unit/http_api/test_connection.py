@@ -5,7 +5,7 @@ import logging
 import pytest
 
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
-from sharedlogkv_replica.http_server.limits import Limits
+from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.eventually import eventually
 from tests.support.replica.http import request

@@ -9,9 +9,9 @@ import pytest_asyncio
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.http_server.messages import Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.log.memory import MemoryLog
+from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service
@@ -28,7 +28,7 @@ class Served:
 
     def __init__(self, replica: Replica) -> None:
         self.replica = replica
-        self.counters = HttpCounters()
+        self.counters = PortCounters()
         self.service = Service(replica, guard=open_guard(), read_defaults=ReadOptions(1.0))
         self.handler = DataHandler(self.service, counters=self.counters)
 

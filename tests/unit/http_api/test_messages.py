@@ -4,10 +4,10 @@ from email.utils import parsedate_to_datetime
 
 import pytest
 
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.messages import Request, Response, render_head
 from sharedlogkv_replica.http_server.problems import PROBLEMS, problem
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.counters import Histogram
 
@@ -74,7 +74,7 @@ def test_a_histogram_puts_each_observation_in_the_first_bucket_that_holds_it() -
 
 
 def test_responses_are_counted_by_method_and_status_class() -> None:
-    counters = HttpCounters()
+    counters = PortCounters()
     counters.fast_gets = 3
     for method, status in [(b"GET", 200), (b"GET", 404), (b"PUT", 204), (b"BREW", 400), (b"", 408)]:
         counters.count_response(method, status)

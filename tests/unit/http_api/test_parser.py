@@ -2,11 +2,11 @@
 
 import pytest
 
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.messages import Request
 from sharedlogkv_replica.http_server.parser import CLOSED, IDLE, RequestParser
 from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import NOW, ScriptedHandler
@@ -15,7 +15,8 @@ from tests.support.replica.scripted_connection import NOW, ScriptedHandler
 def build_parser(*, draining: bool = False) -> tuple[RequestParser, list[Request]]:
     """Return a parser with the list that it fills."""
     requests: list[Request] = []
-    server = ServerState(ScriptedHandler(), Limits(), CoarseClock(), HttpCounters(), draining)
+    server = ServerState(ScriptedHandler(), Limits(), CoarseClock(), PortCounters())
+    server.draining = draining
     return RequestParser(server, requests), requests
 
 

@@ -8,12 +8,12 @@ import pytest
 
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES, MemoryBudget
 from sharedlogkv_replica.http_server.connection import MIN_CONNECTIONS, HttpConnection
-from sharedlogkv_replica.http_server.counters import HttpCounters
-from sharedlogkv_replica.http_server.limits import Limits
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.service.clock import CoarseClock
-from sharedlogkv_replica.service.transfers import Transfers
 from tests.support.eventually import eventually
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import LATER, NOW, ScriptedHandler, bodies, turn
@@ -46,7 +46,7 @@ class Port:
         self.budget = MemoryBudget(256 * MIB, max_transfer_bytes=transfer_bytes)
         self.transfers = Transfers(self.budget)
         self.server = HttpServer(
-            ServerState(self.handler, Limits(), self.clock, HttpCounters(), transfers=self.transfers)
+            ServerState(self.handler, Limits(), self.clock, PortCounters(), transfers=self.transfers)
         )
 
     def send(self, data: bytes, *, is_stalled: bool = False) -> Client:

@@ -11,11 +11,11 @@ from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, PeerFault
-from sharedlogkv_replica.http_server.counters import HttpCounters
 from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.counters import PeerCounters
+from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from sharedlogkv_replica.replication.replica import Replica
@@ -52,7 +52,7 @@ def exposed(write_mode: WriteMode = WriteMode.LEADERLESS) -> str:
         value_limit_bytes=1 << 20,
         leader=leader if write_mode is WriteMode.LEADER else None,
     )
-    http = HttpCounters()
+    http = PortCounters()
     http.count_response(b"GET", 404)
     service = ServiceCounters()
     service.write_seconds.observe(0.003)

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """Limits of one HTTP server. A client that exceeds one gets a documented response, or its connection is closed.
+    """Limits of one port. A client that exceeds one gets a documented response, or its connection is closed.
 
     Attributes:
         connections: open connections. A further one replaces the oldest unauthenticated one, or gets 503 `overloaded`.

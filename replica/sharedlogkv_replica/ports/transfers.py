@@ -12,10 +12,13 @@
 """
 
 from collections import OrderedDict
-from typing import Protocol, final
+from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.long_work import Job, WorkQueue
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget
+
+UNCOUNTED_BYTES: Final = 4096
+"""A connection that holds less has no transfer. Most requests arrive and leave without touching the budget."""
 
 
 class Holder(Protocol):

@@ -1,4 +1,4 @@
-"""Counters of the HTTP servers: plain integers, which the metrics read at each scrape."""
+"""Counters of the ports: plain integers, which the metrics read at each scrape."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -10,8 +10,10 @@ _METHOD_INDEX: Final = {method.encode(): index for index, method in enumerate(ME
 _OTHER: Final = METHODS.index("other")
 
 
-class HttpCounters:
-    """Counters of one server. All of them only rise, except for `open_connections` and `held_body_bytes`.
+class PortCounters:
+    """Counters of the admin port, or of both ports for clients.
+
+    All of them only rise, except for `open_connections` and `held_body_bytes`.
 
     Attributes:
         fast_gets: GETs answered 200 on the fast path; `requests()` includes them.
