@@ -11,12 +11,12 @@ from sharedlogkv_operator.clients.cache import parse_metadata
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.backup.backups import follow_store, update_backup_status
 from sharedlogkv_operator.core.backup.job_manifests import BACKUP, build_job_selector_text, has_template
+from sharedlogkv_operator.core.backup.jobs import GRACE, JobView, is_dependent
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, parse_backup_status
 from sharedlogkv_operator.core.model.conditions import Outcome
-from sharedlogkv_operator.core.model.jobs import GRACE, JobView, is_dependent
 from sharedlogkv_operator.core.model.resource import Identity, Resource
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.jobs import observe_job

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from sharedlogkv_operator.clients.kube import KubeClient
+from sharedlogkv_operator.core.backup.jobs import JobView, explain_delay, view_job
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.model.jobs import JobView, explain_delay, view_job
 
 
 async def observe_job(kube: KubeClient, job: JsonObject, pods: Sequence[JsonObject], *, now: datetime) -> JobView:

@@ -1,7 +1,7 @@
 """The step of a pass that remembers how far the log has come, and reports lost revisions to the replicas.
 
-`core/model/log_progress.py` finds a lost end, and `core/topic/lost_revisions.py` lists all losses. A ReadOnly store is left out,
-because only the program that writes the topic could skip revisions.
+`core/model/log_progress.py` finds a lost end, and `core/topic/lost_revisions.py` lists all losses. A ReadOnly
+store is left out, because only the program that writes the topic could skip revisions.
 """
 
 import asyncio

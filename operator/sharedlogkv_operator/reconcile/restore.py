@@ -13,6 +13,7 @@ from sharedlogkv_operator.core.backup.job_manifests import (
     has_same_spec,
     name_restore_job,
 )
+from sharedlogkv_operator.core.backup.jobs import JobView
 from sharedlogkv_operator.core.backup.restore import (
     UNSUPPORTED,
     JobAction,
@@ -28,7 +29,6 @@ from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_status import parse_restore_status
 from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
 from sharedlogkv_operator.core.model.events import EventReason
-from sharedlogkv_operator.core.model.jobs import JobView
 from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.children import describe_conflict, describe_failure

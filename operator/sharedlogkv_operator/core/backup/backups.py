@@ -9,10 +9,10 @@ from msgspec import structs
 
 from sharedlogkv_operator.core.backup.cron import find_next_start
 from sharedlogkv_operator.core.backup.job_manifests import compute_destination_digest
+from sharedlogkv_operator.core.backup.jobs import JobView
 from sharedlogkv_operator.core.model.backup_spec import BackupSpec
 from sharedlogkv_operator.core.model.backup_status import Backup, BackupFailure, BackupStatus, RestoreStatus
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Finding, format_time
-from sharedlogkv_operator.core.model.jobs import JobView
 from sharedlogkv_operator.core.model.resource import Spec, TopicBinding
 from sharedlogkv_operator.core.reasons import Reason
 

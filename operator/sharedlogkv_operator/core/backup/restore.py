@@ -14,9 +14,9 @@ from typing import Final
 
 from msgspec import structs
 
+from sharedlogkv_operator.core.backup.jobs import GRACE, JobView
 from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.model.jobs import GRACE, JobView
 from sharedlogkv_operator.core.model.resource import Spec
 from sharedlogkv_operator.core.reasons import Reason
 
@@ -103,18 +103,6 @@ def describe_restore(spec: Spec, status: RestoreStatus | None, job: JobView | No
         return Finding(Reason.RESTORE_FAILED, f"Job {job.name} fails, and is tried again: {problem}{advice}")
     earlier = f"; an earlier attempt failed: {job.error}{advice}" if job.error else ""
     return Finding(Reason.RESTORING, f"clients are refused until Job {job.name} has restored the data{earlier}")
-
-
-def describe_recovery(spec: Spec) -> str:
-    """Return the beginning of a sentence that says what the acceptance of a lost topic leads to."""
-    if spec.bootstrap is not None:
-        return "To accept the loss and fill a new topic from spec.bootstrap"
-    if spec.backup is None:
-        return "To accept the loss and start empty"
-    return (
-        f"To restore the newest backup in {spec.backup.destination.url}, first copy spec.backup.destination to "
-        f"spec.bootstrap.backup; without it, the store starts empty. Then, to accept the loss"
-    )
 
 
 def _find_problem(job: JobView) -> str:

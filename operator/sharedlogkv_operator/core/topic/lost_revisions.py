@@ -37,8 +37,8 @@ def estimate_last_revision(seen_revision: int, write_mode: WriteMode) -> int:
 def find_lost_revision(resource: Resource) -> int | None:
     """Return `lostRevision` for a topic that replaces the bound topic; None if the replicas need none.
 
-    A leader skips revisions when it takes a copy over. If the topic is no copy after all, `core.model.log_progress` notices
-    its low revision.
+    A leader skips revisions when it takes a copy over. If the topic is no copy after all, `core.model.log_progress`
+    notices its low revision.
     """
     former, write_mode = resource.binding, resource.spec.write_mode
     if former is None or write_mode is WriteMode.READ_ONLY:

@@ -22,7 +22,6 @@ from typing import Final
 from msgspec import structs
 
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.backup.restore import describe_recovery
 from sharedlogkv_operator.core.children.adoption import is_owned_or_adoptable, names_topic
 from sharedlogkv_operator.core.constants import MIN_COMPACTION_LAG
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
@@ -297,7 +296,7 @@ def _decide_absent(spec: Spec, *, bound_id: str | None, broker_count: int) -> To
         return RefuseTopic(
             Reason.TOPIC_LOST,
             f"topic {topic.name} with the id {bound_id} is gone, and the data with it. It is not created again by "
-            f"itself. {describe_recovery(spec)}, {_format_acceptance(bound_id)}.",
+            f"itself. {_describe_recovery(spec)}, {_format_acceptance(bound_id)}.",
         )
     if spec.write_mode is WriteMode.READ_ONLY:
         return RefuseTopic(
@@ -360,6 +359,18 @@ def _only_keeps_longer(difference: Difference, observed: ObservedTopic) -> bool:
     """Return True if correcting the difference only makes Kafka keep records longer."""
     name, setting = difference.name, difference.setting
     return name in MINIMUM_SETTINGS and setting is not None and _number(observed.config.get(name)) < _number(setting[1])
+
+
+def _describe_recovery(spec: Spec) -> str:
+    """Return the beginning of a sentence that says what the acceptance of a lost topic leads to."""
+    if spec.bootstrap is not None:
+        return "To accept the loss and fill a new topic from spec.bootstrap"
+    if spec.backup is None:
+        return "To accept the loss and start empty"
+    return (
+        f"To restore the newest backup in {spec.backup.destination.url}, first copy spec.backup.destination to "
+        f"spec.bootstrap.backup; without it, the store starts empty. Then, to accept the loss"
+    )
 
 
 def _format_acceptance(topic_id: str) -> str:

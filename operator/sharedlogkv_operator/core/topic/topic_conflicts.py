@@ -9,7 +9,7 @@ Two stores that write to one topic would break each other's guarantees. So a res
 Resources with writeMode ReadOnly may share any topic. A deleted resource keeps its topic until it is gone. Pods can
 still write after their resource was deleted or became ReadOnly, so the next resource waits for these pods too.
 
-These rules cover the watched namespaces. `topic_owner.py` covers stores in other namespaces and clusters.
+These rules cover the watched namespaces. `core.model.topic_owner` covers stores in other namespaces and clusters.
 """
 
 from collections.abc import Iterable, Sequence
