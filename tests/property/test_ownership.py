@@ -14,7 +14,8 @@ from sharedlogkv_replica.core.control_records import BatchHeader, Claim, Ownersh
 from sharedlogkv_replica.core.records import START
 from sharedlogkv_replica.core.revisions import revision_of
 from sharedlogkv_replica.errors import NotReady, ReplicaError, TakeOverRefused
-from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
+from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
+from sharedlogkv_replica.replication.replica import Replica
 from tests.support import virtual_time
 from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.log.slow_log import SlowLog
@@ -71,7 +72,7 @@ class World:
         for name, (replica, _) in self.running.items():
             if replica.ownership.current is not None:
                 with suppress(TakeOverRefused, NotReady):
-                    replica.take_over(replica.ownership.current.store_id)
+                    replica.take_over.request(replica.ownership.current.store_id)
                     self.requests.add((name, replica.ownership.current.store_id))
         if self.random.random() < 0.8:
             await asyncio.sleep(5)

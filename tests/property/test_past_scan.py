@@ -5,7 +5,7 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.changes.past_scan import PastScan, Refusal, Target
+from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanTarget
 from sharedlogkv_replica.core.records import Batch, Position
 from tests.property.written_log import WrittenLog
 from tests.support.log.memory import MemoryBroker
@@ -74,7 +74,7 @@ class TimedLog:
         return [
             (target, revision)
             for time_ms, revision in self.revisions.items()
-            for target in (Target(time_ms=time_ms), Target(revision=revision))
+            for target in (ScanTarget(time_ms=time_ms), ScanTarget(revision=revision))
         ]
 
 
@@ -82,7 +82,7 @@ class TimedLog:
 def test_a_state_in_reach_is_true_and_all_moments_from_the_oldest_on_are_in_reach(seed, is_led, compacts, takes_over):
     log = TimedLog(Random(seed), is_led=is_led, compacts=compacts, takes_over=takes_over)
     for time_ms, revision in log.revisions.items():
-        for target in (Target(time_ms=time_ms), Target(revision=revision)):
+        for target in (ScanTarget(time_ms=time_ms), ScanTarget(revision=revision)):
             oldest_ms, found_revision, state = log.scan(target)
             if oldest_ms is None:
                 assert (found_revision, state) == (revision, log.written.state_at(revision))
@@ -90,7 +90,7 @@ def test_a_state_in_reach_is_true_and_all_moments_from_the_oldest_on_are_in_reac
             else:
                 assert time_ms < oldest_ms <= max(log.take_over_ms, log.now_ms - LAG_MS + 1000)
                 assert compacts or time_ms < log.take_over_ms
-                assert log.scan(Target(time_ms=oldest_ms))[0] is None
+                assert log.scan(ScanTarget(time_ms=oldest_ms))[0] is None
 
 
 @given(st.integers(), st.booleans(), st.booleans())
@@ -124,11 +124,14 @@ def test_no_state_after_a_damaged_record_is_in_reach_and_the_others_are_true(see
     random = Random(seed)
     log = TimedLog(random, is_led=is_led, compacts=False)
     damaged = random.randrange(log.broker.end)
-    for target, revision in [*random.sample(log.list_targets(), 2), (Target(time_ms=log.now_ms), log.written.revision)]:
+    for target, revision in [
+        *random.sample(log.list_targets(), 2),
+        (ScanTarget(time_ms=log.now_ms), log.written.revision),
+    ]:
         oldest_ms, *found = log.scan(target, damaged=damaged)
-        assert log.refusal in (None, Refusal.DAMAGED)
+        assert log.refusal in (None, ScanRefusal.DAMAGED)
         assert oldest_ms is not None or found == [revision, log.written.state_at(revision)]
-    assert log.refusal is Refusal.DAMAGED
+    assert log.refusal is ScanRefusal.DAMAGED
 
 
 @given(st.integers())
@@ -141,7 +144,7 @@ def test_foreign_records_take_no_young_moment_of_a_compacted_log_out_of_reach(se
     log.now_ms += 1000
     for _ in range(10):
         random.choice((log.written.write, log.written.write_foreign))()
-    oldest_ms, _, state = log.scan(Target(time_ms=moment_ms))
+    oldest_ms, _, state = log.scan(ScanTarget(time_ms=moment_ms))
     assert (oldest_ms, state) == (None, expected)
 
 
@@ -150,9 +153,9 @@ def test_a_moment_that_the_clock_of_the_log_has_passed_twice_is_refused_but_not_
     moment_ms, revision = log.now_ms + 60_000, log.written.revision
     for log.now_ms in (moment_ms + 1000, moment_ms - 30_000):
         log.written.write()
-    log.scan(Target(time_ms=moment_ms))
-    assert log.refusal is Refusal.AMBIGUOUS
-    assert log.scan(Target(revision=revision))[0] is None
+    log.scan(ScanTarget(time_ms=moment_ms))
+    assert log.refusal is ScanRefusal.AMBIGUOUS
+    assert log.scan(ScanTarget(revision=revision))[0] is None
 
 
 @given(st.integers())
@@ -160,9 +163,9 @@ def test_a_scan_returns_only_its_range(seed):
     log = TimedLog(Random(seed), is_led=True, compacts=False)
     whole = log.written.state_at(log.written.revision)
     for start in whole:
-        _, _, state = log.scan(Target(time_ms=log.now_ms), key_range=(start, start + b"\0"))
+        _, _, state = log.scan(ScanTarget(time_ms=log.now_ms), key_range=(start, start + b"\0"))
         assert state == {start: whole[start]}
 
 
 def test_a_moment_before_the_first_record_is_out_of_reach():
-    assert TimedLog(Random(1), is_led=True, compacts=False).scan(Target(time_ms=999))[0] == 1000
+    assert TimedLog(Random(1), is_led=True, compacts=False).scan(ScanTarget(time_ms=999))[0] == 1000

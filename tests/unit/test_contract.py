@@ -32,6 +32,7 @@ from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import build_status
 from tests.support.certificates import create_authority
 from tests.support.log.memory import MemoryBroker
 from tests.support.operator.objects import build_resource, build_resource_body
@@ -200,12 +201,12 @@ def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
     replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
     replica.store.apply([(Offset(0), b"key", b"x" * 597, None)])
     replica.store.max_bytes = 1000
-    status = parse_replica_status(replica.status())
+    status = parse_replica_status(build_status(replica))
     assert status.load is not None
     assert (status.load.position, status.load.served_requests) == (0, 0)
     assert 0 < status.load.cpu_limit <= 1
     assert status.size_ratio == 0.9
-    document: dict[str, Any] = replica.status()
+    document: dict[str, Any] = build_status(replica)
     document["log"]["unavailableSeconds"] += 12
     assert parse_replica_status(document).log_unavailable_seconds == 12
     assert (status.is_ready, status.reason, status.lag_seconds) == (False, Reason.STARTING.value, 0.0)
@@ -215,12 +216,12 @@ def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
 def test_the_operator_understands_the_owner_that_the_replica_reports(record: Ownership | None) -> None:
     log = MemoryLog(MemoryBroker())
     replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
-    assert parse_replica_status(replica.status()).ownership is None, "the log was not read yet"
+    assert parse_replica_status(build_status(replica)).ownership is None, "the log was not read yet"
     replica.state.has_map = True
     if record is not None:
         replica.ownership.apply(record)
     expected = (None, None, None) if record is None else ("c/demo/store", "topic-1", "s1")
-    assert parse_replica_status(replica.status()).ownership == OwnershipReport(*expected)
+    assert parse_replica_status(build_status(replica)).ownership == OwnershipReport(*expected)
 
 
 @pytest.mark.parametrize(
@@ -238,7 +239,7 @@ def test_the_operator_understands_the_restore_that_the_replica_reports(phase, st
     replica.state.has_map = True
     if phase is not None:
         replica.state.apply(Batch(records_from(0, [encode_control_record(Restore(RestorePhase(phase)))]), 1, 0))
-    assert parse_replica_status(replica.status()).restore.state.value == state
+    assert parse_replica_status(build_status(replica)).restore.state.value == state
 
 
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/status"])

@@ -10,7 +10,7 @@ from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api.auth import AuthHandlers
 from sharedlogkv_replica.etcd_api.cluster import ClusterHandlers
 from sharedlogkv_replica.etcd_api.election import ElectionHandlers
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.health import HealthHandlers
 from sharedlogkv_replica.etcd_api.kv import KvHandlers
 from sharedlogkv_replica.etcd_api.leases import LeaseHandlers
@@ -64,7 +64,7 @@ class EtcdApi:
         value_limit_bytes: int,
     ) -> None:
         write_limit_bytes = request_limit_bytes(value_limit_bytes)
-        headers, runner = Headers(service.state), Runner(service, write_limit_bytes=write_limit_bytes)
+        headers, runner = ResponseHeaders(service.state), Runner(service, write_limit_bytes=write_limit_bytes)
         kv = KvHandlers(service, headers, runner)
         watch = WatchHandlers(service, headers, progress_seconds=progress_seconds)
         lock = LockHandlers(service, headers, runner)

@@ -5,7 +5,7 @@ from typing import final
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.grpc_server.call import RpcCall
 from sharedlogkv_replica.service.service import Service
 
@@ -14,7 +14,7 @@ from sharedlogkv_replica.service.service import Service
 class AuthHandlers:
     """The handlers of the service. Anyone may call them, so they hide the revision from unauthenticated clients."""
 
-    def __init__(self, service: Service, headers: Headers) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders) -> None:
         self._guard = service.guard
         self._state = service.state
         self._headers = headers

@@ -8,7 +8,7 @@ from sharedlogkv_replica.core.writes.branches import Branch, Item, Range, RangeR
 from sharedlogkv_replica.core.writes.transactions import BranchResult
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.encoding import encode_key_value
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.runner import Runner
 from sharedlogkv_replica.grpc_server.call import RpcCall
 from sharedlogkv_replica.grpc_server.status import UNIMPLEMENTED, StatusError
@@ -39,7 +39,13 @@ class ClusterHandlers:
     """
 
     def __init__(
-        self, service: Service, headers: Headers, runner: Runner, *, advertise_urls: tuple[str, ...], has_tls: bool
+        self,
+        service: Service,
+        headers: ResponseHeaders,
+        runner: Runner,
+        *,
+        advertise_urls: tuple[str, ...],
+        has_tls: bool,
     ) -> None:
         self._service = service
         self._state = service.state

@@ -20,7 +20,7 @@ from sharedlogkv_replica.errors import HistoryGone
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.encoding import encode_key_value
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.lock_line import (
     KEY_NOT_PROVIDED,
     Place,
@@ -46,7 +46,7 @@ _KV_FIELD: Final = 2
 class ElectionHandlers:
     """The handlers of the service."""
 
-    def __init__(self, service: Service, headers: Headers, runner: Runner) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner) -> None:
         self._service = service
         self._headers = headers
         self._runner = runner
@@ -114,7 +114,7 @@ def _parse_leader(request: pb.ProclaimRequest | pb.ResignRequest) -> Compare:
 class _Observer:
     """One call of `Observe`. It gets each value of a leader. As in etcd, it may miss a leader that has left at once."""
 
-    def __init__(self, service: Service, headers: Headers, runner: Runner, call: RpcCall, name: bytes) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner, call: RpcCall, name: bytes) -> None:
         self._service = service
         self._headers = headers
         self._runner = runner

@@ -11,7 +11,7 @@ from sharedlogkv_replica.service.state import StoreState
 
 
 @final
-class Headers:
+class ResponseHeaders:
     """Encodes headers. The ids derive from the id of the log, so they are known while the replica is ready."""
 
     def __init__(self, state: StoreState) -> None:

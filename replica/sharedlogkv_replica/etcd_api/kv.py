@@ -19,7 +19,7 @@ from sharedlogkv_replica.core.writes.transactions import (
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api import requests
 from sharedlogkv_replica.etcd_api.encoding import measure_field
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.range_stream import RangeStream
 from sharedlogkv_replica.etcd_api.responses import send_key, send_result
 from sharedlogkv_replica.etcd_api.runner import AfterBranch, AfterWrite, Runner
@@ -38,7 +38,7 @@ _parse_put: Final = pb.PutRequest.FromString
 class KvHandlers:
     """The handlers of the service."""
 
-    def __init__(self, service: Service, headers: Headers, runner: Runner) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner) -> None:
         self._service = service
         self._headers = headers
         self._runner = runner

@@ -22,7 +22,7 @@ from sharedlogkv_replica.errors import LeaseNotFound
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.encoding import encode_field, encode_number
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.pacing import admit_or_postpone
 from sharedlogkv_replica.etcd_api.runner import Runner
 from sharedlogkv_replica.grpc_server.call import RpcCall
@@ -44,7 +44,7 @@ _PAGE_LEASES: Final = 1000
 class LeaseHandlers:
     """The handlers of the service."""
 
-    def __init__(self, service: Service, headers: Headers, runner: Runner) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner) -> None:
         self._service = service
         self._headers = headers
         self._runner = runner
@@ -124,7 +124,7 @@ class _Keepalive:
 class _KeepaliveStream:
     """Sends the keepalives of one stream to the leader as they come, and answers them in their order."""
 
-    def __init__(self, service: Service, headers: Headers, call: RpcCall) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, call: RpcCall) -> None:
         self._service = service
         self._headers = headers
         self._call = call

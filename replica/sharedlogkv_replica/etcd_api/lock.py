@@ -6,7 +6,7 @@ from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.writes.branches import Branch, DeleteRange
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.lock_line import KEY_NOT_PROVIDED, Place, Waiter
 from sharedlogkv_replica.etcd_api.runner import Runner
 from sharedlogkv_replica.grpc_server import status
@@ -20,7 +20,7 @@ SESSION_EXPIRED: Final = status.UNKNOWN, "mutex: session is expired"
 class LockHandlers:
     """The handlers of the service."""
 
-    def __init__(self, service: Service, headers: Headers, runner: Runner) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner) -> None:
         self._service = service
         self._headers = headers
         self._runner = runner

@@ -15,7 +15,7 @@ from sharedlogkv_replica.core.reads.readers import ITEM_MEMORY_BYTES
 from sharedlogkv_replica.core.writes.branches import Branch, Item, Range, RangeResult, SortTarget
 from sharedlogkv_replica.core.writes.transactions import BranchResult
 from sharedlogkv_replica.etcd_api.encoding import encode_key_value, encode_number, encode_prefix
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.runner import Runner
 from sharedlogkv_replica.grpc_server.call import RpcCall
 from sharedlogkv_replica.grpc_server.status import UNIMPLEMENTED, StatusError
@@ -34,7 +34,7 @@ class RangeStream:
         StatusError: `query` has a sort order or a revision filter. etcd refuses them too.
     """
 
-    def __init__(self, call: RpcCall, query: Range, headers: Headers, runner: Runner) -> None:
+    def __init__(self, call: RpcCall, query: Range, headers: ResponseHeaders, runner: Runner) -> None:
         if query.is_descending or query.sort_target is not SortTarget.KEY:
             raise StatusError(UNIMPLEMENTED, "RangeStream does not support custom sort orders")
         if has_filters(query):

@@ -39,7 +39,7 @@ from sharedlogkv_replica.errors import (
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.encoding import encode_number
 from sharedlogkv_replica.etcd_api.errors import describe_error
-from sharedlogkv_replica.etcd_api.headers import Headers
+from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.pacing import admit_or_postpone
 from sharedlogkv_replica.etcd_api.watch_events import (
     FIRST_IS_COMPACTED,
@@ -81,7 +81,7 @@ class WatchHandlers:
         cache: the encoded events that the watches share.
     """
 
-    def __init__(self, service: Service, headers: Headers, *, progress_seconds: float) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, *, progress_seconds: float) -> None:
         self.service: Final = service
         self.headers: Final = headers
         self.progress_seconds: Final = progress_seconds

@@ -20,6 +20,7 @@ from sharedlogkv_replica.http_server.problems import RequestRefused, problem
 from sharedlogkv_replica.http_server.router import PUBLIC, READ_METHODS, Endpoint, Router
 from sharedlogkv_replica.http_server.urls import parse_query
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import build_status
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.permissions import Permission, Scope
 from sharedlogkv_replica.service.status import MONITOR
@@ -52,7 +53,7 @@ class AdminHandler:
             _build_page("/livez", PUBLIC, self._livez),
             _build_page("/readyz", PUBLIC, self._readyz),
             _build_page("/metrics", MONITOR, lambda: Response(200, _METRICS, metrics())),
-            _build_page("/status", MONITOR, lambda: Response(200, _JSON, orjson.dumps(replica.status()))),
+            _build_page("/status", MONITOR, lambda: Response(200, _JSON, orjson.dumps(build_status(replica)))),
             _build_command("/leader/transfer", _ADMIN, self._transfer, parameter="to"),
             _build_command("/take-over", _ADMIN, self._take_over, parameter="store"),
             _build_command("/revisions/lost", _ADMIN, self._skip_revisions, parameter="through"),
@@ -102,7 +103,7 @@ class AdminHandler:
 
     def _take_over(self, store_id: str) -> Response:
         """Request a take-over. `/status` shows when it has ended."""
-        self._replica.take_over(store_id)
+        self._replica.take_over.request(store_id)
         return Response(202, _TEXT, b"requested\n")
 
     def _skip_revisions(self, text: str) -> Response:

@@ -18,7 +18,7 @@ from typing import Final
 
 import orjson
 
-from sharedlogkv_replica.core.changes.past_scan import Step, Target
+from sharedlogkv_replica.core.changes.past_scan import ScanStep, ScanTarget
 from sharedlogkv_replica.core.lease.lease_records import decode_lease, parse_lease_key
 from sharedlogkv_replica.core.records import LogRecord, Revision
 from sharedlogkv_replica.errors import printable
@@ -54,20 +54,20 @@ class PastEndpoint:
         respond = functools.partial(self._respond, request, target, parameters)
         return self._pipeline.admit(request, parameters, respond, target.revision)
 
-    def _respond(self, request: Request, target: Target, parameters: Mapping[str, bytes]) -> Response:
+    def _respond(self, request: Request, target: ScanTarget, parameters: Mapping[str, bytes]) -> Response:
         read = self._service.past.open(request, target, listing.parse_range(parameters))
         return Response(
             200, NO_BUFFERING + JSON_LINES_TYPE + state_headers(self._service.state), stream=PastStream(read)
         )
 
 
-def _parse_target(text: bytes) -> Target:
+def _parse_target(text: bytes) -> ScanTarget:
     if text.isdigit() and len(text) <= 18:
-        return Target(revision=Revision(int(text)))
+        return ScanTarget(revision=Revision(int(text)))
     with contextlib.suppress(ValueError):
         moment = datetime.fromisoformat(text.decode("ascii"))
         if moment.tzinfo is not None and 1970 < moment.year < 9999:
-            return Target(time_ms=round(moment.timestamp() * 1_000_000) // 1000)
+            return ScanTarget(time_ms=round(moment.timestamp() * 1_000_000) // 1000)
     detail = f"at is {printable(text)!r}; it must be a revision, or a moment such as 2026-03-01T14:05:00Z"
     raise RequestRefused("bad-request", detail)
 
@@ -131,7 +131,7 @@ class PastStream:
         await send(last)
 
 
-def _describe_step(step: Step) -> JsonObject:
+def _describe_step(step: ScanStep) -> JsonObject:
     items = [
         describe_key(key) if value is None else describe_whole_item(key, rev, value) for key, rev, value in step.changes
     ]

@@ -13,7 +13,7 @@ from sharedlogkv import __version__
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
-from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase
+from sharedlogkv_replica.core.control_records import Ownership
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
@@ -32,7 +32,6 @@ from sharedlogkv_replica.errors import (
     NotReady,
     ReadOnlyStore,
     ReplicaError,
-    TakeOverRefused,
     WaitTimeout,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
@@ -44,7 +43,8 @@ from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderMode, LeaderSettings, describe_leader
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderMode, LeaderSettings
+from sharedlogkv_replica.replication.leadership.take_over import TakeOver
 from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 
 VERSION: Final = __version__
@@ -63,14 +63,6 @@ HANG_TIMEOUT_SECONDS: Final = 60.0
 MIN_WINDOW_SECONDS: Final = 600.0
 """Time for which requests with an idempotency key are remembered at least. The operator may raise the topic's
 `min.compaction.lag.ms` to this value only after the replica has opened the log."""
-
-QUIET_SECONDS: Final = 10.0
-"""A take-over is refused if a record has arrived within this time. The other store still runs then, or the log is still
-being copied. A leader sends a heartbeat more often, unless its lease is longer than three times this value."""
-
-TAKE_OVER_SECONDS: Final = 30.0
-"""Time for which a request for a take-over is valid. The operator repeats the request until the take-over has ended.
-So a request that was withdrawn has no effect later."""
 
 OWNER_CHECK_SECONDS: Final = 1.0
 """Interval at which a replica without a leader checks whether the log names its owner."""
@@ -91,6 +83,7 @@ class Replica:
         write_mode: how writes are handled.
         value_limit_bytes: size of the largest accepted value: the configured limit, or less if the log accepts less.
         ownership: owner of the log, and whether this replica may write to it.
+        take_over: makes this replica's store the owner of the log.
         state: the map with its position, revision and readiness, and the reads that wait for it.
         follower: keeps the map up to date with the log.
         log_monitor: notices deleted records, new partitions and new settings of the log.
@@ -157,7 +150,6 @@ class Replica:
         self._completions = CompletionQueue()
         self._configured_value_limit_bytes = value_limit_bytes
         self._idempotency_seconds = idempotency_seconds or math.inf
-        self._take_over_timer: asyncio.TimerHandle | None = None
         self.ownership = OwnershipTracker(owner, is_checked=write_mode is not WriteMode.READ_ONLY)
         self.log_monitor = LogMonitor(log, first_offset=first_offset, on_settings=self._use_log_settings)
         self.follower = Follower(
@@ -170,6 +162,7 @@ class Replica:
             now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
         )
         self.state = self.follower.state
+        self.take_over = TakeOver(self.follower, self.ownership, write_mode, require_ready=self.require_ready)
         self._copy_id = ""
         if write_mode is not WriteMode.READ_ONLY:
             self.follower.note_lost(lost_revision)
@@ -353,41 +346,6 @@ class Replica:
             return _failed(NoLeader(f"nobody leads with the write mode {self.write_mode.value}"))
         return self.leader_mode.election_driver.transfer(successor)
 
-    def take_over(self, store_id: str) -> None:
-        """Take over the store `store_id` from its owner as soon as possible (`core/leadership/ownership.py`).
-
-        The request ends after `TAKE_OVER_SECONDS`, unless it is repeated.
-
-        Raises:
-            NotReady: the log was not read to its end yet.
-            TakeOverRefused: the log has no such store, it is an incomplete copy, or another program writes to it.
-        """
-        if self.follower.copy_problem:
-            raise TakeOverRefused(self.follower.copy_problem)
-        if not self.state.has_map:
-            self.require_ready()
-        current = self.ownership.current
-        if self.write_mode is WriteMode.READ_ONLY:
-            raise TakeOverRefused("a store with writeMode ReadOnly needs no take-over")
-        if current is None or current.store_id != store_id:
-            found = "names no owner" if current is None else f"has the store {current.store_id}"
-            raise TakeOverRefused(f"there is no store {store_id} to take over; the log {found}")
-        if self.ownership.refusal is None:
-            raise TakeOverRefused("the log already belongs to this replica's store")
-        if self._take_over_timer is not None:
-            self._take_over_timer.cancel()
-        elif self.follower.quiet_seconds < QUIET_SECONDS:
-            raise TakeOverRefused(
-                f"the log got a record {self.follower.quiet_seconds:.0f} s ago; stop the other store, or the program "
-                f"that copies the log, and wait for {QUIET_SECONDS:g} s"
-            )
-        self.ownership.request_take_over(store_id)
-        self._take_over_timer = asyncio.get_running_loop().call_later(TAKE_OVER_SECONDS, self._end_take_over)
-
-    def _end_take_over(self) -> None:
-        self._take_over_timer = None
-        self.ownership.request_take_over(None)
-
     def skip_revisions(self, lost_revision: int) -> None:
         """Let the store skip the revisions up to `lost_revision`, unless it has done so.
 
@@ -497,81 +455,6 @@ class Replica:
         if self.committer is not None and self.committer.queue.quota_warning:
             warnings["WritesThrottled"] = self.committer.queue.quota_warning
         return warnings
-
-    def status(self) -> dict[str, object]:
-        """Return the `/status` document. Its fields are a contract with the operator."""
-        now, now_ms = time.monotonic(), time.time_ns() // 1_000_000
-        state, follower, replay = self.state, self.follower, self.follower.replay
-        readiness, warnings = self.readiness, self.warnings()
-        driver = None if self.leader_mode is None else self.leader_mode.election_driver
-        return {
-            "name": self.name,
-            "version": VERSION,
-            "apis": ["http", "etcd"],  # the operator recognizes an older image by this list
-            "writeMode": self.write_mode.value,
-            "ready": readiness.ready,
-            "reason": readiness.reason.value,
-            "message": readiness.message,
-            "log": {
-                "id": state.log_id,
-                "partition": 0,
-                "position": state.lag.position,
-                "end": state.lag.end,
-                "lagRecords": state.lag.lag_records,
-                "lagSeconds": follower.lag_seconds(now_ms),
-                "unavailableSeconds": follower.log_unavailable_seconds,
-            },
-            "replay": None
-            if replay is None
-            else {
-                "records": replay.records,
-                "target": replay.target,
-                "seconds": replay.elapsed(now),
-                "recordsPerSecond": replay.records_per_second(now),
-                "remainingSeconds": replay.remaining_seconds(now),
-            },
-            "leader": describe_leader(
-                self.leader_view,
-                lease_holds=driver is not None and driver.long_lease_holds(),
-                claim_failure=None if driver is None else driver.claim_failure,
-            ),
-            "ownership": describe_ownership(self.ownership.current) if state.has_map else None,
-            "restore": describe_restore(state.restore, is_restoring=state.is_restoring) if state.has_map else None,
-            "foreignRecords": state.foreign_records,
-            "warnings": [{"reason": reason, "message": message} for reason, message in warnings.items()],
-            "load": state.load.status(applied_records=state.records),
-            "store": {
-                "id": self.identity.store_id if state.has_map else None,
-                "name": self.identity.owner if state.has_map else None,
-                "revision": self.revision,
-                "skippedTo": state.lost.skipped_to,
-                "keys": len(self.store),
-                "dataBytes": self.store.data_bytes,
-                "sizeBytes": self.store.size_bytes,
-                "maxBytes": self.store.max_bytes,
-                "itemLimitBytes": self.item_limit_bytes,
-                "oldestRevision": self.history.oldest_revision,
-                "historyBytes": self.history.size_bytes,
-                "watches": len(self.watches),
-                "leases": len(self.store.leases.granted),
-            },
-        }
-
-
-def describe_ownership(record: Ownership | None) -> dict[str, object]:
-    """Return the `ownership` object of the `/status` document. All values are None if the log names no owner."""
-    return {
-        "owner": None if record is None else record.owner,
-        "topicId": None if record is None else record.log_id,
-        "storeId": None if record is None else record.store_id,
-    }
-
-
-def describe_restore(record: Restore | None, *, is_restoring: bool) -> dict[str, object]:
-    """Return the `restore` object of the `/status` document."""
-    if record is None or record.phase is RestorePhase.AWAITED:
-        return {"state": "Awaited" if is_restoring else "None", "backupRevision": 0}
-    return {"state": "Running" if is_restoring else "Finished", "backupRevision": record.backup_revision}
 
 
 def _failed(error: ReplicaError) -> "asyncio.Future[Any]":

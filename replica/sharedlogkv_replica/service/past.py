@@ -13,7 +13,7 @@ from datetime import UTC, datetime
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange
-from sharedlogkv_replica.core.changes.past_scan import PastScan, Refusal, Step, Target
+from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
 from sharedlogkv_replica.errors import HistoryGone, LogTruncated, LogUnavailable, Overloaded, PastOutOfReach
 from sharedlogkv_replica.log.base import LogDescription
@@ -70,7 +70,7 @@ class PastReads:
         self.replica = replica
         self.guard = guard
 
-    def open(self, call: Call, target: Target, key_range: KeyRange) -> "PastRead":
+    def open(self, call: Call, target: ScanTarget, key_range: KeyRange) -> "PastRead":
         """Return a read of a range at `target`. The map must have reached a revision in `target`.
 
         Raises:
@@ -95,7 +95,7 @@ class PastRead:
         end: the position at which the scan ends.
     """
 
-    def __init__(self, reads: PastReads, call: Call, target: Target, key_range: KeyRange) -> None:
+    def __init__(self, reads: PastReads, call: Call, target: ScanTarget, key_range: KeyRange) -> None:
         self.end = reads.replica.position
         self._reads = reads
         self._call = call
@@ -115,7 +115,7 @@ class PastRead:
         """The time of the log's last record, once `read_steps` has ended."""
         return self._scan.newest_ms
 
-    async def read_steps(self) -> AsyncGenerator[Step, None]:
+    async def read_steps(self) -> AsyncGenerator[ScanStep, None]:
         """Yield the parts of the scan. They are valid only if the iteration ends without an error.
 
         Raises:
@@ -161,7 +161,7 @@ class PastRead:
         horizon_ms = int(time.time() * 1000 - lag_ms)
         is_end_young = self._end_ms > horizon_ms or await replica.log.end() == self.end
         refusal = scan.find_refusal(horizon_ms=horizon_ms + ahead_ms, is_end_young=is_end_young)
-        if refusal in (Refusal.DAMAGED, Refusal.AMBIGUOUS):
+        if refusal in (ScanRefusal.DAMAGED, ScanRefusal.AMBIGUOUS):
             raise PastOutOfReach(self._format_target(), refusal.value)
         served = self._oldest_served
         if scan.revision < served.revision or (target.time_ms is not None and target.time_ms < served.time_ms):

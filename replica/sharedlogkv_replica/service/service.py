@@ -11,7 +11,7 @@ from sharedlogkv_replica.service.past import PastReads
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
-from sharedlogkv_replica.service.status import Status
+from sharedlogkv_replica.service.status import StatusService
 from sharedlogkv_replica.service.watch import WatchService
 from sharedlogkv_replica.service.writes import Writes
 
@@ -39,7 +39,7 @@ class Service:
         self.state = StoreState(replica)
         self.reads = Reads(replica, self.state, guard, self.counters, read_defaults)
         self.branch_reads = BranchReads(replica, self.state, guard, self.reads)
-        self.status = Status(replica, guard)
+        self.status = StatusService(replica, guard)
         self.writes = Writes(replica, self.state, guard, self.counters)
         self.watches = WatchService(replica, guard, self.counters)
         self.past = PastReads(replica, guard)

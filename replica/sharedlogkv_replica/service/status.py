@@ -4,6 +4,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import build_status
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.permissions import Permission, Scope
@@ -12,7 +13,7 @@ MONITOR: Final = Permission(Action.MONITOR, Scope.ALL_KEYS)
 
 
 @final
-class Status:
+class StatusService:
     """Describes one replica. The description counts the keys of all users, and may name brokers and topics."""
 
     def __init__(self, replica: Replica, guard: Guard) -> None:
@@ -22,4 +23,4 @@ class Status:
     def describe(self, call: Call) -> dict[str, object]:
         """Return the `/status` document. Raises `AccessDenied` unless the caller has `MONITOR`."""
         self._guard.require_permission(call, MONITOR)
-        return self._replica.status()
+        return build_status(self._replica)

@@ -32,8 +32,8 @@ from sharedlogkv_replica.core.leadership.election_events import (
     ClaimSent,
     Effect,
     ElectionConfig,
+    ElectionEvent,
     EligibilityChanged,
-    Event,
     Hint,
     HintReceived,
     LeaderChecked,
@@ -190,7 +190,7 @@ class SimulatedReplica:
 
     # ---- The election ----
 
-    def step(self, *events: Event) -> None:
+    def step(self, *events: ElectionEvent) -> None:
         """Pass the events to the election, and carry out the effects."""
         for event in events:
             for effect in self.election.step(event, self.now):
@@ -302,7 +302,7 @@ class SimulatedReplica:
             self._busy = True
             self._work.popleft()()
 
-    def _done(self, *events: Event) -> None:
+    def _done(self, *events: ElectionEvent) -> None:
         self._busy = False
         self.step(*events)
         self._go_on()

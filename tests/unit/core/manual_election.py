@@ -13,8 +13,8 @@ from sharedlogkv_replica.core.leadership.election_events import (
     ClaimSent,
     Effect,
     ElectionConfig,
+    ElectionEvent,
     EligibilityChanged,
-    Event,
     LeaderChecked,
     RecordApplied,
     SendHeartbeat,
@@ -52,7 +52,7 @@ class ManualElection:
         self.election = Election(config)
         self.now = 1000.0
 
-    def step(self, *events: Event, after: float = 0.0) -> tuple[Effect, ...]:
+    def step(self, *events: ElectionEvent, after: float = 0.0) -> tuple[Effect, ...]:
         """Pass the events `after` seconds after the previous ones, and return the effects."""
         self.now += after
         return tuple(effect for event in events for effect in self.election.step(event, self.now))

@@ -19,8 +19,8 @@ from sharedlogkv_replica.core.leadership.election_events import (
     ClaimFailed,
     ClaimFailure,
     ClaimSent,
+    ElectionEvent,
     EligibilityChanged,
-    Event,
     LeaderChecked,
     RecordApplied,
     SendHeartbeat,
@@ -248,7 +248,7 @@ def test_a_candidate_that_slept_over_its_acknowledgement_does_not_lead() -> None
     assert effects == (StepDown(TERM, StepDownReason.NOT_ACKNOWLEDGED),)
 
 
-def alone(producer: ProducerIdentity, *others: int) -> list[Event]:
+def alone(producer: ProducerIdentity, *others: int) -> list[ElectionEvent]:
     """Return the events for reading a claim of "me" at `TERM` that has fenced the other producer ids."""
     records = records_of_claim(claim_of("me", producer), open_producer_ids=others)
     return [RecordApplied(Offset(TERM - len(records) + 1 + index), record) for index, record in enumerate(records)]

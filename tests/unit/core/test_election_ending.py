@@ -8,8 +8,8 @@ from sharedlogkv_replica.core.leadership.election_events import (
     CheckLeader,
     ClaimLost,
     ClaimSent,
+    ElectionEvent,
     EligibilityChanged,
-    Event,
     MapLost,
     RecordApplied,
     ResignationAcknowledged,
@@ -65,7 +65,7 @@ def test_a_follower_has_nothing_to_hand_over_and_a_leader_not_to_itself() -> Non
     ("event", "reason"),
     [(StopRequested(), StepDownReason.STOPPING), (EligibilityChanged(False), StepDownReason.INELIGIBLE)],
 )
-def test_a_leader_that_stops_or_is_no_longer_eligible_resigns(event: Event, reason: StepDownReason) -> None:
+def test_a_leader_that_stops_or_is_no_longer_eligible_resigns(event: ElectionEvent, reason: StepDownReason) -> None:
     driver = leader()
     driver.step(StandbysRanked(["third"]))
     assert driver.step(event) == (StepDown(TERM, reason), SendResignation(TERM, MY_CLAIM, "third"))
@@ -74,7 +74,7 @@ def test_a_leader_that_stops_or_is_no_longer_eligible_resigns(event: Event, reas
 
 
 @pytest.mark.parametrize("event", [StopRequested(), EligibilityChanged(False)])
-def test_a_claim_that_is_acknowledged_too_late_is_resigned_at_once(event: Event) -> None:
+def test_a_claim_that_is_acknowledged_too_late_is_resigned_at_once(event: ElectionEvent) -> None:
     driver = candidate()
     assert driver.step(event) == ()
     effects = driver.step(acknowledged(driver))
@@ -92,7 +92,7 @@ def test_who_stops_never_claims_again() -> None:
 
 
 @pytest.mark.parametrize("event", [ResignationFailed(), ClaimLost(fenced=False)])
-def test_where_a_resignation_failed_somebody_leads_again_soon(event: Event) -> None:
+def test_where_a_resignation_failed_somebody_leads_again_soon(event: ElectionEvent) -> None:
     driver = leader()
     driver.step(TransferRequested("third"), event)
     driver.claim_after_reading(TERM, within=0.6)
@@ -139,7 +139,7 @@ def test_a_leader_of_the_next_log_has_not_waited_for_that_of_the_last_one() -> N
 
 
 @pytest.mark.parametrize("event", [ClaimLost(), ResignationAcknowledged(), ResignationFailed()])
-def test_what_does_not_fit_the_state_changes_nothing(event: Event) -> None:
+def test_what_does_not_fit_the_state_changes_nothing(event: ElectionEvent) -> None:
     driver = follower()
     assert driver.step(event) == ()
     assert driver.wait(3.1) == ()

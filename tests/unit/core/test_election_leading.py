@@ -5,7 +5,7 @@ from sharedlogkv_replica.core.leadership.election_events import (
     BecomeLeader,
     ClaimLost,
     ClaimSent,
-    Event,
+    ElectionEvent,
     RecordApplied,
     SendHeartbeat,
     StepDown,
@@ -133,7 +133,7 @@ def test_a_claim_acknowledged_at_the_offset_of_another_claim_does_not_lead() -> 
     for is_applied_first in (True, False):
         driver = candidate()
         rival = RecordApplied(Offset(TERM), claim_of("rival", MINE))
-        happened: list[Event] = [rival, acknowledged(driver)]
+        happened: list[ElectionEvent] = [rival, acknowledged(driver)]
         effects = driver.step(*(happened if is_applied_first else reversed(happened)))
         assert not any(isinstance(effect, BecomeLeader) for effect in effects)
         assert driver.election.view.name == "rival"

@@ -13,7 +13,9 @@ from sharedlogkv_replica.core.writes.transactions import Get, Transaction, Trans
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.commit.batch_builder import REWRITE_INTERVAL_SECONDS
 from sharedlogkv_replica.replication.commit.write_queue import BATCH_RECORDS
-from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
+from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
+from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import build_status
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
@@ -68,14 +70,14 @@ async def test_a_foreign_record_does_not_take_a_revision_that_the_leader_may_giv
         broker.append([Entry(b"foreign", b"1")])
         await eventually(lambda: replica.store.get(b"foreign"))
         assert replica.revision == revision
-        assert replica.status()["foreignRecords"] == 1
+        assert build_status(replica)["foreignRecords"] == 1
 
 
 async def test_foreign_values_and_deletions_get_the_next_revisions_also_after_a_take_over() -> None:
     broker = await new_store("prod")
     async with owned_replica(broker, "staging") as replica:
         await asyncio.sleep(QUIET_SECONDS)
-        replica.take_over((await await_owner(replica, "prod")).store_id)
+        replica.take_over.request((await await_owner(replica, "prod")).store_id)
         await await_owner(replica, "staging")
         revision = replica.revision
         broker.append([Entry(b"foreign", b"1"), Entry(b"key", None)])

@@ -16,6 +16,7 @@ from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWrite
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import HANG_TIMEOUT_SECONDS, Replica
+from sharedlogkv_replica.replication.status import build_status
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker
@@ -123,10 +124,10 @@ def test_the_status_has_the_cause_of_a_failed_claim_until_a_claim_succeeds() -> 
 
         writer.claim = fail
         async with running(log) as replica:
-            await eventually(lambda: replica.status()["leader"]["claimFailure"] == "tls.key is empty")
+            await eventually(lambda: build_status(replica)["leader"]["claimFailure"] == "tls.key is empty")
             del writer.claim
             assert is_written(await replica.write(put(b"k", b"1")))
-            assert replica.status()["leader"]["claimFailure"] is None
+            assert build_status(replica)["leader"]["claimFailure"] is None
 
     virtual_time.run(main())
 

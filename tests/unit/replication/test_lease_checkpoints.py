@@ -12,7 +12,8 @@ from sharedlogkv_replica.core.lease.lease_records import encode_lease, lease_key
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.writes.transactions import DescribeLease, GrantLease, KeepLeaseAlive, Put, Transaction
 from sharedlogkv_replica.replication.leadership.lease_expiry import CHECK_SECONDS, CHECKPOINTS_PER_CHECK
-from sharedlogkv_replica.replication.replica import QUIET_SECONDS, Replica
+from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
+from sharedlogkv_replica.replication.replica import Replica
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
@@ -108,7 +109,7 @@ def test_a_checkpoint_is_void_after_a_take_over() -> None:
     async def main() -> None:
         async with owned_replica(copy_log(await log_with_checkpoint()), "staging") as replica:
             await asyncio.sleep(QUIET_SECONDS)
-            replica.take_over((await await_owner(replica, "prod")).store_id)
+            replica.take_over.request((await await_owner(replica, "prod")).store_id)
             await await_owner(replica, "staging")
             assert await remaining_seconds(replica) > TTL_SECONDS - 2
 

@@ -9,6 +9,7 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.follow.log_monitor import CHECK_SECONDS, LogMonitor
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import build_status
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
@@ -26,7 +27,7 @@ async def test_a_running_replica_keeps_the_keys_of_a_lost_beginning_and_a_new_on
     broker = await new_store("prod")
     async with owned_replica(broker, "prod", write_mode=write_mode) as running:
         await asyncio.sleep(2.5 * CHECK_SECONDS)
-        assert running.status()["warnings"] == []
+        assert build_status(running)["warnings"] == []
         broker.delete_before(Position(broker.end - 1))
         await eventually(running.warnings)
         assert "this replica still has their keys, but" in running.warnings()["BeginningLost"]
@@ -36,7 +37,7 @@ async def test_a_running_replica_keeps_the_keys_of_a_lost_beginning_and_a_new_on
         message = new.warnings()["BeginningLost"]
         assert f"begins at offset {broker.begin} instead of 0" in message
         assert "this replica lacks their keys" in message
-        assert new.status()["warnings"] == [{"reason": "BeginningLost", "message": message}]
+        assert build_status(new)["warnings"] == [{"reason": "BeginningLost", "message": message}]
         assert new.readiness.ready
 
 

@@ -10,7 +10,8 @@ from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import TakeOverRefused
 from sharedlogkv_replica.replication.follow.follower import Follower
-from sharedlogkv_replica.replication.replica import QUIET_SECONDS
+from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
+from sharedlogkv_replica.replication.status import build_status
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
@@ -41,11 +42,11 @@ async def test_repeated_records_of_a_copy_are_held_back_and_delay_the_take_over(
         assert (replica.revision, replica.store.get(b"key")) == state
         assert list(replica.follower.warnings()) == ["CopyIncomplete"]
         with pytest.raises(TakeOverRefused, match=f"repeats older records from offset {offset} on"):
-            replica.take_over(store_id)
+            replica.take_over.request(store_id)
         copy.append(new)
         await asyncio.sleep(2 * QUIET_SECONDS)
         assert (replica.revision, replica.store.get(b"key")) == state
-        replica.take_over(store_id)
+        replica.take_over.request(store_id)
         await eventually(lambda: replica.readiness.ready)
 
 
@@ -71,7 +72,7 @@ async def test_a_read_only_replica_starts_during_an_open_transaction_and_reports
         assert [key for key, _ in replica.store.scan(b"", None)] == [b"committed"]
         await eventually(lambda: list(replica.follower.warnings()) == ["ForeignTransaction"])
         broker.end_transaction(commit=True)
-        await eventually(lambda: replica.store.get(b"open") and replica.status()["warnings"] == [])
+        await eventually(lambda: replica.store.get(b"open") and build_status(replica)["warnings"] == [])
 
 
 async def test_a_skipped_record_is_reported_until_a_replay_has_read_everything() -> None:

@@ -13,6 +13,7 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import HistoryGone, ReadOnlyStore, ReplicaError
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import build_status
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
@@ -81,7 +82,7 @@ def test_revisions_continue_above_the_lost_ones_and_watches_are_told(mode):
             await asyncio.sleep(SETTLE_SECONDS)
 
             assert replica.store.get(b"key")[1] == b"kept"
-            assert replica.status()["store"]["skippedTo"] > lost
+            assert build_status(replica)["store"]["skippedTo"] > lost
             assert "WritesLost" in replica.warnings()
             with pytest.raises(HistoryGone):
                 replica.history.require_events(lost, with_previous=False)
@@ -199,7 +200,7 @@ def test_a_new_log_that_skips_still_awaits_its_restore():
     async def main():
         async with running(new_broker(), lost_revision=300, awaits_restore=True) as replica:
             await asyncio.sleep(SETTLE_SECONDS)
-            assert (replica.revision > 300, replica.status()["restore"]["state"]) == (True, "Awaited")
+            assert (replica.revision > 300, build_status(replica)["restore"]["state"]) == (True, "Awaited")
 
     virtual_time.run(main())
 

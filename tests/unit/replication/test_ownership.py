@@ -16,7 +16,9 @@ from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogRefused, NotReady, TakeOverRefused
-from sharedlogkv_replica.replication.replica import QUIET_SECONDS, TAKE_OVER_SECONDS, Replica
+from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS, TAKE_OVER_SECONDS
+from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import build_status
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.log.slow_log import SlowLog
@@ -38,7 +40,7 @@ async def take_over(replica: Replica) -> None:
     """Request a take-over of the store in the log, as the operator does."""
     await asyncio.sleep(QUIET_SECONDS)
     assert replica.ownership.current is not None
-    replica.take_over(replica.ownership.current.store_id)
+    replica.take_over.request(replica.ownership.current.store_id)
 
 
 @pytest.mark.parametrize("write_mode", WRITING)
@@ -47,7 +49,7 @@ async def test_a_store_names_its_owner_without_a_write(write_mode: WriteMode) ->
     async with owned_replica(broker, "prod", write_mode=write_mode) as replica:
         record = await await_owner(replica, "prod")
         assert record.log_id == broker.log_id
-        assert replica.status()["ownership"] == {
+        assert build_status(replica)["ownership"] == {
             "owner": "prod",
             "topicId": broker.log_id,
             "storeId": record.store_id,
@@ -185,7 +187,7 @@ async def test_one_of_two_simultaneous_take_overs_succeeds(write_mode: WriteMode
         store_id = rivals[0].ownership.current.store_id
         await asyncio.sleep(QUIET_SECONDS)
         for rival in rivals:
-            rival.take_over(store_id)
+            rival.take_over.request(store_id)
         await asyncio.sleep(60)
         winners = [rival for rival in rivals if rival.readiness.ready and rival.ownership.refusal is None]
         assert len(winners) == 1
@@ -220,10 +222,10 @@ async def test_a_take_over_of_another_store_id_is_refused() -> None:
     async with owned_replica(broker, "staging") as replica:
         await asyncio.sleep(QUIET_SECONDS)
         with pytest.raises(TakeOverRefused, match="there is no store s1"):
-            replica.take_over("s1")
+            replica.take_over.request("s1")
     async with owned_replica(MemoryBroker(), "") as replica:
         with pytest.raises(TakeOverRefused, match="names no owner"):
-            replica.take_over("s1")
+            replica.take_over.request("s1")
 
 
 async def test_a_leader_resigns_if_the_log_gets_another_owner() -> None:

@@ -47,7 +47,7 @@ CLOCK_TOLERANCE_MS: Final = 5000
 
 
 @dataclass(frozen=True, slots=True)
-class Target:
+class ScanTarget:
     """The wanted state: either at a revision, or at a moment in milliseconds since the epoch."""
 
     revision: Revision | None = None
@@ -62,7 +62,7 @@ class Change(NamedTuple):
     value: bytes | None
 
 
-class Step(NamedTuple):
+class ScanStep(NamedTuple):
     """The records of a batch that are before the point.
 
     Attributes:
@@ -78,7 +78,7 @@ class Step(NamedTuple):
     position: Position
 
 
-class Refusal(enum.Enum):
+class ScanRefusal(enum.Enum):
     """The reasons why a scan can't vouch for a state."""
 
     DAMAGED = "a record before it is damaged; repair the broker's copy of the topic, or use a backup"
@@ -109,7 +109,7 @@ class PastScan:
     """
 
     def __init__(
-        self, target: Target, key_range: KeyRange, *, end: Position, creates_key: Callable[[Revision], bool]
+        self, target: ScanTarget, key_range: KeyRange, *, end: Position, creates_key: Callable[[Revision], bool]
     ) -> None:
         self.position = START
         self.newest_ms = 0
@@ -148,9 +148,9 @@ class PastScan:
             return self._target.revision
         return self._find_revision() if self._point is None else self._point.revision
 
-    def add(self, batch: Batch) -> Step:
+    def add(self, batch: Batch) -> ScanStep:
         """Process a batch with timestamps."""
-        step = Step([], [], [], min(batch.position, self._end))
+        step = ScanStep([], [], [], min(batch.position, self._end))
         start, end = self._key_range
         for record, time_ms in zip(batch.records, batch.timestamps_ms, strict=True):
             offset, key, value, header = record
@@ -182,7 +182,7 @@ class PastScan:
             self.position = step.position
         return step
 
-    def find_refusal(self, *, horizon_ms: int, is_end_young: bool) -> Refusal | None:
+    def find_refusal(self, *, horizon_ms: int, is_end_young: bool) -> ScanRefusal | None:
         """Return None if the complete scan has found the wanted state.
 
         Args:
@@ -191,12 +191,12 @@ class PastScan:
         """
         is_young = is_end_young if self._point is None else self._point.time_ms > horizon_ms
         if self._has_damage_before_point:
-            return Refusal.DAMAGED
+            return ScanRefusal.DAMAGED
         if self._has_gap_before_point and not (is_young and self._is_at_or_after(self._intact)):
-            return Refusal.COMPACTED
+            return ScanRefusal.COMPACTED
         if not self._is_at_or_after(self._beginning):
-            return Refusal.BEFORE_BEGINNING
-        return Refusal.AMBIGUOUS if self._is_ambiguous else None
+            return ScanRefusal.BEFORE_BEGINNING
+        return ScanRefusal.AMBIGUOUS if self._is_ambiguous else None
 
     def find_oldest_ms(self, *, horizon_ms: int) -> int:
         """Return the moment from which on all moments are in reach, once the scan is complete."""
@@ -221,7 +221,7 @@ class PastScan:
             return time_ms > self._target.time_ms
         return rev is not None and self._target.revision is not None and revision_of(rev) > self._target.revision
 
-    def _add_change(self, change: Change, step: Step, *, is_numbered: bool) -> None:
+    def _add_change(self, change: Change, step: ScanStep, *, is_numbered: bool) -> None:
         key, rev, value = change
         is_numbered = is_numbered and not (self._is_rewrite and self.position <= self._batch_end)
         predecessor = self._predecessors.add(key, rev, deletes=value is None, is_numbered=is_numbered)
@@ -231,7 +231,7 @@ class PastScan:
             if lease_id := lease_of(rev):
                 step.expiries.extend(self._expiries.add_key(lease_id))
 
-    def _add_lease(self, record: LogRecord, step: Step) -> None:
+    def _add_lease(self, record: LogRecord, step: ScanStep) -> None:
         key, value = record[1] or b"", record[2]
         if self._key_range == ALL_KEYS:
             self._check_predecessor(self._predecessors.add(key, FOREIGN_REV, deletes=value is None, is_numbered=False))

@@ -194,7 +194,7 @@ class Election:
 
     # ---- Steps ----
 
-    def step(self, event: events.Event, now: float) -> tuple[events.Effect, ...]:
+    def step(self, event: events.ElectionEvent, now: float) -> tuple[events.Effect, ...]:
         """Process `event` at `now` (monotonic seconds). Return the effects, to be carried out in this order."""
         effects = (*self._detect_suspension(now), *self._handle(event, now), *self._act_if_due(now))
         self._timer.schedule(self._next_step_at())
@@ -210,7 +210,7 @@ class Election:
             self._restart_timer(now)
             self._timer.delay_claim(now + self._config.grace_seconds)
 
-    def _handle(self, event: events.Event, now: float) -> Iterator[events.Effect]:
+    def _handle(self, event: events.ElectionEvent, now: float) -> Iterator[events.Effect]:
         match event:
             case events.Tick():
                 pass

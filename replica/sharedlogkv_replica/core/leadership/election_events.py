@@ -238,7 +238,7 @@ class MapLost:
     """The log was replaced or lost records. The map starts empty, and this replica is not eligible for now."""
 
 
-Event: TypeAlias = (
+ElectionEvent: TypeAlias = (
     RecordApplied
     | EligibilityChanged
     | Tick

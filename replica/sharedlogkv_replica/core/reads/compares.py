@@ -27,7 +27,7 @@ ranges could visit the same keys a hundred times."""
 
 
 @final
-class Selection:
+class SelectedSteps:
     """The steps of `branch` that run if the store has the state `view`.
 
     Attributes:

@@ -8,7 +8,7 @@ its size needs no limit.
 from typing import Final, final
 
 from sharedlogkv_replica.core.changes.past_view import PastView, PastViews
-from sharedlogkv_replica.core.reads.compares import Selection
+from sharedlogkv_replica.core.reads.compares import SelectedSteps
 from sharedlogkv_replica.core.reads.ranges import STEP_KEYS, RangeScan, check_revision
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.storage.store import Store
@@ -88,7 +88,7 @@ class BranchReader:
     """
 
     def __init__(self, branch: Branch, views: PastViews, *, revision: Revision, compact_revision: Revision) -> None:
-        self._selection = Selection(branch, views.store)
+        self._selection = SelectedSteps(branch, views.store)
         self._revision = revision
         self._limit_items = len(views.store) + SPARE_ITEMS
         self._finished_items = 0

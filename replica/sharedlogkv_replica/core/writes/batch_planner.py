@@ -79,7 +79,7 @@ from sharedlogkv_replica.errors import (
     TransactionTooLarge,
 )
 
-REQUEST_BYTES: Final = 72
+REQUEST_OVERHEAD_BYTES: Final = 72
 """Maximum size of one request in a batch header, without its id: revision, fingerprint, `succeeded` and quotes."""
 
 READ_LIMIT_KEYS: Final = 1000
@@ -106,7 +106,7 @@ def holds(condition: Condition, found: Versioned | None) -> bool:
 def request_bound_bytes(request: RequestId) -> int:
     """Return an upper bound of the bytes that a request adds to a batch header."""
     escapes = request.id.count('"') + request.id.count("\\")  # JSON adds a character for each
-    return REQUEST_BYTES + len(request.id) + escapes
+    return REQUEST_OVERHEAD_BYTES + len(request.id) + escapes
 
 
 @final

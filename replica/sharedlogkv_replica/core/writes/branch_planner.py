@@ -12,7 +12,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.lease.lease_records import lease_key
-from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS, Selection
+from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS, SelectedSteps
 from sharedlogkv_replica.core.reads.ranges import KeyView, RangeScan, check_revision
 from sharedlogkv_replica.core.records import LeaseId, Revision
 from sharedlogkv_replica.core.revisions import lease_of, record_bound_bytes
@@ -77,7 +77,7 @@ class BranchPlanner:
             FutureRevision, RevisionCompacted, KeyNotFound, LeaseNotFound: a step does not fit the state of the store.
             RecordTooLarge, TransactionTooLarge: a limit is exceeded.
         """
-        selection = Selection(branch, self._draft)
+        selection = SelectedSteps(branch, self._draft)
         self._count_visits(selection.visited_keys)
         past_revisions: list[int] = []
         for step in selection.steps:

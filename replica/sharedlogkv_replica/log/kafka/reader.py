@@ -52,7 +52,7 @@ from sharedlogkv_replica.log.kafka.fetch_pacer import PACED_FETCH_BYTES, PACED_P
 from sharedlogkv_replica.log.kafka.fetch_size import FetchLimits, FetchSizer
 from sharedlogkv_replica.log.kafka.produce import PARTITION
 from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
-from sharedlogkv_replica.log.kafka.security import Credentials, KafkaSecurity
+from sharedlogkv_replica.log.kafka.security import KafkaCredentials, KafkaSecurity
 from sharedlogkv_replica.log.kafka.stall_detector import StallDetector
 from sharedlogkv_replica.log.own_batches import OwnBatches
 
@@ -285,7 +285,7 @@ class KafkaReader:
                 raise LogUnavailable(f"the Kafka credentials can't be used: {error}") from error
             position = self._consume_from(position, credentials)
 
-    def _consume_from(self, position: Position, credentials: Credentials) -> Position:
+    def _consume_from(self, position: Position, credentials: KafkaCredentials) -> Position:
         """Read until the reader is stopped, or needs a new connection. Return the position at which to continue.
 
         It needs one if reading fails and the credentials have changed, if a record is damaged, after a stall, to
@@ -361,7 +361,7 @@ class KafkaReader:
         zone = self._zone if self._stalls.may_use_zone(time.monotonic()) else ""
         return _Settings(zone, self._fetch_sizer.limits, self._pacer.is_paced)
 
-    def _create_consumer(self, settings: _Settings, credentials: Credentials) -> Consumer:
+    def _create_consumer(self, settings: _Settings, credentials: KafkaCredentials) -> Consumer:
         limits = self._fetch_sizer.begin_consumer()
         own = {
             "bootstrap.servers": self._bootstrap_servers,

@@ -35,7 +35,7 @@ Its error codes do not tell: a broker that stops during a handshake causes the s
 
 
 @dataclass(frozen=True, slots=True)
-class Credentials:
+class KafkaCredentials:
     """Contents of the files at one moment. All texts but the password are PEM.
 
     `context` has the same certificates for the writers; it is None without TLS.
@@ -109,7 +109,7 @@ class KafkaSecurity:
         """Kafka's name for this combination of TLS and SASL."""
         return ("SASL_" if self.sasl_mechanism else "") + ("SSL" if self.tls else "PLAINTEXT")
 
-    def read(self) -> Credentials:
+    def read(self) -> KafkaCredentials:
         """Return the current contents of the files.
 
         The reader and the writers use different libraries. Both get their credentials here, so a replica that can
@@ -120,7 +120,7 @@ class KafkaSecurity:
         """
         ca, certificate, key = _read(self.ca_file), _read(self.certificate_file), _read(self.key_file)
         password = _read(self.sasl_password_file)
-        return Credentials(
+        return KafkaCredentials(
             ca=None if ca is None else ca.parse(parse_certificates),
             certificate=None if certificate is None else certificate.parse(parse_certificates),
             key=None if key is None else key.parse(parse_private_key),
@@ -128,14 +128,14 @@ class KafkaSecurity:
             context=_build_context(ca, certificate, key) if self.tls else None,
         )
 
-    def has_changed_since(self, former: Credentials) -> bool:
+    def has_changed_since(self, former: KafkaCredentials) -> bool:
         """Return whether the files differ from `former`. A file that can't be used counts as unchanged."""
         try:
             return self.read() != former
         except UnusableFile:
             return False
 
-    def client_properties(self, credentials: Credentials) -> Mapping[str, object]:
+    def client_properties(self, credentials: KafkaCredentials) -> Mapping[str, object]:
         """Return the configuration properties for a client of librdkafka. `tokens` must have got a token before."""
         if self == PLAINTEXT:
             return {}

@@ -18,7 +18,7 @@ from sharedlogkv_replica.errors import LogRefused, LogUnavailable
 from sharedlogkv_replica.log.kafka.errors import ABSENT, DENIED, missing_acl
 from sharedlogkv_replica.log.kafka.produce import PARTITION
 from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
-from sharedlogkv_replica.log.kafka.security import LOGIN_FAILURE, Credentials, KafkaSecurity
+from sharedlogkv_replica.log.kafka.security import LOGIN_FAILURE, KafkaCredentials, KafkaSecurity
 
 ATTEMPTS: Final = 3
 """Number of attempts that fit into the time of one query. The first broker that is asked may be dead."""
@@ -62,7 +62,7 @@ class TopicQueries:
         self._security = security
         self._attempt_seconds = timeout_seconds / ATTEMPTS
         self._client: AdminClient | None = None  # kept, because without a reference its futures end with _DESTROY
-        self._credentials = Credentials()  # the credentials of `_client`
+        self._credentials = KafkaCredentials()  # the credentials of `_client`
         self._last_error = ""  # last error of the current query
         self._refusal = ""  # reason why a broker refused the connection during the current query
         self._has_timed_out = False  # the credentials must be compared before the next query

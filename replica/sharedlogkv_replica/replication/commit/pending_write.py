@@ -32,7 +32,7 @@ _VERSION_BYTES: Final = 9  # largest integer in msgpack
 def transaction_bound_bytes(transaction: Transaction) -> int:
     """Return an upper bound of the size of `transaction` in a message to the leader."""
     size_bytes = _PART_BYTES + 4 * len(transaction.user)  # UTF-8 has at most four bytes a character
-    size_bytes += _branch_bound_bytes(transaction.then) + _branch_bound_bytes(transaction.otherwise)
+    size_bytes += _operations_bound_bytes(transaction.then) + _operations_bound_bytes(transaction.otherwise)
     conditions, request = transaction.conditions, transaction.request
     for condition in conditions:
         size_bytes += _PART_BYTES + len(condition.key) + len(condition.value or b"")
@@ -40,9 +40,9 @@ def transaction_bound_bytes(transaction: Transaction) -> int:
     return size_bytes if request is None else size_bytes + len(request.id) + len(request.fingerprint)
 
 
-def _branch_bound_bytes(branch: tuple[Operation, ...]) -> int:
-    size_bytes = _PART_BYTES * len(branch)
-    for operation in branch:
+def _operations_bound_bytes(operations: tuple[Operation, ...]) -> int:
+    size_bytes = _PART_BYTES * len(operations)
+    for operation in operations:
         if isinstance(operation, Put):
             size_bytes += len(operation.key) + len(operation.value)
         elif isinstance(operation, (Delete, Get)):

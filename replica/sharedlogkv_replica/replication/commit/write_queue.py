@@ -31,7 +31,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from sharedlogkv_replica.aio.deadlines import Deadlines
-from sharedlogkv_replica.core.writes.batch_planner import REQUEST_BYTES, BatchPlanner
+from sharedlogkv_replica.core.writes.batch_planner import REQUEST_OVERHEAD_BYTES, BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import (
     REQUEST_ID_LIMIT_BYTES,
@@ -58,7 +58,7 @@ from sharedlogkv_replica.log.throttle import Throttle
 from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 
-REQUEST_LIMIT_BYTES: Final = REQUEST_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
+REQUEST_LIMIT_BYTES: Final = REQUEST_OVERHEAD_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
 """Maximum size of one request in a batch header. JSON may double the length of an id."""
 
 BATCH_HEADER_BYTES: Final = 1024

@@ -357,7 +357,7 @@ class ElectionDriver:
         self._dispatch(events.StandbysRanked(standbys))
         return eligible
 
-    def _dispatch(self, event: events.Event) -> Sequence[events.Effect]:
+    def _dispatch(self, event: events.ElectionEvent) -> Sequence[events.Effect]:
         """Process an event, and carry out its effects. Return them."""
         now = self._clock()
         effects = self._election.step(event, now)

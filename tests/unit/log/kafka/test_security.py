@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
-from sharedlogkv_replica.log.kafka.security import PLAINTEXT, Credentials, KafkaSecurity
+from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaCredentials, KafkaSecurity
 from tests.support.certificates import create_authority, issue
 from tests.support.saved_forms import PEM_FORMS, SAVED_FORMS
 
@@ -61,7 +61,7 @@ def test_the_credentials_are_the_same_for_every_saved_form(tmp_path: Path, form:
         file.write_bytes(PEM_FORMS[form](text))
     files[3].write_bytes(SAVED_FORMS.get(form, str.encode)(" secret "))
     credentials = KafkaSecurity(True, *files[:3], "PLAIN", "alice", files[3]).read()
-    assert credentials == Credentials(ca.pem, client.pem, client.key_pem, " secret ")
+    assert credentials == KafkaCredentials(ca.pem, client.pem, client.key_pem, " secret ")
     assert len(credentials.context.get_ca_certs()) == 1
 
 
@@ -80,7 +80,7 @@ def test_a_changed_file_is_noticed_and_an_unreadable_file_counts_as_unchanged(tm
 
 
 def test_secrets_are_not_shown() -> None:
-    assert "hush" not in repr(Credentials(ca="ca", certificate="hush", key="hush", password="hush"))
+    assert "hush" not in repr(KafkaCredentials(ca="ca", certificate="hush", key="hush", password="hush"))
 
 
 @pytest.mark.asyncio

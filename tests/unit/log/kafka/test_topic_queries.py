@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from confluent_kafka import OFFSET_INVALID, IsolationLevel, KafkaException, TopicPartition
 
-from sharedlogkv_replica.log.kafka.security import PLAINTEXT, Credentials, KafkaSecurity
+from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaCredentials, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
 
 
@@ -54,9 +54,9 @@ async def test_closing_destroys_the_client_although_a_reference_is_left() -> Non
 async def test_credentials_are_never_read_in_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
     threads = []
 
-    def read(_: KafkaSecurity) -> Credentials:
+    def read(_: KafkaSecurity) -> KafkaCredentials:
         threads.append(threading.current_thread())
-        return Credentials()
+        return KafkaCredentials()
 
     monkeypatch.setattr(KafkaSecurity, "read", read)
     queries = TopicQueries("127.0.0.1:1", "topic", security=PLAINTEXT, timeout_seconds=1.0)
