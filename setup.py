@@ -20,6 +20,7 @@ from setuptools import Extension, setup
 
 COMPILED = (
     "aio/alarm",
+    "aio/clock",
     "aio/completion",
     "aio/deadlines",
     "aio/long_work",

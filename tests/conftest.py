@@ -1,12 +1,14 @@
 """Fixtures for the Kafka and the cluster that tests run on."""
 
+import contextlib
 import os
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Final
 
 import pytest
 import pytest_asyncio
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.replication.replica import COMPILED
 from tests.support.log.kafka import KafkaCluster, KafkaSite
 from tests.support.log.secured_kafka import SecuredKafka
@@ -33,6 +35,14 @@ def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
         crash = getattr(report.longrepr, "reprcrash", None)
         message = crash.message if crash else report.longreprtext
         terminalreporter.line(f"    {' '.join(message.split())[:CRASH_CHARACTERS]}")
+
+
+@pytest.fixture
+def replace_clocks() -> Iterator[Callable[..., None]]:
+    """A function that replaces some clocks of the replica until the test ends. See `clock.Source` for their names."""
+    system = {name: getattr(clock.SYSTEM, name) for name in ("monotonic", "unix_seconds", "slice_time")}
+    with contextlib.ExitStack() as stack:
+        yield lambda **clocks: stack.enter_context(clock.use(clock.Source(**system | clocks)))
 
 
 @pytest.fixture(scope="session")

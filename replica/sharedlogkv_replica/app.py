@@ -5,27 +5,26 @@ Start:
     2. Peer port, then data port and etcd port.
     3. Follower and committer.
 
-Stop, after SIGTERM or SIGINT:
+Stop, after `stop`, which the program calls for SIGTERM and SIGINT:
     1. The replica becomes NotReady, and a leader transfers the leadership.
     2. For `drain_seconds`, load balancers learn of this. Requests are still accepted.
     3. The data port and the etcd port close. Requests in progress are answered.
     4. The queued writes reach the log.
     5. The peer port, the log and the admin port close, in this order.
 
-A second signal ends step 2 early.
+A second call ends step 2 early.
 """
 
 import asyncio
 import contextlib
 import logging
 import random
-import signal
 import socket
-import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from sharedlogkv.inputs.files import Content
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.loop_lag import LAG_BOUNDS_SECONDS, measure_loop_lag
 from sharedlogkv_replica.aio.tls_client import TlsClient
@@ -39,6 +38,7 @@ from sharedlogkv_replica.http_api.admin import AdminHandler
 from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.open import open_log
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, own_address
@@ -52,7 +52,7 @@ from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.resources.memory_keeper import MemoryKeeper
-from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.resources.meter import Meter, ProcessMeter
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.counters import Histogram
@@ -80,15 +80,30 @@ class App:
         peers: server of the peer port; None if the replica has no peers.
     """
 
-    def __init__(self, config: Config) -> None:
+    def __init__(
+        self,
+        config: Config,
+        *,
+        log: SharedLog | None = None,
+        meter: Meter | None = None,
+        limits: Limits | None = None,
+        jitter: float | None = None,
+    ) -> None:
         """Create all parts. Nothing connects or listens yet.
+
+        Args:
+            config: the settings.
+            log: replaces the log that `config` names.
+            meter: replaces the measurements of this process.
+            limits: replace the limits of the ports for clients.
+            jitter: replaces the random number from 0 to 1 that delays this replica's claims.
 
         Raises:
             ConfigError: the URL of the log is invalid, or a file is unreadable or broken.
         """
         self._config = config
         self._reloader = FileReloader()
-        self._log = open_log(
+        self._log = log or open_log(
             config.log,
             expected_id=config.topic_id,
             security=config.kafka_security,
@@ -97,8 +112,8 @@ class App:
             value_limit_bytes=config.value_limit_bytes,
         )
         self._peer_endpoint = self._build_peer_endpoint(config)
-        meter = MemoryMeter(max_transfer_bytes=default_transfer_bytes(config.max_bytes))
-        budget = meter.budget
+        meter = meter or ProcessMeter()
+        budget = MemoryBudget(meter.read_limit_bytes(), max_transfer_bytes=default_transfer_bytes(config.max_bytes))
         self.replica = Replica(
             self._log,
             name=config.name,
@@ -108,7 +123,7 @@ class App:
             owner=config.owner,
             first_offset=Position(config.first_offset),
             lost_revision=config.lost_revision,
-            leader=_leader_settings(config),
+            leader=_leader_settings(config, random.random() if jitter is None else jitter),
             connect=None if self._peer_endpoint is None else self._peer_endpoint.connector.connect_to,
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             max_bytes=config.max_bytes,
@@ -116,7 +131,8 @@ class App:
             idempotency_seconds=config.idempotency_seconds,
             awaits_restore=config.await_restore,
             queue_limits=QueueLimits(size_bytes=waiting_write_bytes(budget.limit_bytes)),
-            memory=meter,
+            meter=meter,
+            budget=budget,
         )
         self.peers = self._build_peer_server(config)
         internal_files = config.internal_tls_certificate_file, config.internal_tls_key_file
@@ -126,8 +142,8 @@ class App:
         if self.peers is not None:
             self._add_tls("peer", *internal_files)
         counters = PortCounters()
-        clock, audit = CoarseClock(), AuditLog()
-        self._data_guard = Guard(OPEN_POLICY, clock=clock, audit=audit)
+        data_clock, audit = CoarseClock(), AuditLog()
+        self._data_guard = Guard(OPEN_POLICY, clock=data_clock, audit=audit)
         self._admin_guard = Guard(OPEN_POLICY, clock=CoarseClock(), audit=audit)
         if config.access_file is not None:
             self._reloader.watch("access", [config.access_file], self._load_access)
@@ -137,12 +153,12 @@ class App:
         service = Service(self.replica, guard=self._data_guard, read_defaults=read_defaults)
         self.replica.state.load.count_served = lambda: service.counters.count_served(counters.count_responses())
         self.replica.state.load.count_shed = lambda: service.counters.shed_reads
-        self._memory_keeper = MemoryKeeper(meter, self.replica.store, self.replica.history, self.replica.window)
+        self._memory_keeper = MemoryKeeper(meter, budget, self.replica.store, self.replica.history, self.replica.window)
         self.replica.watches.follow_budget(budget)
         self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
         data = DataHandler(service, counters=counters, has_console=config.console)
-        data_limits = Limits(connections=config.max_connections)
-        self.data = HttpServer(ServerState(data, data_limits, clock, counters, transfers=Transfers(budget)))
+        data_limits = limits or Limits(connections=config.max_connections)
+        self.data = HttpServer(ServerState(data, data_limits, data_clock, counters, transfers=Transfers(budget)))
         self.etcd = None if config.etcd_port is None else self._build_etcd_port(config, service)
         self._client_ports: list[HttpServer | EtcdPort] = [self.data] if self.etcd is None else [self.data, self.etcd]
         metrics = Metrics(
@@ -150,6 +166,7 @@ class App:
             self._log.counters,
             counters,
             service=service.counters,
+            meter=meter,
             budget=budget,
             loop_lag=self._loop_lag,
             audit=audit,
@@ -255,15 +272,12 @@ class App:
         self._stop.set()
 
     async def run(self, data_socket: socket.socket | None = None, etcd_socket: socket.socket | None = None) -> None:
-        """Serve until a signal arrives or `stop` is called. Each socket replaces its configured port.
+        """Serve until `stop` is called. Each socket replaces its configured port.
 
         Raises:
             OSError: a port is not available.
             BaseExceptionGroup: a part of the replica failed. This is a bug.
         """
-        loop = asyncio.get_running_loop()
-        for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, self.stop)
         try:
             await self.admin.listen(self._config.host, self._config.admin_port, self._tls.get("admin"))
             if self.peers is not None:
@@ -325,7 +339,7 @@ class App:
             logger.critical("a part of the replica failed, and the replica ends")
 
     async def _shut_down(self) -> None:
-        deadline = time.monotonic() + self._config.stop_seconds
+        deadline = clock.monotonic() + self._config.stop_seconds
         logger.info("stopping", extra={"drain_seconds": self._config.drain_seconds})
         self.replica.begin_stop()
         for server in self._client_ports:
@@ -333,15 +347,15 @@ class App:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(min(self._config.drain_seconds, self._config.stop_seconds)):
                 await self._stop_now.wait()
-        await self._stop_client_ports(timeout_seconds=max(0.0, deadline - time.monotonic()))
+        await self._stop_client_ports(timeout_seconds=max(0.0, deadline - clock.monotonic()))
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(max(0.0, deadline - time.monotonic())):
+            async with asyncio.timeout(max(0.0, deadline - clock.monotonic())):
                 await self.replica.drain()
         if self.peers is not None:
-            await self.peers.stop(timeout_seconds=max(0.0, deadline - time.monotonic()))
+            await self.peers.stop(timeout_seconds=max(0.0, deadline - clock.monotonic()))
 
 
-def _leader_settings(config: Config) -> LeaderSettings | None:
+def _leader_settings(config: Config, jitter: float) -> LeaderSettings | None:
     if config.write_mode is not WriteMode.LEADER:
         return None
     address = ""
@@ -353,6 +367,6 @@ def _leader_settings(config: Config) -> LeaderSettings | None:
         config.name,
         address,
         lease_seconds=config.lease_seconds,
-        jitter=random.random(),
+        jitter=jitter,
         write_timeout_seconds=config.write_timeout_seconds,
     )

@@ -52,7 +52,8 @@ def serve(
             legacy.migrate_log(url)
             etcd = [] if etcd_socket is None else ["--etcd-port=0"]  # the socket has the number
             app = App(parse_config([f"--log={url}", f"--host={host}", *_SETTINGS, *etcd], {}))
-            run_event_loop(_run(app, data_socket, etcd_socket, lambda: on_ready(f"http://{host}:{app.admin.port}")))
+            main = _run(app, data_socket, etcd_socket, lambda: on_ready(f"http://{host}:{app.admin.port}"))
+            run_event_loop(main, on_signal=app.stop)
     except ConfigError as error:
         raise LocalStoreFailed(str(error)) from error
 

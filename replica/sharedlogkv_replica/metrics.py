@@ -8,16 +8,16 @@ Prometheus.
 """
 
 import re
-import time
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import asdict, dataclass
 from itertools import accumulate
 from typing import Any, Final, TypeAlias
 
-from prometheus_client import CollectorRegistry, GCCollector, ProcessCollector, generate_latest
+from prometheus_client import CollectorRegistry, generate_latest
 from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, HistogramMetricFamily, Metric
 from prometheus_client.registry import Collector
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
@@ -32,6 +32,7 @@ from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
+from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.counters import Histogram, ServiceCounters
 
@@ -189,7 +190,7 @@ def _select(source: object, *names: str, prefix: str = "") -> dict[str, float]:
 def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters) -> dict[str, Value]:
     """Return the metrics of the map, of reads and of the HTTP server."""
     state, follower, readiness = replica.state, replica.follower, replica.readiness
-    replay, now = follower.replay, time.monotonic()
+    replay, now = follower.replay, clock.monotonic()
     return {
         "info": {(VERSION, str(COMPILED).lower(), replica.write_mode.value): 1},
         "ready": readiness.ready,
@@ -206,7 +207,7 @@ def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters
         "log_beginning": replica.log_monitor.beginning,
         "log_end": state.lag.end,
         "lag_records": state.lag.lag_records,
-        "lag_seconds": follower.lag_seconds(time.time_ns() // 1_000_000),
+        "lag_seconds": follower.lag_seconds(clock.unix_ms()),
         "revision": replica.revision,
         **_select(state, "position", "foreign_records"),
         "log_unavailable_seconds": follower.log_unavailable_seconds,
@@ -342,6 +343,7 @@ class Metrics(Collector):
         http: PortCounters,
         *,
         service: ServiceCounters,
+        meter: Meter,
         budget: MemoryBudget,
         loop_lag: Histogram,
         audit: AuditLog,
@@ -363,8 +365,7 @@ class Metrics(Collector):
         self._etcd_methods = etcd_methods
         self._registry = CollectorRegistry()
         self._registry.register(self)
-        ProcessCollector(registry=self._registry)
-        GCCollector(registry=self._registry)
+        meter.add_metrics(self._registry)
 
     def collect(self) -> Iterator[Metric]:
         """Return all metrics of the replica. The registry adds the metrics of the process and of Python."""

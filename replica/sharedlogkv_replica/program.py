@@ -3,11 +3,13 @@
 With the first argument `check-kafka`, it runs that command instead.
 """
 
+import asyncio
 import gc
 import logging
 import resource
+import signal
 import sys
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Callable, Coroutine, Mapping, Sequence
 from typing import Final
 
 import uvloop
@@ -47,17 +49,23 @@ def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
     if unknown := find_unknown_variables(settings.environment):
         logger.warning("unknown environment variables are ignored", extra={"variables": unknown})
     try:
-        run_event_loop(app.run())
+        run_event_loop(app.run(), on_signal=app.stop)
     except OSError as error:
         logger.error("can't listen", extra={"detail": str(error)})  # noqa: TRY400 # the text names the address
         return 1
     return 0
 
 
-def run_event_loop(main: Coroutine[None, None, None]) -> None:
-    """Run `main` in a process that is tuned for a replica."""
+def run_event_loop(main: Coroutine[None, None, None], *, on_signal: Callable[[], None]) -> None:
+    """Run `main` in a process that is tuned for a replica. Call `on_signal` for each SIGTERM and SIGINT."""
     # Each connection is an open file, and many systems start programs with a soft limit of 1,024.
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
     gc.set_threshold(GARBAGE_OBJECTS, 20, 20)
-    uvloop.run(main)
+    uvloop.run(_handle_signals(main, on_signal))
+
+
+async def _handle_signals(main: Coroutine[None, None, None], on_signal: Callable[[], None]) -> None:
+    for number in (signal.SIGTERM, signal.SIGINT):
+        asyncio.get_running_loop().add_signal_handler(number, on_signal)
+    await main

@@ -11,13 +11,12 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
-from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Entry, Position, Revision
 from sharedlogkv_replica.core.storage.store import Versioned
-from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import BreakingLog
+from tests.support.replica.app import build_follower
 
 KEYS = (b"a", b"b", b"c", b"d")
 COMPACTION_LAG_SECONDS = 10.0
@@ -27,13 +26,10 @@ class World:
     """A log, what it should contain, and one follower."""
 
     def __init__(self, random: Random) -> None:
-        loop = asyncio.get_running_loop()
         self.random = random
-        self.broker = MemoryBroker(
-            compaction_lag_seconds=COMPACTION_LAG_SECONDS, now_ms=lambda: int(loop.time() * 1000) + 1
-        )
+        self.broker = MemoryBroker(compaction_lag_seconds=COMPACTION_LAG_SECONDS)
         self.log = BreakingLog(self.broker, random)
-        self.follower = Follower(self.log, now=lambda: Moment(loop.time(), int(loop.time() * 1000)))
+        self.follower = build_follower(self.log)
         self.states: dict[Position, dict[bytes, Versioned]] = {START: {}}
         self.revisions: dict[Position, Revision] = {}
         self.shown = START

@@ -15,13 +15,13 @@ from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
-from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.access import open_guard
+from tests.support.replica.app import build_replica
 from tests.support.replica.http import request
 from tests.support.replica.transport import RecordingTransport
 
@@ -70,7 +70,7 @@ async def answers(pieces: list[bytes], *, expected: int, settle: bool) -> tuple[
     """Return `expected` responses to the pieces, and whether the connection ended. `settle` adds pauses."""
     broker = MemoryBroker()
     broker.append([Entry(b"present", b"value")])
-    replica = Replica(
+    replica = build_replica(
         MemoryLog(broker), name="t", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1 << 20
     )
     work = asyncio.create_task(replica.run())

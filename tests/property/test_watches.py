@@ -19,16 +19,15 @@ from sharedlogkv_replica.core.changes import feeds, history, history_index, past
 from sharedlogkv_replica.core.changes.event_list import EventList
 from sharedlogkv_replica.core.changes.feeds import Changes, Ranges, Watch
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
-from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.errors import HistoryGone, NotReady
-from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.property.store_model import KEYS
 from tests.property.written_log import WrittenLog
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import BreakingLog
+from tests.support.replica.app import build_follower
 
 SEEDS = st.integers(min_value=0, max_value=1 << 32)
 BOUNDS = (b"", b"a", b"a/1", b"a/2", b"a/3", b"a0", b"b", b"c")
@@ -59,9 +58,9 @@ class Replica:
     """A running follower."""
 
     def __init__(self, world: "World") -> None:
-        loop, random = asyncio.get_running_loop(), world.random
+        random = world.random
         self.log = BreakingLog(world.broker, Random(random.random()))
-        self.follower = Follower(self.log, now=lambda: Moment(loop.time(), int(loop.time() * 1000)))
+        self.follower = build_follower(self.log)
         self.history, self.watches = self.follower.state.recorder.history, self.follower.state.recorder.watches
         if not world.scenario.is_fault_free:
             self.history.limit_bytes = random.choice((2000, 10_000, DEFAULT_LIMIT_BYTES, DEFAULT_LIMIT_BYTES))
@@ -171,13 +170,11 @@ class World:
     """A log, two replicas, and their clients."""
 
     def __init__(self, random: Random, scenario: Scenario) -> None:
-        loop = asyncio.get_running_loop()
         self.random = random
         self.scenario = scenario
         self.broker = MemoryBroker(
             compaction_lag_seconds=6.0 if scenario.has_short_lag else 10.0,
             tombstone_seconds=random.choice((30.0, 3600.0, 3600.0)),
-            now_ms=lambda: int(loop.time() * 1000) + 1,
         )
         self.log = WrittenLog(self.broker, random)
         self.replicas: list[Replica] = []

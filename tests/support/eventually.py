@@ -1,7 +1,6 @@
 """Waiting for a state, with a deadline: tests never sleep for a guess."""
 
 import asyncio
-import time
 from collections.abc import Callable
 
 
@@ -11,9 +10,10 @@ async def eventually(
     """Returns once `condition()` is true.
 
     Raises:
-        AssertionError: it was not within `timeout_seconds`.
+        AssertionError: it was not within `timeout_seconds` of the event loop's clock.
     """
-    deadline = time.monotonic() + timeout_seconds
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + timeout_seconds
     while not condition():
-        assert time.monotonic() < deadline, f"not within {timeout_seconds} s: {what or condition}"
+        assert loop.time() < deadline, f"not within {timeout_seconds} s: {what or condition}"
         await asyncio.sleep(every_seconds)

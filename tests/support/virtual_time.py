@@ -5,7 +5,12 @@ import selectors
 from collections.abc import Coroutine
 from typing import Any, TypeVar
 
+from sharedlogkv_replica.aio import clock
+
 T = TypeVar("T")
+
+EPOCH_SECONDS = 1_800_000_000
+"""The wall clock at the start of each loop."""
 
 
 class _JumpingSelector(selectors.DefaultSelector):
@@ -20,7 +25,7 @@ class _JumpingSelector(selectors.DefaultSelector):
 
 
 class VirtualTimeLoop(asyncio.SelectorEventLoop):
-    """For code without sockets and threads."""
+    """For code without sockets and threads. While the loop runs, the replica's clock follows it."""
 
     def __init__(self) -> None:
         self._jumping = _JumpingSelector()
@@ -28,6 +33,13 @@ class VirtualTimeLoop(asyncio.SelectorEventLoop):
 
     def time(self) -> float:
         return self._jumping.now
+
+    def unix_seconds(self) -> float:
+        return EPOCH_SECONDS + self._jumping.now
+
+    def run_forever(self) -> None:
+        with clock.use(clock.Source(monotonic=self.time, unix_seconds=self.unix_seconds, slice_time=self.time)):
+            super().run_forever()
 
 
 def run(main: Coroutine[Any, Any, T]) -> T:

@@ -31,12 +31,12 @@ from sharedlogkv_replica.http_server.messages import Request, Response
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, PLAINTEXT, KafkaSecurity
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.status import build_status
 from tests.support.certificates import create_authority
 from tests.support.log.memory import MemoryBroker
 from tests.support.operator.objects import build_resource, build_resource_body
 from tests.support.replica.access import open_guard
+from tests.support.replica.app import build_replica
 from tools.generate.tables import list_words
 
 ROOT = Path(__file__).parents[2]
@@ -198,7 +198,7 @@ def test_a_replica_that_may_lead_is_told_what_it_needs_for_it() -> None:
 
 def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
     log = MemoryLog(MemoryBroker())
-    replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
+    replica = build_replica(log, name="r", value_limit_bytes=1024)
     replica.store.apply([(Offset(0), b"key", b"x" * 597, None)])
     replica.store.max_bytes = 1000
     status = parse_replica_status(build_status(replica))
@@ -215,7 +215,7 @@ def test_the_operator_understands_the_status_that_the_replica_gives() -> None:
 @pytest.mark.parametrize("record", [None, Ownership("c/demo/store", "topic-1", "s1")])
 def test_the_operator_understands_the_owner_that_the_replica_reports(record: Ownership | None) -> None:
     log = MemoryLog(MemoryBroker())
-    replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
+    replica = build_replica(log, name="r", value_limit_bytes=1024)
     assert parse_replica_status(build_status(replica)).ownership is None, "the log was not read yet"
     replica.state.has_map = True
     if record is not None:
@@ -229,7 +229,7 @@ def test_the_operator_understands_the_owner_that_the_replica_reports(record: Own
     [(None, "None"), ("awaited", "Awaited"), ("clearing", "Running"), ("loading", "Running"), ("finished", "Finished")],
 )
 def test_the_operator_understands_the_restore_that_the_replica_reports(phase, state):
-    replica = Replica(
+    replica = build_replica(
         MemoryLog(MemoryBroker()),
         name="a",
         write_mode=WriteMode.LEADERLESS,
@@ -245,7 +245,7 @@ def test_the_operator_understands_the_restore_that_the_replica_reports(phase, st
 @pytest.mark.parametrize("path", ["/livez", "/readyz", "/status"])
 def test_the_paths_that_are_probed_exist(path: str) -> None:
     log = MemoryLog(MemoryBroker())
-    replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
+    replica = build_replica(log, name="r", value_limit_bytes=1024)
     answer = AdminHandler(replica, metrics=lambda: b"", guard=open_guard()).route(Request(b"GET", path.encode()))()
     assert isinstance(answer, Response)
     assert answer.status in (200, 503)

@@ -10,11 +10,12 @@ gets them without a slice in between. If there is no short work, these turns tak
 """
 
 import asyncio
-import time
 import weakref
 from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final, TypeAlias, final
+
+from sharedlogkv_replica.aio import clock
 
 SLICE_SECONDS: Final = 0.002
 """A slice starts no further job after this time. One job should take no longer than a few slices."""
@@ -56,12 +57,12 @@ class WorkQueue:
             _find_scheduler().add(self)
 
     def run_until(self, deadline: float) -> None:
-        """Run at least one job, and further ones until `deadline`, a time of `time.perf_counter`."""
+        """Run at least one job, and further ones until `deadline`, a time of `clock.slice_time`."""
         for _ in range(len(self._jobs)):  # a job that is added meanwhile waits for the next slice
             if not (self._jobs and self._may_run()):
                 return
             self._jobs.popitem(last=False)[0]()
-            if time.perf_counter() >= deadline:
+            if clock.slice_time() >= deadline:
                 return
 
 
@@ -82,7 +83,7 @@ class _Scheduler:
             asyncio.get_running_loop().call_soon(self._take_turn)
 
     def _take_turn(self) -> None:
-        began = time.perf_counter()
+        began = clock.slice_time()
         try:
             if self._free_turns and began < self._free_until:
                 self._free_turns -= 1
@@ -100,7 +101,7 @@ class _Scheduler:
         finally:
             del self._queues[queue]
             queue.resume()  # behind the other queues
-        ended = time.perf_counter()
+        ended = clock.slice_time()
         self._free_turns = FREE_TURNS if ended - began >= SLICE_SECONDS else 0
         self._free_until = ended + (ended - began)
 

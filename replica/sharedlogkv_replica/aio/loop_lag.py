@@ -1,9 +1,10 @@
 """Measures the lag of the event loop: the time by which a timer is late."""
 
 import asyncio
-import time
 from collections.abc import Callable
 from typing import Final
+
+from sharedlogkv_replica.aio import clock
 
 PROBE_SECONDS: Final = 0.05
 LAG_BOUNDS_SECONDS: Final = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5)
@@ -12,6 +13,6 @@ LAG_BOUNDS_SECONDS: Final = (0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.25, 0.5, 1.0
 async def measure_loop_lag(observe: Callable[[float], None]) -> None:
     """Pass the lag in seconds to `observe` at regular intervals, until cancelled."""
     while True:
-        due_at = time.monotonic() + PROBE_SECONDS
+        due_at = clock.monotonic() + PROBE_SECONDS
         await asyncio.sleep(PROBE_SECONDS)
-        observe(max(0.0, time.monotonic() - due_at))
+        observe(max(0.0, clock.monotonic() - due_at))

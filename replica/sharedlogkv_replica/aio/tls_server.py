@@ -9,7 +9,6 @@ import functools
 import hashlib
 import logging
 import ssl
-import time
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -20,6 +19,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from sharedlogkv.inputs.files import Content, load_key_pair
 from sharedlogkv.inputs.saved import parse_certificates
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.aio.tls_transport import TlsTransport, create_context
@@ -166,7 +166,7 @@ class TlsServer:
         elif transport.error is not None:
             reason = HandshakeFailure.PROTOCOL
         self.failures[reason] += 1
-        now = time.monotonic()
+        now = clock.monotonic()
         if reason is not HandshakeFailure.CLOSED and now >= self._next_log_at[reason]:
             self._next_log_at[reason] = now + _LOG_INTERVAL_SECONDS
             address = (transport.get_extra_info("peername") or ("",))[0]

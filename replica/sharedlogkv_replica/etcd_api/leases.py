@@ -1,10 +1,10 @@
 """etcd's service `Lease`. Both APIs have the same leases. A lease belongs to the user that has granted it."""
 
 import functools
-import time
 from collections import deque
 from typing import Final, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import NO_LEASE, lease_id_of, lease_number
@@ -117,7 +117,7 @@ class _Keepalive:
         self.number = number
         self.write = write
         self.future = future
-        self.began_at = time.monotonic()
+        self.began_at = clock.monotonic()
 
 
 @final

@@ -17,10 +17,10 @@ the lock from the new call.
 
 import asyncio
 import functools
-import time
 from collections.abc import Callable
 from typing import Final, NamedTuple, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.access.authorization import key_end
 from sharedlogkv_replica.core.records import LeaseId, Revision, lease_id_of, lease_number
@@ -143,7 +143,7 @@ class Waiter:
             then=(Update(key, value, lease), Range(key, keys_only=True), select_first(self._name, keys_only=True))
         )
         write = self._service.writes.check(self._call, Transaction((branch,)))
-        finish = functools.partial(self._finish_put, lease, write, time.monotonic())
+        finish = functools.partial(self._finish_put, lease, write, clock.monotonic())
         self._service.writes.send(write).add_done_callback(finish)
         self._call.is_working = True
 

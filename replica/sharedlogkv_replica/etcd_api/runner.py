@@ -1,9 +1,9 @@
 """Takes a call through the steps of the service, and waits in between. Any error ends the call."""
 
-import time
 from collections.abc import Callable
 from typing import TypeAlias, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
 from sharedlogkv_replica.core.writes.branch_rules import only_reads
@@ -59,7 +59,7 @@ class Runner:
         if wait is None:
             then()
             return
-        reads, began_at = self._service.reads, time.monotonic()
+        reads, began_at = self._service.reads, clock.monotonic()
 
         def finish(call: RpcCall, done: FutureLike) -> None:
             reads.finish(call, done, began_at=began_at)
@@ -139,7 +139,7 @@ class _PendingWrite:
         self._write = write
         self._then = then
         self._without_lease = without_lease
-        self._began_at = time.monotonic()
+        self._began_at = clock.monotonic()
 
     def send_deferred(self) -> None:
         assert self._write is not None, "a plain put has no large result"

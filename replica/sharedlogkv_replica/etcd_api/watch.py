@@ -18,10 +18,10 @@ They are then served round-robin.
 
 import contextlib
 import functools
-import time
 from collections import OrderedDict
 from typing import Final, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
 from sharedlogkv_replica.core.access.authorization import key_end
@@ -291,14 +291,14 @@ class _Stream:
 
     def resume(self) -> None:
         """Serve the waiting watches for one slice of time, and then the requests for progress."""
-        call, deadline = self._call, time.perf_counter() + SLICE_SECONDS
+        call, deadline = self._call, clock.slice_time() + SLICE_SECONDS
         while call.may_send():
             self._hold(None)
             if not self._waiting:
                 self._answer_progress_requests()
                 return
             self._serve(self._waiting.popitem(last=False)[0], has_waited=True)
-            if time.perf_counter() >= deadline:
+            if clock.slice_time() >= deadline:
                 call.wake()
                 return
 

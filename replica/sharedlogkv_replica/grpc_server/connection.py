@@ -17,9 +17,9 @@ Invariants:
 """
 
 import asyncio
-import time
 from typing import Final, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.listener import Listener, reset
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
 from sharedlogkv_replica.core.health.memory_budget import Shortage
@@ -132,7 +132,7 @@ class GrpcConnection:
         """Parse input for one slice at most, and send the responses."""
         http2, output, data = self._http2, self._output, self._unparsed
         output.expect_flush()
-        deadline = time.perf_counter() + SLICE_SECONDS
+        deadline = clock.slice_time() + SLICE_SECONDS
         while self._parsed_bytes < len(data) and self._unanswered_bytes < _UNANSWERED_BYTES:
             chunk = data[self._parsed_bytes : self._parsed_bytes + _CHUNK_BYTES]
             self._parsed_bytes += len(chunk)
@@ -140,7 +140,7 @@ class GrpcConnection:
                 self._unanswered_bytes += len(chunk)
             http2.receive(chunk)
             http2.dispatch(self)
-            if http2.is_closed or (self._parsed_bytes < len(data) and time.perf_counter() >= deadline):
+            if http2.is_closed or (self._parsed_bytes < len(data) and clock.slice_time() >= deadline):
                 break
         if self._parsed_bytes >= len(data):
             self._unparsed, self._parsed_bytes = b"", 0
@@ -186,7 +186,7 @@ class GrpcConnection:
         call, calls = stream.call, len(self._streams) + len(self._orphans)
         try:
             if timeout:
-                call.deadline = time.monotonic() + parse_timeout(timeout)
+                call.deadline = clock.monotonic() + parse_timeout(timeout)
             if encoding:
                 stream.is_compressed = _is_compressed(encoding)
         except StatusError as error:

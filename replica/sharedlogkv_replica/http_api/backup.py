@@ -6,6 +6,7 @@ from datetime import UTC, datetime
 
 import orjson
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.http_api import leases, listing, read_options
 from sharedlogkv_replica.http_api.backup_items import describe_lease, describe_whole_item
 from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject
@@ -54,7 +55,7 @@ class BackupEndpoints:
             origin = {"store": restore.backup_store, "id": restore.backup_id, "revision": restore.backup_revision}
             store["restoredFrom"] = origin
         document: JsonObject = {"revision": self._service.state.revision, "keys": keys, "store": store}
-        return self._render(document | {"time": datetime.now(UTC), "problem": problem})
+        return self._render(document | {"time": datetime.fromtimestamp(clock.unix_seconds(), UTC), "problem": problem})
 
     def _defer_keys(self, request: Request, query: KeyPageQuery) -> Answer:
         return self._pipeline.defer(request, functools.partial(self._render_keys, request, query))

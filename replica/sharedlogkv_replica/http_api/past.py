@@ -11,13 +11,13 @@
 import asyncio
 import contextlib
 import functools
-import time
 from collections.abc import Callable, Mapping
 from datetime import datetime
 from typing import Final
 
 import orjson
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.changes.past_scan import ScanStep, ScanTarget
 from sharedlogkv_replica.core.lease.lease_records import decode_lease, parse_lease_key
 from sharedlogkv_replica.core.records import LogRecord, Revision
@@ -119,11 +119,11 @@ class PastStream:
         last: JsonObject
         try:
             async with contextlib.aclosing(self._past_read.read_steps()) as steps:
-                sent_at = time.monotonic()
+                sent_at = clock.monotonic()
                 async for step in steps:
-                    if step.changes or step.leases or step.expiries or time.monotonic() - sent_at >= PROGRESS_SECONDS:
+                    if step.changes or step.leases or step.expiries or clock.monotonic() - sent_at >= PROGRESS_SECONDS:
                         await send(_describe_step(step))
-                        sent_at = time.monotonic()
+                        sent_at = clock.monotonic()
             last = {"revision": self._past_read.revision, "newestTime": format_time(self._past_read.newest_ms)}
         except Exception as error:  # noqa: BLE001 # nobody awaits this task, and `report_error` logs a bug
             last = {"error": orjson.Fragment(report_error(error).body)}

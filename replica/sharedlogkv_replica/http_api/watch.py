@@ -13,12 +13,12 @@ watch ends.
 """
 
 import functools
-import time
 from collections.abc import Callable
 from typing import Final
 
 import orjson
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.changes.feeds import READ_BYTES
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.http_api.items import JsonObject
@@ -84,7 +84,7 @@ class WatchStream:
         self._last_piece: Piece | None = None  # the connection may still be sending it
         self._is_ending = False
         self._is_first_line_due = True
-        self._revision_due_at = time.monotonic() + options.progress_seconds
+        self._revision_due_at = clock.monotonic() + options.progress_seconds
         watcher.request_progress()
 
     @property
@@ -170,7 +170,7 @@ class WatchStream:
 
         A search of the history can take long. Without lines, a client would time out, and begin the search again.
         """
-        now = time.monotonic()
+        now = clock.monotonic()
         if now < self._revision_due_at:
             return []
         self._revision_due_at = now + self._options.progress_seconds

@@ -1,10 +1,10 @@
 """Requests, responses, and the encoding of a response (RFC 9110, RFC 9112). No IO here."""
 
-import time
 from collections.abc import Callable
 from http import HTTPStatus
 from typing import Final, Protocol, TypeAlias, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.service.call import Call
 
@@ -106,7 +106,7 @@ class PendingResponse:
         self.finish = finish
         self.abandonable = abandonable
         self.interrupt = interrupt
-        self.began_at = time.monotonic()
+        self.began_at = clock.monotonic()
 
 
 @final

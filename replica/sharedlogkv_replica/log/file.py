@@ -28,7 +28,6 @@ import math
 import os
 import re
 import secrets
-import time
 import zlib
 from collections.abc import AsyncGenerator, AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
@@ -41,6 +40,7 @@ from urllib.parse import unquote
 import msgspec
 
 from sharedlogkv.inputs import typed
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import ConfigError, Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
@@ -366,7 +366,7 @@ class FileLog(SharedLog):
     def _write(self, file: BinaryIO, first: Position, entries: Sequence[Entry]) -> Offset:
         """Write one batch at the end of the locked file, which is the position `first`; return its first offset."""
         records = [(entry.key, entry.value, entry.rev) for entry in entries]
-        line = encode_batch(StoredBatch(first, first + len(entries), time.time_ns() // 1_000_000, records))
+        line = encode_batch(StoredBatch(first, first + len(entries), clock.unix_ms(), records))
         os.ftruncate(file.fileno(), self._tail.next_byte)  # removes the incomplete line of a process that died
         if os.pwrite(file.fileno(), line, self._tail.next_byte) < len(line):
             os.ftruncate(file.fileno(), self._tail.next_byte)

@@ -6,12 +6,12 @@ adds the faults of a real broker.
 
 import asyncio
 import secrets
-import time
 from bisect import bisect_left
 from collections.abc import AsyncGenerator, Callable, Iterable, Iterator, Sequence
 from operator import itemgetter
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, records_from
 from sharedlogkv_replica.errors import Fenced
@@ -48,7 +48,7 @@ class MemoryPartition:
         batch_limit_bytes: int = 1_048_588,
         tombstone_seconds: float = 7 * 86_400.0,
         compaction_lag_seconds: float = 0.0,
-        now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000,
+        now_ms: Callable[[], int] = clock.unix_ms,
     ) -> None:
         self.batch_limit_bytes = batch_limit_bytes
         self.tombstone_seconds = tombstone_seconds

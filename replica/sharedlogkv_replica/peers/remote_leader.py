@@ -69,13 +69,13 @@ class PeerConnector:
     limits: PeerLimits = field(default_factory=PeerLimits)
     counters: PeerCounters = field(default_factory=PeerCounters)
     connect: Connect = connect_tcp
-    _leaders: "set[RemoteLeader]" = field(default_factory=set)
+    _leaders: "dict[RemoteLeader, None]" = field(default_factory=dict)
 
     def connect_to(self, address: str, on_ready: Callable[[], None], on_hint: Callable[[Hint], None]) -> "RemoteLeader":
         """Return the leader at `address`, and start to connect. See `ConnectLeader` for the callbacks."""
         leader = RemoteLeader(self, address, on_ready, on_hint)
-        self._leaders.add(leader)
-        leader.task.add_done_callback(lambda _: self._leaders.discard(leader))
+        self._leaders[leader] = None
+        leader.task.add_done_callback(lambda _: self._leaders.pop(leader))
         return leader
 
     async def close(self) -> None:

@@ -4,20 +4,20 @@ import asyncio
 import contextlib
 import functools
 import math
-import time
-from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final
 
 from sharedlogkv import __version__
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.control_records import Ownership
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
-from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Moment
+from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, START, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
 from sharedlogkv_replica.core.storage.store import NO_LIMIT, Store
@@ -45,7 +45,7 @@ from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderMode, LeaderSettings
 from sharedlogkv_replica.replication.leadership.take_over import TakeOver
-from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.resources.meter import Meter
 
 VERSION: Final = __version__
 COMPILED: Final = not records.__file__.endswith(".py")
@@ -76,6 +76,7 @@ class Replica:
     Attributes:
         name: name in `/status` and in the logs.
         log: the log that it follows.
+        budget: its memory.
         store: the map. Read it only while `readiness.ready` is true.
         history: the latest changes of the map.
         past_views: the store at past revisions.
@@ -103,6 +104,8 @@ class Replica:
         write_mode: WriteMode,
         write_timeout_seconds: float,
         value_limit_bytes: int,
+        meter: Meter,
+        budget: MemoryBudget,
         owner: str = "",
         first_offset: Position = START,
         lost_revision: int = 0,
@@ -114,8 +117,6 @@ class Replica:
         idempotency_seconds: float | None = None,
         awaits_restore: bool = False,
         queue_limits: QueueLimits | None = None,
-        memory: MemoryMeter | None = None,
-        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the replica, which does nothing before `run`.
 
@@ -125,6 +126,8 @@ class Replica:
             write_mode: how writes are handled.
             write_timeout_seconds: longest time from the arrival of a write to its answer.
             value_limit_bytes: size of the largest accepted value.
+            meter: measures the process.
+            budget: the memory of the replica.
             owner: owner of the store; see `OwnershipTracker`.
             first_offset: offset at which the log is known to begin.
             lost_revision: clients may know the revisions up to this one from another log.
@@ -137,12 +140,11 @@ class Replica:
             idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
             awaits_restore: see `AppliedState.await_restore`. It needs the write mode `Leader`.
             queue_limits: limits of the writes that wait for a batch, and of those that wait for a leader.
-            memory: measures the memory; see `Follower`.
-            clock: monotonic clock in seconds; see `Committer`.
         """
         assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
         self.name = name
         self.log = log
+        self.budget = budget
         self.write_mode = write_mode
         self.value_limit_bytes = value_limit_bytes
         self._is_stopping = False
@@ -158,8 +160,8 @@ class Replica:
             is_read_only=write_mode is WriteMode.READ_ONLY,
             on_open=self._log_opened,
             is_only_copy=self.log_monitor.has_lost_read_records,
-            memory=memory,
-            now=lambda: Moment(clock(), time.time_ns() // 1_000_000),
+            meter=meter,
+            budget=budget,
         )
         self.state = self.follower.state
         self.take_over = TakeOver(self.follower, self.ownership, write_mode, require_ready=self.require_ready)
@@ -187,7 +189,6 @@ class Replica:
                 self.window,
                 batch_limit_bytes=value_limit_bytes + _VALUE_OVERHEAD_BYTES,
                 limits=queue_limits,
-                clock=clock,
             )
             self.committer = self.barrier_committer = create_committer(needs_term=leader is not None)
             self.committer.queue.throttle = log.throttle
@@ -201,7 +202,6 @@ class Replica:
                     barrier_committer=self.barrier_committer,
                     connect=connect,
                     value_limit_bytes=value_limit_bytes,
-                    clock=clock,
                 )
 
     def _log_opened(self, description: LogDescription) -> None:
@@ -224,8 +224,9 @@ class Replica:
             self.history.has_every_change = True
 
     @property
-    def _committers(self) -> set[Committer]:
-        return {committer for committer in (self.committer, self.barrier_committer) if committer is not None}
+    def _committers(self) -> list[Committer]:
+        committers = dict.fromkeys((self.committer, self.barrier_committer))
+        return [committer for committer in committers if committer is not None]
 
     @property
     def readiness(self) -> Readiness:
@@ -314,7 +315,7 @@ class Replica:
 
     def liveness_problem(self) -> str | None:
         """Return why this process must be restarted; None if it works. An outage of the log is not a reason."""
-        silent_seconds = time.monotonic() - self.follower.last_active_at
+        silent_seconds = clock.monotonic() - self.follower.last_active_at
         if silent_seconds > HANG_TIMEOUT_SECONDS:
             return f"the follower has hung for {silent_seconds:.0f} s"
         for committer in self._committers:
@@ -443,7 +444,7 @@ class Replica:
 
     def lag_ms(self) -> int:
         """Return the maximum age of the oldest record that the map has not applied; 0 if no such record is known."""
-        return round(self.follower.lag_seconds(time.time_ns() // 1_000_000) * 1000)
+        return round(self.follower.lag_seconds(clock.unix_ms()) * 1000)
 
     def warnings(self) -> dict[str, str]:
         """Return the problems that need manual action: messages by reason, the gravest first."""

@@ -1,7 +1,6 @@
 """The `/status` document. Its fields are a contract with the operator."""
 
-import time
-
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase
 from sharedlogkv_replica.replication.leadership.leader_mode import describe_leader
 from sharedlogkv_replica.replication.replica import VERSION, Replica
@@ -9,7 +8,7 @@ from sharedlogkv_replica.replication.replica import VERSION, Replica
 
 def build_status(replica: Replica) -> dict[str, object]:
     """Return the document for the present state of `replica`."""
-    now, now_ms = time.monotonic(), time.time_ns() // 1_000_000
+    now, now_ms = clock.monotonic(), clock.unix_ms()
     state, follower, replay = replica.state, replica.follower, replica.follower.replay
     readiness, warnings = replica.readiness, replica.warnings()
     driver = None if replica.leader_mode is None else replica.leader_mode.election_driver

@@ -5,9 +5,9 @@ suppress the lines about users.
 """
 
 import logging
-import time
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.token_bucket import TokenBucket
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, printable
 from sharedlogkv_replica.service.call import Call
@@ -36,7 +36,7 @@ class AuditLog:
         """Count a refusal, and log it unless there are too many. The key is logged only for a known user."""
         reason = denial.reason
         self.refusals[reason] += 1
-        if not self._buckets[reason].take(time.monotonic()):
+        if not self._buckets[reason].take(clock.monotonic()):
             self.dropped_lines += 1
             self._dropped_since_line[reason] += 1
             return

@@ -1,9 +1,9 @@
 """The parts of a backup that other reads lack, and the steps of a restore."""
 
 import itertools
-import time
 from typing import Final, NamedTuple, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.control_records import Ownership, Restore
 from sharedlogkv_replica.core.keys import check_key
@@ -39,7 +39,7 @@ def build_begin_step(
     The original store went on after the backup, and clients may know its later revisions. So the restored store skips
     as many revisions as after a take-over.
     """
-    first_revision = first_revision_after_take_over(backup_revision, now_us=time.time_ns() // 1000)
+    first_revision = first_revision_after_take_over(backup_revision, now_us=clock.unix_us())
     return BeginRestore(run, backup_revision, first_revision, checksum, cancels, backup_store, backup_id)
 
 

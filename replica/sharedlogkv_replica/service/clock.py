@@ -1,7 +1,8 @@
 """Coarse clock of a server: reads the time once per sweep instead of once per request."""
 
-import time
 from email.utils import formatdate
+
+from sharedlogkv_replica.aio import clock
 
 
 class CoarseClock:
@@ -25,8 +26,8 @@ class CoarseClock:
 
     def tick(self) -> None:
         """Read the clocks."""
-        self.now = time.monotonic()
-        self.unix_seconds = time.time()
+        self.now = clock.monotonic()
+        self.unix_seconds = clock.unix_seconds()
         second = int(self.unix_seconds)
         if second != self._second:
             self._second = second

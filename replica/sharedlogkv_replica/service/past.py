@@ -7,11 +7,11 @@ the replica needs no memory for the state.
 import asyncio
 import contextlib
 import math
-import time
 from collections.abc import AsyncGenerator, Iterator
 from datetime import UTC, datetime
 from typing import Final, NamedTuple, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange
 from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
@@ -44,9 +44,9 @@ def find_oldest_served(replica: Replica) -> Oldest:
     replay = replica.follower.replay
     if replica.log_monitor.first_offset == START or replay is None:
         return Oldest(0, 0)
-    now = time.monotonic()
+    now = clock.monotonic()
     age_seconds = now - replay.started - replay.elapsed(now)
-    return Oldest(replay.revision, math.ceil((time.time() - age_seconds) * 1000))
+    return Oldest(replay.revision, math.ceil((clock.unix_seconds() - age_seconds) * 1000))
 
 
 def require_true_history(replica: Replica, revision: Revision) -> None:
@@ -101,7 +101,7 @@ class PastRead:
         self._call = call
         self._target = target
         self._key_range = key_range
-        self._end_ms = time.time_ns() // 1_000_000 - reads.replica.lag_ms()  # no record after `end` is older
+        self._end_ms = clock.unix_ms() - reads.replica.lag_ms()  # no record after `end` is older
         self._oldest_served = find_oldest_served(reads.replica)
         self._scan = PastScan(target, key_range, end=self.end, creates_key=self._creates_key)
 
@@ -158,7 +158,7 @@ class PastRead:
         await self._require_beginning()
         description = await replica.log.describe()  # it also fails if the log was replaced
         lag_ms, ahead_ms = description.compaction_lag_seconds * 1000, self._measure_clock_ms(description)
-        horizon_ms = int(time.time() * 1000 - lag_ms)
+        horizon_ms = int(clock.unix_seconds() * 1000 - lag_ms)
         is_end_young = self._end_ms > horizon_ms or await replica.log.end() == self.end
         refusal = scan.find_refusal(horizon_ms=horizon_ms + ahead_ms, is_end_young=is_end_young)
         if refusal in (ScanRefusal.DAMAGED, ScanRefusal.AMBIGUOUS):

@@ -6,9 +6,9 @@ A read that has waited for anything else, such as room in the memory budget, cal
 """
 
 import asyncio
-import time
 from typing import Final, NamedTuple, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.access.authorization import Action, is_allowed, key_end
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
@@ -128,7 +128,7 @@ class Reads:
         Raises:
             ReplicaError: an error of the wait, or of `confirm`.
         """
-        self._counters.read_wait_seconds.observe(time.monotonic() - began_at)
+        self._counters.read_wait_seconds.observe(clock.monotonic() - began_at)
         self._guard.admit_again(call)
         try:
             wait.result()

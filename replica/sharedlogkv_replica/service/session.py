@@ -2,9 +2,9 @@
 
 import asyncio
 import ssl
-import time
 from typing import Any, final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.access_policy import CallerLimits
 from sharedlogkv_replica.core.access.authentication import ClientCertificate, Credentials
 from sharedlogkv_replica.core.access.token_bucket import TokenBucket
@@ -34,7 +34,7 @@ class Usage:
 
     def take_request(self) -> bool:
         """Count a request. Return False if it exceeds the limit."""
-        return not self.requests.per_second or self.requests.take(time.monotonic())
+        return not self.requests.per_second or self.requests.take(clock.monotonic())
 
 
 @final

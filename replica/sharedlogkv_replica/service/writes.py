@@ -6,11 +6,11 @@ A protocol may wait between `check` and `send`, until the memory budget has room
 it calls `confirm` first.
 """
 
-import time
 from typing import final
 
 import msgspec
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.access.authorization import Action, is_allowed, key_end
 from sharedlogkv_replica.core.keys import check_key, check_prefix
@@ -124,7 +124,7 @@ class Writes:
             RequestIdReused: the idempotency key belongs to another write.
             ReplicaError: an error of `Replica.write`.
         """
-        self._counters.write_seconds.observe(time.monotonic() - began_at)
+        self._counters.write_seconds.observe(clock.monotonic() - began_at)
         try:
             result: WriteResult = future.result()
         except ReplicaError as error:

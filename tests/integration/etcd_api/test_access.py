@@ -98,7 +98,7 @@ async def test_a_stranger_does_not_learn_the_revision(store):
 
 
 @pytest.mark.parametrize("protocol", CLIENTS)
-async def test_a_client_logs_in_again_after_its_token_has_expired(store, protocol, monkeypatch):
+async def test_a_client_logs_in_again_after_its_token_has_expired(store, protocol, replace_clocks):
     client, now = await connect(store, protocol), time.time()
     failed = 3, "etcdserver: authentication failed, invalid user ID or password"
     for password in ("", "wrong", ISSUER.bearer("stranger").split()[1]):
@@ -107,7 +107,7 @@ async def test_a_client_logs_in_again_after_its_token_has_expired(store, protoco
         password = ISSUER.bearer("shop", exp=expiry).split()[1]
         client.metadata["authorization"] = (await client.call("Authenticate", name="shop", password=password)).token
         assert (await client.call("Range", key=b"shop/a")).count == 1
-        monkeypatch.setattr(time, "time", lambda expiry=expiry: expiry + 100)
+        replace_clocks(unix_seconds=lambda expiry=expiry: expiry + 100)
         store.rules.guard.clock.tick()
         assert await refused(client.call("Range", key=b"shop/a")) == INVALID_TOKEN
 

@@ -84,10 +84,10 @@ async def test_each_request_of_a_shared_connection_has_its_own_caller(service: S
     assert (await client.ask("GET", KEY)).status == 401
 
 
-async def test_a_token_expires_on_an_open_connection(service: Service, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_token_expires_on_an_open_connection(service: Service, replace_clocks) -> None:
     authorization, later = ISSUER.bearer("shop"), time.time() + 7200
     client = await connect_warm(service, authorization)
-    monkeypatch.setattr(time, "time", lambda: later)
+    replace_clocks(unix_seconds=lambda: later)
     service.server.state.clock.tick()
     assert (await client.ask("GET", KEY, authorization=authorization)).status == 401
 

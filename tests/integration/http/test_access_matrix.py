@@ -7,7 +7,6 @@ have the rules within transactions, watches and leases.
 
 import base64
 import itertools
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -257,7 +256,7 @@ async def test_the_header_takes_precedence_over_the_certificate(tmp_path: Path) 
         assert (await client.ask("GET", "/v1/kv", authorization=bearer(STRANGER))).status == 401
 
 
-async def test_a_certificate_expires_on_an_open_connection(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_certificate_expires_on_an_open_connection(tmp_path: Path, replace_clocks) -> None:
     tls = TlsPort(tmp_path)
     certificate = issue(tls.ca, "reader")
     async with serving(policy=POLICY, tls=tls) as service:
@@ -266,6 +265,6 @@ async def test_a_certificate_expires_on_an_open_connection(tmp_path: Path, monke
         for _ in range(2):
             await client.ask("GET", f"/v1/kv/{KEY}")
         assert service.counters.fast_gets == 1
-        monkeypatch.setattr(time, "time", lambda: certificate.expires_at)
+        replace_clocks(unix_seconds=lambda: certificate.expires_at)
         service.server.state.clock.tick()
         assert (await client.ask("GET", f"/v1/kv/{KEY}")).status == 401

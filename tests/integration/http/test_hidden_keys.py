@@ -168,13 +168,11 @@ async def test_new_rules_end_long_polls_at_once(leader: Service) -> None:
     assert (reply.problem, reply.header("etag"), reply.header("slkv-token")) == ("forbidden", None, None)
 
 
-async def test_a_token_expires_during_a_watch_and_a_long_poll(
-    leader: Service, client: Client, monkeypatch: pytest.MonkeyPatch
-) -> None:
+async def test_a_token_expires_during_a_watch_and_a_long_poll(leader: Service, client: Client, replace_clocks) -> None:
     authorization, later = ISSUER.bearer("shop"), time.time() + 7200
     watch = await open_watch(await leader.connect(), authorization=authorization)
     poll = await begin_poll(leader, authorization)
-    monkeypatch.setattr(time, "time", lambda: later)
+    replace_clocks(unix_seconds=lambda: later)
     leader.server.state.clock.tick()
     await write_keys(client, KEYS)
     assert await watch.rest() == ([], "unauthenticated")

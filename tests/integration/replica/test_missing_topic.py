@@ -9,15 +9,15 @@ from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.http_server.problems import report_error
 from sharedlogkv_replica.log.open import open_log
-from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.kafka import KafkaCluster
+from tests.support.replica.app import build_follower
 
 
 @pytest.mark.asyncio
 async def test_without_its_topic_a_replica_keeps_running_and_answers_503(kafka_cluster: KafkaCluster) -> None:
     log = open_log(f"kafka://{kafka_cluster.bootstrap_servers}/missing-{secrets.token_hex(4)}")
-    follower = Follower(log)
+    follower = build_follower(log)
     try:
         async with asyncio.TaskGroup() as tasks:
             run = tasks.create_task(follower.run())

@@ -7,7 +7,6 @@ import os
 import select
 import socket
 import ssl
-import time
 import weakref
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, suppress
@@ -168,11 +167,11 @@ def is_answered(client: socket.socket) -> bool:
 
 
 async def test_handshakes_that_begin_together_are_spread_over_turns_of_the_loop(
-    port: TlsPort, clients: Clients, monkeypatch: pytest.MonkeyPatch
+    port: TlsPort, clients: Clients, replace_clocks
 ) -> None:
     crowd, hello = [clients.open_tcp(port) for _ in range(20)], create_hello(port)
     await clients.connect(port)  # so the crowd was accepted too
-    monkeypatch.setattr(time, "perf_counter", functools.partial(next, itertools.count(0.0)))  # each step fills a slice
+    replace_clocks(slice_time=functools.partial(next, itertools.count(0.0)))  # each step fills a slice
     for client in crowd:
         client.sendall(hello)
     answered = [0]

@@ -10,13 +10,12 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.api import EtcdApi
 from sharedlogkv_replica.grpc_server.call import CallContext
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
-from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
 from tests.support.replica.access import open_guard
+from tests.support.replica.app import build_replica
 from tests.support.replica.memory_call import MemoryCall
 
 PROGRESS_SECONDS = 5.0
@@ -53,14 +52,14 @@ class EtcdCalls:
 
     def __init__(self, history_bytes: int) -> None:
         self.broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=600)
-        self.replica = Replica(
+        self.replica = build_replica(
             FaultyLog(self.broker),
             name="test-0",
             write_mode=WriteMode.LEADER,
             write_timeout_seconds=5,
             value_limit_bytes=1 << 20,
             history_bytes=history_bytes,
-            leader=LeaderSettings("test-0", address="", lease_seconds=60.0, jitter=0.0, write_timeout_seconds=5),
+            lease_seconds=60.0,
         )
         self.service = Service(self.replica, guard=open_guard(), read_defaults=ReadOptions(timeout_seconds=5))
         api = EtcdApi(

@@ -31,7 +31,6 @@ from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.ports.transfers import Transfers
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.read_waits import ReadOptions
@@ -40,6 +39,7 @@ from tests.support.certificates import Certificate, client_context
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 from tests.support.replica.access import open_guard
+from tests.support.replica.app import build_replica
 from tests.support.replica.tls_port import TlsPort
 
 LOOPBACK = "127.0.0.1"
@@ -313,19 +313,15 @@ async def serving(
     if not ready:
         broker.fault = Fault.UNREACHABLE
     log = FaultyLog(broker)
-    election = LeaderSettings(
-        "test-0", address="", lease_seconds=lease_seconds, jitter=0.0, write_timeout_seconds=write_timeout_seconds
-    )
-    replica = Replica(
+    replica = build_replica(
         log,
-        name=election.name,
         write_mode=write_mode,
         write_timeout_seconds=write_timeout_seconds,
         value_limit_bytes=value_limit_bytes,
         history_bytes=history_bytes,
-        awaits_restore=awaits_restore,
+        await_restore=awaits_restore,
         first_offset=first_offset,
-        leader=election if write_mode is WriteMode.LEADER else None,
+        lease_seconds=lease_seconds,
     )
     clock, counters = CoarseClock(), PortCounters()
     read_defaults = ReadOptions(read_timeout_seconds, default_level, default_max_lag_ms)

@@ -7,11 +7,11 @@ from contextlib import asynccontextmanager
 from sharedlogkv_replica.core.control_records import Ownership, decode_control_record
 from sharedlogkv_replica.core.records import START, Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
+from tests.support.replica.app import build_replica
 from tests.support.replica.transactions import put
 
 WRITE_TIMEOUT_SECONDS = 5.0
@@ -30,19 +30,15 @@ async def owned_replica(
 
     `log` is its handle. A slow handle makes it claim the leadership before it has heard of another claim.
     """
-    clock, log = asyncio.get_running_loop().time, log or SlowLog(broker)
-    settings = LeaderSettings(
-        owner or "nobody", "", lease_seconds=3.0, jitter=jitter, write_timeout_seconds=WRITE_TIMEOUT_SECONDS
-    )
-    replica = Replica(
+    log = log or SlowLog(broker)
+    replica = build_replica(
         log,
-        name=settings.name,
+        name=owner or "nobody",
+        owner=owner,
         write_mode=write_mode,
         write_timeout_seconds=WRITE_TIMEOUT_SECONDS,
         value_limit_bytes=100_000,
-        owner=owner,
-        leader=settings if write_mode is WriteMode.LEADER else None,
-        clock=clock,
+        jitter=jitter,
     )
     run = asyncio.create_task(replica.run())
     try:

@@ -28,9 +28,9 @@ async def test_a_turn_has_one_slice_and_the_queues_take_turns() -> None:
     assert done == ["a1", "b1", "a2", "a3"]
 
 
-async def test_short_work_gets_several_turns_between_two_slices(monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_short_work_gets_several_turns_between_two_slices(replace_clocks) -> None:
     queue, turns, seen = WorkQueue(), 0, []
-    monkeypatch.setattr(time, "perf_counter", lambda: float(len(seen)))  # only jobs take time
+    replace_clocks(slice_time=lambda: float(len(seen)))  # only jobs take time
 
     def job(_: int) -> None:
         seen.append(turns)

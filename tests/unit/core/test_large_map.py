@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Offset, lease_id_of, records_from
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.http_api.leases import render_lease_page
-from sharedlogkv_replica.replication.follow.replay import no_garbage_collection
+from sharedlogkv_replica.replication.resources.meter import ProcessMeter
 from sharedlogkv_replica.service.pages import PAGE_SCAN_LEASES, LeasePageQuery, scan_leases
 from sharedlogkv_replica.service.request_ids import digest
 
@@ -32,7 +32,8 @@ def count_references_for_the_collector() -> int:
 
 
 def test_the_garbage_collector_does_not_visit_keys_and_leases_that_come_after_the_replay() -> None:
-    with no_garbage_collection():  # as in a replay; a collection before the freeze would stop tracking the empty shards
+    # As in a replay. A collection before the freeze would stop tracking the empty shards.
+    with ProcessMeter().no_garbage_collection():
         store = Store()
     try:
         timers = fill(store).leases.start_timers(1)

@@ -7,7 +7,6 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.http_server.messages import Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.log.memory import MemoryLog
@@ -18,6 +17,7 @@ from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.access import open_guard
+from tests.support.replica.app import build_replica
 from tests.support.replica.transactions import put
 
 pytestmark = pytest.mark.asyncio
@@ -50,7 +50,7 @@ async def served() -> AsyncIterator[Served]:
     broker = MemoryBroker()
     broker.append([Entry(b"key", b"value")])
     log = MemoryLog(broker)
-    replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
+    replica = build_replica(log, name="r", value_limit_bytes=1024)
     task = asyncio.create_task(replica.run())
     await eventually(lambda: replica.readiness.ready, what="Ready")
     yield Served(replica)

@@ -10,7 +10,6 @@ import pytest_asyncio
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.access.access_policy import ANONYMOUS
 from sharedlogkv_replica.core.records import Entry, Position, Revision
-from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.state_headers import lag_header, later, state_headers
 from sharedlogkv_replica.http_api.writes import WriteEndpoints
 from sharedlogkv_replica.http_server.messages import Request, Response
@@ -24,6 +23,7 @@ from sharedlogkv_replica.service.state import StoreState
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.access import open_guard
+from tests.support.replica.app import build_replica
 from tests.support.replica.transactions import put, written
 
 pytestmark = pytest.mark.asyncio
@@ -38,7 +38,7 @@ async def broker() -> MemoryBroker:
 async def replica(broker: MemoryBroker) -> AsyncIterator[Replica]:
     """A replica that follows a log without records."""
     log = MemoryLog(broker)
-    replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1024)
+    replica = build_replica(log, name="r", value_limit_bytes=1024)
     task = asyncio.create_task(replica.run())
     await eventually(lambda: replica.readiness.ready, what="Ready")
     yield replica

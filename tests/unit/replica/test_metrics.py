@@ -16,13 +16,13 @@ from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.ports.counters import PortCounters
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
-from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.resources.meter import ProcessMeter
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.counters import Histogram, ServiceCounters
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.replica.app import build_replica
 from tests.support.replica.http import serving
 from tests.support.replica.peers import ScriptedLeader
 from tests.support.replica.transactions import put
@@ -38,20 +38,18 @@ def peers() -> PeerCollector:
 
 
 def parts() -> dict[str, object]:
-    return {"budget": MemoryBudget(), "loop_lag": Histogram(), "audit": AuditLog(), "reloader": FileReloader()}
+    return {
+        "meter": ProcessMeter(),
+        "budget": MemoryBudget(),
+        "loop_lag": Histogram(),
+        "audit": AuditLog(),
+        "reloader": FileReloader(),
+    }
 
 
 def exposed(write_mode: WriteMode = WriteMode.LEADERLESS) -> str:
     log = MemoryLog(MemoryBroker())
-    leader = LeaderSettings("r", "", lease_seconds=3, jitter=0.5, write_timeout_seconds=5)
-    replica = Replica(
-        log,
-        name="r",
-        write_mode=write_mode,
-        write_timeout_seconds=5,
-        value_limit_bytes=1 << 20,
-        leader=leader if write_mode is WriteMode.LEADER else None,
-    )
+    replica = build_replica(log, write_mode=write_mode)
     http = PortCounters()
     http.count_response(b"GET", 404)
     service = ServiceCounters()

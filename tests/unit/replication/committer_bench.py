@@ -1,12 +1,12 @@
 """A committer on an in-memory broker, without an election."""
 
 import asyncio
-import time
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from typing import cast
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
@@ -26,9 +26,9 @@ from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
 from sharedlogkv_replica.replication.commit.committer import Committer
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
-from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
+from tests.support.replica.app import build_follower
 
 
 @dataclass
@@ -95,7 +95,7 @@ class CommitterBench:
         self.window = window
         self.window.window_ms = 600_000
         self.callbacks = RecordingCallbacks()
-        self.follower = Follower(self.log)
+        self.follower = build_follower(self.log)
         self.follower.state.subscribe(on_applied=self._on_applied, on_lost=lambda: None)
         self.committer = Committer(
             self.log,
@@ -104,7 +104,6 @@ class CommitterBench:
             batch_limit_bytes=100_000,
             needs_term=needs_term,
             limits=limits,
-            clock=asyncio.get_running_loop().time,
         )
         if needs_term:
             self.committer.attach_election(cast(Election, self.callbacks), self.callbacks)
@@ -122,7 +121,7 @@ class CommitterBench:
     def _on_applied(self, control_records: Sequence[tuple[Offset, ControlRecord]]) -> None:
         for offset, record in control_records:
             if isinstance(record, BatchHeader):
-                self.window.add(record, timestamp_ms=self.follower.state.lag.applied_ms, now=time.monotonic())
+                self.window.add(record, timestamp_ms=self.follower.state.lag.applied_ms, now=clock.monotonic())
             self.committer.record_applied(offset, record)
 
     def build_claim(self, producer: ProducerIdentity) -> list[Entry]:

@@ -4,8 +4,10 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.control_records import Term
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.leadership.election import Election
 from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
 from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
@@ -18,6 +20,7 @@ from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.log.memory import FaultyLog, MemoryBroker
+from tests.support.replica.meter import FixedMeter
 
 
 class Member:
@@ -28,14 +31,13 @@ class Member:
     """
 
     def __init__(self, group: "ReplicaGroup", name: str, *, jitter: float) -> None:
-        loop = asyncio.get_running_loop()
         self.name = name
         self.views: list[LeaderView] = []
         self.log = FaultyLog(group.broker)
         self.window = IdempotencyWindow()
-        self.follower = Follower(self.log, on_open=self._on_open)
+        self.follower = Follower(self.log, meter=FixedMeter(), budget=MemoryBudget(), on_open=self._on_open)
         self.committer = Committer(
-            self.log, self.follower.state, self.window, batch_limit_bytes=100_000, needs_term=True, clock=loop.time
+            self.log, self.follower.state, self.window, batch_limit_bytes=100_000, needs_term=True
         )
         self._completions = CompletionQueue()
         self.election_driver = ElectionDriver(
@@ -49,7 +51,6 @@ class Member:
             has_connection_failure=lambda: False,
             send_report=lambda _: None,
             on_view=self.views.append,
-            clock=loop.time,
         )
         self._tasks: list[asyncio.Task[None]] = []
 
@@ -93,10 +94,9 @@ class ReplicaGroup:
     """
 
     def __init__(self, size: int) -> None:
-        loop = asyncio.get_running_loop()
         self.log_ahead_seconds = 0.0
         self.broker = MemoryBroker(
-            compaction_lag_seconds=600, now_ms=lambda: int((loop.time() + self.log_ahead_seconds) * 1000) + 1
+            compaction_lag_seconds=600, now_ms=lambda: clock.unix_ms() + int(self.log_ahead_seconds * 1000)
         )
         self.members = [Member(self, f"replica-{n}", jitter=(n + 0.5) / size) for n in range(size)]
 

@@ -13,6 +13,7 @@ from sharedlogkv_replica.replication.follow import follower
 from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
+from tests.support.replica.app import build_follower
 
 
 @pytest.fixture(autouse=True)
@@ -26,7 +27,7 @@ def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 @asynccontextmanager
 async def following(broker: MemoryBroker, log: FaultyLog | None = None) -> AsyncIterator[Follower]:
     log = log or FaultyLog(broker, query_timeout_seconds=0.05)
-    follower = Follower(log)
+    follower = build_follower(log)
     task = asyncio.create_task(follower.run())
     try:
         yield follower
@@ -206,7 +207,7 @@ async def test_a_replaced_log_is_not_served_while_its_reader_closes() -> None:
                 await closed.wait()
 
     log = SlowToClose(broker)
-    follower = Follower(log)
+    follower = build_follower(log)
     task = asyncio.create_task(follower.run())
     await ready(follower)
     broker.recreate()

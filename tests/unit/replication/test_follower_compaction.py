@@ -2,13 +2,13 @@
 
 import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace
 
 import pytest
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import BatchHeader, Term, encode_control_record
-from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, Revision
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.base import LogDescription
@@ -16,6 +16,8 @@ from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
+from tests.support.replica.app import build_follower
+from tests.support.virtual_time import EPOCH_SECONDS
 
 pytestmark = pytest.mark.asyncio
 
@@ -95,25 +97,22 @@ class LogWithoutClock(SlowLog):
 
 def now_ms() -> int:
     """Return the time of the broker, which is the event loop's."""
-    return int(asyncio.get_running_loop().time() * 1000) + 1
+    return int((EPOCH_SECONDS + asyncio.get_running_loop().time()) * 1000) + 1
 
 
 @asynccontextmanager
 async def following(log: SlowLog, *, stopped_clock: bool = False) -> AsyncIterator[Follower]:
     """Run a follower. `stopped_clock` stops its own clocks, as the suspension of a virtual machine does."""
-
-    def now() -> Moment:
-        seconds = 0.0 if stopped_clock else asyncio.get_running_loop().time()
-        return Moment(seconds, int(seconds * 1000))
-
-    follower = Follower(log, now=now)
-    task = asyncio.create_task(follower.run())
-    try:
-        yield follower
-    finally:
-        task.cancel()
-        await asyncio.wait([task])
-        await log.close()
+    stopped = clock.Source(monotonic=lambda: 0.0, unix_seconds=lambda: float(EPOCH_SECONDS), slice_time=lambda: 0.0)
+    with clock.use(stopped) if stopped_clock else nullcontext():
+        follower = build_follower(log)
+        task = asyncio.create_task(follower.run())
+        try:
+            yield follower
+        finally:
+            task.cancel()
+            await asyncio.wait([task])
+            await log.close()
 
 
 async def ready(follower: Follower) -> None:
@@ -176,7 +175,7 @@ async def test_a_replica_whose_replay_is_slow_has_every_key_when_it_is_ready() -
 
     writing = asyncio.create_task(write())
     async with following(log) as follower:
-        await eventually(lambda: follower.state.readiness.ready, timeout_seconds=100, every_seconds=1)
+        await eventually(lambda: follower.state.readiness.ready, timeout_seconds=HOUR, every_seconds=1)
         assert value_of(follower, b"config") == b"v2"
     await writing
 
@@ -216,13 +215,13 @@ async def test_a_log_that_loses_a_batch_in_the_middle_of_its_replay_is_replayed_
     broker.append(filler("last", 1))
     kept = broker.end
     async with following(log) as follower:
-        await eventually(lambda: follower.state.position > 0)
+        await eventually(lambda: follower.state.position > 0, timeout_seconds=100)
         broker.append(led_batch("lost", 700))
         log.answers.clear()
-        await eventually(lambda: follower.state.position > kept)
+        await eventually(lambda: follower.state.position > kept, timeout_seconds=100)
         broker.lose_from(kept)
         log.answers.set()
-        await eventually(lambda: follower.state.readiness.ready)
+        await eventually(lambda: follower.state.readiness.ready, timeout_seconds=100)
         assert follower.starts == 2
         assert len(follower.state.store) == 501
 
@@ -234,12 +233,12 @@ async def test_a_replay_continues_after_an_unanswered_question_for_the_end() -> 
     broker.skip(1)
     broker.append(filler("last", 1))
     async with following(log) as follower:
-        await eventually(lambda: follower.state.position > 0)
+        await eventually(lambda: follower.state.position > 0, timeout_seconds=100)
         log.answers.clear()
-        await eventually(lambda: follower.state.position == broker.end)
+        await eventually(lambda: follower.state.position == broker.end, timeout_seconds=100)
         await asyncio.sleep(8)
         log.answers.set()
-        await eventually(lambda: follower.state.readiness.ready)
+        await eventually(lambda: follower.state.readiness.ready, timeout_seconds=100)
         assert follower.starts == 1
 
 

@@ -2,43 +2,36 @@
 
 import asyncio
 import re
-import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 import pytest
 
 from sharedlogkv_replica.core.health.readiness import Reason
-from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS, Moment
+from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS
 from sharedlogkv_replica.core.records import Entry, Position
-from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.held_batches import HELD_LIMIT_RECORDS
 from sharedlogkv_replica.replication.follow.memory_guard import FIRST_RETRY_SECONDS
-from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
+from tests.support.replica.app import build_replica
+from tests.support.replica.meter import FixedMeter
 
 MIB = 1 << 20
 VALUE = bytes(20_000)  # a batch of the log has 10 MB
 FULL = 15_000  # this many values have 290 MiB
 
 
-class Pod:
-    """A follower with a memory limit of 256 MiB."""
+class Pod(FixedMeter):
+    """A follower with a memory limit of 256 MiB, and its meter."""
 
     def __init__(self, broker: MemoryBroker) -> None:
         self.limit_bytes, self.other_bytes, self.peak_bytes = 256 * MIB, 50 * MIB, 0
-        loop = asyncio.get_running_loop()
-        self.meter = MemoryMeter(lambda: self.limit_bytes, self._read_used_bytes)
-        self.follower = Follower(
-            FaultyLog(broker),
-            memory=self.meter,
-            now=lambda: Moment(loop.time(), time.time_ns() // 1_000_000),
-        )
-        self.follower.state.recorder.history.limit_bytes = 8 * MIB
+        self.replica = build_replica(FaultyLog(broker), meter=self, history_bytes=8 * MIB)
+        self.follower = self.replica.follower
 
-    def _read_used_bytes(self) -> int:
+    def read_used_bytes(self) -> int:
         self.peak_bytes = max(self.peak_bytes, self.other_bytes + self.follower.state.store.size_bytes)
         return self.other_bytes + self.follower.state.store.size_bytes
 
@@ -87,7 +80,7 @@ def test_a_store_that_does_not_fit_names_a_limit_with_which_it_starts() -> None:
             pod.limit_bytes = int(re.findall(r"needs about (\d+) MiB", follower.state.readiness.message)[0]) * MIB
             await asyncio.sleep(5)
             assert (follower.state.readiness.ready, len(follower.state.store)) == (True, 11_000)
-            assert pod.meter.budget.limit_bytes == pod.limit_bytes
+            assert pod.replica.budget.limit_bytes == pod.limit_bytes
 
     virtual_time.run(main())
 

@@ -5,8 +5,8 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.log.memory import FaultyLog, MemoryBroker
+from tests.support.replica.app import build_follower
 
 KEYS = [b"%d" % (number * 7919 % 10_000) for number in range(10_000)]
 
@@ -15,7 +15,7 @@ KEYS = [b"%d" % (number * 7919 % 10_000) for number in range(10_000)]
 async def test_a_replay_sorts_the_keys_in_several_turns_of_the_loop_before_it_is_ready() -> None:
     broker = MemoryBroker()
     broker.append([Entry(key, b"value") for key in KEYS])
-    follower = Follower(FaultyLog(broker))
+    follower = build_follower(FaultyLog(broker))
     state, sorted_counts = follower.state, set()
     task = asyncio.create_task(follower.run())
     try:

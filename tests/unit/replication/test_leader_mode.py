@@ -6,6 +6,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import Entry, Offset
@@ -14,15 +15,13 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, WaitTimeout
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import HANG_TIMEOUT_SECONDS, Replica
 from sharedlogkv_replica.replication.status import build_status
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker
+from tests.support.replica.app import build_replica
 from tests.support.replica.transactions import is_written, put, repeated
-
-SETTINGS = LeaderSettings("me", "", lease_seconds=3.0, jitter=0.0, write_timeout_seconds=5.0)
 
 
 class HangingWriter(FencedWriter):
@@ -79,16 +78,8 @@ class LogWithWriter(MemoryLog):
 
 
 def replica_on(log: MemoryLog) -> Replica:
-    """Return a replica that is not running yet, with the clock of the event loop."""
-    return Replica(
-        log,
-        name="me",
-        write_mode=WriteMode.LEADER,
-        write_timeout_seconds=5.0,
-        value_limit_bytes=100_000,
-        leader=SETTINGS,
-        clock=asyncio.get_running_loop().time,
-    )
+    """Return a replica that is not running yet."""
+    return build_replica(log, name="me", write_mode=WriteMode.LEADER, value_limit_bytes=100_000)
 
 
 @asynccontextmanager
@@ -160,6 +151,7 @@ def test_a_hanging_election_fails_the_liveness_check() -> None:
         replica = replica_on(MemoryLog(MemoryBroker()))
         assert replica.liveness_problem() is None
         await asyncio.sleep(HANG_TIMEOUT_SECONDS + 1)
+        replica.follower.last_active_at = clock.monotonic()
         assert "the election has hung" in str(replica.liveness_problem())
 
     virtual_time.run(main())
@@ -195,8 +187,7 @@ def test_no_replica_leads_on_a_log_that_does_not_fence_and_the_reason_is_reporte
 
 def test_requests_are_remembered_if_the_log_keeps_records_for_long_only_after_it_was_opened() -> None:
     async def main() -> None:
-        loop = asyncio.get_running_loop()
-        broker = MemoryBroker(compaction_lag_seconds=0, now_ms=lambda: int(loop.time() * 1000) + 1)
+        broker = MemoryBroker(compaction_lag_seconds=0)
         async with running(MemoryLog(broker)) as replica:
             await eventually(replica.is_latest)
             broker.compaction_lag_seconds = 600

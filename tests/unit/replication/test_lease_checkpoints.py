@@ -38,7 +38,7 @@ async def remaining_seconds(leader: Replica) -> float:
 
 
 async def log_with_checkpoint() -> MemoryBroker:
-    broker = MemoryBroker(compaction_lag_seconds=10, now_ms=lambda: int(asyncio.get_running_loop().time() * 1000))
+    broker = MemoryBroker(compaction_lag_seconds=10)
     async with new_leader(broker) as leader:
         await leader.write(GRANT)
         await asyncio.sleep(TERM_SECONDS)

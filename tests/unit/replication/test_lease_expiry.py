@@ -31,7 +31,7 @@ def now() -> float:
 
 async def await_end(store: Store) -> float:
     """Wait until a key of the lease is deleted, and return the time. The other key and the lease must be gone, too."""
-    await eventually(lambda: store.get(b"a") is None, every_seconds=0.02)
+    await eventually(lambda: store.get(b"a") is None, timeout_seconds=2 * TTL_SECONDS, every_seconds=0.02)
     assert (len(store), len(store.leases.granted)) == (0, 0)
     return now()
 
@@ -71,7 +71,7 @@ def test_a_new_leader_gives_a_lease_without_a_checkpoint_its_whole_time_to_live(
 async def leader_with_lease() -> AsyncIterator[CommitterBench]:
     """Run a committer that leads and ends leases, and grant `LEASE`."""
     async with bench() as made:
-        task = asyncio.create_task(expire_leases(made.follower.state.store.leases, made.committer, clock=now))
+        task = asyncio.create_task(expire_leases(made.follower.state.store.leases, made.committer))
         try:
             await made.take_over()
             await made.write(GRANT)

@@ -12,7 +12,9 @@ from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.resources.load import LoadMeter
+from sharedlogkv_replica.replication.resources.meter import ProcessMeter
 from tests.support.log.memory import MemoryBroker
+from tests.support.replica.app import build_follower
 
 BATCH = Batch([(Offset(0), b"key", b"value", None), (Offset(1), b"key", None, None)], Position(2), 1)
 
@@ -25,7 +27,7 @@ def spin(seconds: float) -> None:
 
 
 def test_cpu_time_for_batches_is_measured_separately() -> None:
-    load = LoadMeter()
+    load = LoadMeter(ProcessMeter())
     applied, served = load.apply_cpu_seconds, load.serve_cpu_seconds
     load.begin_batch()
     spin(0.2)
@@ -37,7 +39,7 @@ def test_cpu_time_for_batches_is_measured_separately() -> None:
 
 
 def test_the_wait_for_a_batch_ends_when_the_batch_arrives() -> None:
-    load = LoadMeter()
+    load = LoadMeter(ProcessMeter())
     assert load.fetch_wait_seconds == 0.0
     load.wait_for_batch()
     time.sleep(0.02)
@@ -51,7 +53,7 @@ def test_the_wait_for_a_batch_ends_when_the_batch_arrives() -> None:
 
 
 def test_bytes_are_estimated_from_the_last_record_of_each_batch() -> None:
-    load = LoadMeter()
+    load = LoadMeter(ProcessMeter())
     for batch in (BATCH, Batch([(Offset(2), b"key", b"value", None)], Position(3), 1), Batch([], Position(9), 0)):
         load.begin_batch()
         load.end_batch(batch)
@@ -59,7 +61,7 @@ def test_bytes_are_estimated_from_the_last_record_of_each_batch() -> None:
 
 
 def test_the_status_counts_memory_once_it_is_resident() -> None:
-    load, size_bytes = LoadMeter(), 64 << 20
+    load, size_bytes = LoadMeter(ProcessMeter()), 64 << 20
     with mmap.mmap(-1, size_bytes) as memory:
         before = load.status(applied_records=0)["memoryBytes"]
         memory.write(b"x" * size_bytes)
@@ -70,7 +72,7 @@ def test_the_status_counts_memory_once_it_is_resident() -> None:
 
 def behind(seconds: float) -> Follower:
     """Return a follower that is Ready and has this lag."""
-    follower = Follower(MemoryLog(MemoryBroker()))
+    follower = build_follower(MemoryLog(MemoryBroker()))
     follower.state.readiness = Readiness(True, Reason.SERVING, "serving")
     lag_to(follower, seconds)
     return follower

@@ -8,12 +8,12 @@ from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.follow.log_monitor import CHECK_SECONDS, LogMonitor
-from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.status import build_status
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
 from tests.support.log.site import numbered
+from tests.support.replica.app import build_replica
 from tests.support.replica.owned_store import new_store, owned_replica
 from tests.support.replica.transactions import put
 
@@ -99,7 +99,7 @@ async def test_settings_that_are_corrected_apply_without_a_replay() -> None:
 async def test_a_long_history_does_not_make_a_replica_remember_requests_for_as_long():
     log = MemoryLog(MemoryBroker(compaction_lag_seconds=86_400))
     settings = {"write_timeout_seconds": 1, "value_limit_bytes": 100, "idempotency_seconds": 600}
-    replica = Replica(log, name="r", write_mode=WriteMode.LEADERLESS, **settings)
+    replica = build_replica(log, name="r", write_mode=WriteMode.LEADERLESS, **settings)
     async with in_background(replica.run):
         await eventually(lambda: replica.state.has_map)
     assert replica.window.window_ms == 600_000

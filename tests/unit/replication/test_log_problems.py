@@ -9,12 +9,12 @@ from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import TakeOverRefused
-from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
 from sharedlogkv_replica.replication.status import build_status
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
+from tests.support.replica.app import build_follower
 from tests.support.replica.owned_store import await_owner, copy_log, new_store, owned_replica
 from tests.support.replica.transactions import put
 from tests.unit.replication.committer_bench import records_in
@@ -53,7 +53,7 @@ async def test_repeated_records_of_a_copy_are_held_back_and_delay_the_take_over(
 async def test_a_replay_waits_until_the_copy_has_repeated_all_records() -> None:
     copy, old, new = await copy_with_last_batches()
     copy.append(old)
-    follower = Follower(SlowLog(copy))
+    follower = build_follower(SlowLog(copy))
     async with asyncio.TaskGroup() as tasks:
         run = tasks.create_task(follower.run())
         await eventually(lambda: follower.state.readiness.reason is Reason.COPY_INCOMPLETE)

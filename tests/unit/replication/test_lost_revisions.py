@@ -11,12 +11,11 @@ from sharedlogkv_replica.core.control_records import LOSS_KEY, SKIP_KEY, Ownersh
 from sharedlogkv_replica.core.records import BARRIER, Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import HistoryGone, ReadOnlyStore, ReplicaError
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
-from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.status import build_status
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
+from tests.support.replica.app import build_replica
 from tests.support.replica.transactions import put
 from tests.unit.replication.committer_bench import keys_in
 
@@ -26,15 +25,13 @@ SETTLE_SECONDS = 20
 
 @asynccontextmanager
 async def running(broker, mode=WriteMode.LEADER, *, name="a", jitter=0.0, **settings):
-    leader = LeaderSettings(name, "", 3.0, jitter, write_timeout_seconds=5.0) if mode is WriteMode.LEADER else None
-    replica = Replica(
+    replica = build_replica(
         FaultyLog(broker),
         name=name,
         write_mode=mode,
         write_timeout_seconds=5.0,
         value_limit_bytes=1000,
-        leader=leader,
-        clock=asyncio.get_running_loop().time,
+        jitter=jitter,
         **settings,
     )
     task = asyncio.create_task(replica.run())
@@ -198,7 +195,7 @@ def test_a_new_log_skips_the_revisions_of_its_predecessor_once(mode):
 
 def test_a_new_log_that_skips_still_awaits_its_restore():
     async def main():
-        async with running(new_broker(), lost_revision=300, awaits_restore=True) as replica:
+        async with running(new_broker(), lost_revision=300, await_restore=True) as replica:
             await asyncio.sleep(SETTLE_SECONDS)
             assert (replica.revision > 300, build_status(replica)["restore"]["state"]) == (True, "Awaited")
 

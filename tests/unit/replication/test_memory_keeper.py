@@ -3,14 +3,14 @@
 import pytest
 
 from sharedlogkv_replica.core.changes.history import History
-from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, Shortage
+from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, Shortage
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
 from sharedlogkv_replica.replication.resources.memory_keeper import MIN_REQUESTS, MemoryKeeper
-from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
 from tests.support.background import in_background
 from tests.support.eventually import eventually
+from tests.support.replica.meter import FixedMeter
 
 MIB = 1 << 20
 
@@ -19,14 +19,13 @@ class Kept:
     """The parts of a replica with a limit of 256 MiB."""
 
     def __init__(self) -> None:
-        self.limit_bytes, self.used_bytes = 256 * MIB, 0
-        self.meter = MemoryMeter(lambda: self.limit_bytes, lambda: self.used_bytes, max_transfer_bytes=32 * MIB)
-        self.budget = self.meter.budget
+        self.meter = FixedMeter(limit_bytes=256 * MIB, used_bytes=0)
+        self.budget = MemoryBudget(256 * MIB, max_transfer_bytes=32 * MIB)
         self.store, self.history, self.window = Store(), History(64 * MIB), IdempotencyWindow()
         self.store.max_bytes = 128 * MIB
         self.store.apply([(Offset(0), b"key", b"value", None)])
         self.history.size_bytes = 60 * MIB
-        self.keeper = MemoryKeeper(self.meter, self.store, self.history, self.window)
+        self.keeper = MemoryKeeper(self.meter, self.budget, self.store, self.history, self.window)
 
     def use(self, used_bytes: int) -> None:
         self.budget.update(used_bytes)
@@ -81,10 +80,10 @@ def test_overwrites_in_a_critical_shortage_do_not_raise_the_size_limit() -> None
 @pytest.mark.asyncio
 async def test_the_limits_follow_a_memory_limit_that_is_lowered_and_raised_in_place() -> None:
     kept = Kept()
-    kept.used_bytes = 190 * MIB
+    kept.meter.used_bytes = 190 * MIB
     async with in_background(lambda: kept.keeper.run(lambda: None)):
         await eventually(lambda: kept.budget.used_bytes > 0)
-        kept.limit_bytes = 192 * MIB
+        kept.meter.limit_bytes = 192 * MIB
         await eventually(lambda: kept.store.max_bytes == kept.store.size_bytes)
-        kept.limit_bytes = 512 * MIB
+        kept.meter.limit_bytes = 512 * MIB
         await eventually(lambda: kept.store.max_bytes == 128 * MIB)

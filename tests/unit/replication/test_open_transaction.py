@@ -8,11 +8,11 @@ from contextlib import asynccontextmanager
 import pytest
 
 from sharedlogkv_replica.core.health.readiness import Reason
-from sharedlogkv_replica.core.reads.completeness import Moment
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
+from tests.support.replica.app import build_follower
 
 pytestmark = pytest.mark.asyncio
 
@@ -27,18 +27,9 @@ class CountingLog(FaultyLog):
         return await super().stable_end()
 
 
-def now() -> Moment:
-    seconds = asyncio.get_running_loop().time()
-    return Moment(seconds, int(seconds * 1000) + 1)
-
-
-def new_broker() -> MemoryBroker:
-    return MemoryBroker(now_ms=lambda: now().wall_ms)
-
-
 @asynccontextmanager
 async def following(log: FaultyLog) -> AsyncIterator[Follower]:
-    follower = Follower(log, now=now)
+    follower = build_follower(log)
     task = asyncio.create_task(follower.run())
     try:
         yield follower
@@ -50,7 +41,7 @@ async def following(log: FaultyLog) -> AsyncIterator[Follower]:
 
 async def test_each_open_transaction_is_reported_once_and_its_end_too(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.INFO)
-    broker = new_broker()
+    broker = MemoryBroker()
     async with following(FaultyLog(broker)) as follower:
         await eventually(lambda: follower.state.readiness.ready)
         for commit in (True, False):
@@ -68,7 +59,7 @@ async def test_each_open_transaction_is_reported_once_and_its_end_too(caplog: py
 
 
 async def test_a_replay_says_that_it_waits_for_a_transaction() -> None:
-    broker = new_broker()
+    broker = MemoryBroker()
     broker.begin_transaction([Entry(b"foreign", b"1")])
     async with following(FaultyLog(broker)) as follower:
         await asyncio.sleep(10)
@@ -77,7 +68,7 @@ async def test_a_replay_says_that_it_waits_for_a_transaction() -> None:
 
 
 async def test_the_log_is_asked_for_its_stable_end_only_after_a_stall() -> None:
-    broker = new_broker()
+    broker = MemoryBroker()
     log = CountingLog(broker)
     async with following(log) as follower:
         await eventually(lambda: follower.state.readiness.ready)

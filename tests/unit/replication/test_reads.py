@@ -22,6 +22,7 @@ from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
+from tests.support.replica.app import build_replica
 
 pytestmark = pytest.mark.asyncio
 
@@ -37,7 +38,7 @@ async def running(
     broker = MemoryBroker()
     broker.append([Entry(b"key", b"0")])
     log = FaultyLog(broker)
-    replica = Replica(
+    replica = build_replica(
         log, name="r", write_mode=write_mode, write_timeout_seconds=write_timeout_seconds, value_limit_bytes=1024
     )
     task = asyncio.create_task(replica.run())

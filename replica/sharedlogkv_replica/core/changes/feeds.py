@@ -95,13 +95,15 @@ class Feed:
     """The latest events in some ranges.
 
     Attributes:
+        serial: rises with each new feed.
         ranges: the ranges; they ascend, and do not overlap.
         numbers: the numbers in the history of all events in the ranges after `oldest_revision`.
         revisions: the revisions of these events.
         watches: the open watches, in the order of their start.
     """
 
-    def __init__(self, ranges: Ranges, revision: Revision) -> None:
+    def __init__(self, serial: int, ranges: Ranges, revision: Revision) -> None:
+        self.serial: Final = serial
         self.ranges: Final = ranges
         self.numbers: Final = array("q")
         self.revisions: Final = array("q")
@@ -165,6 +167,7 @@ class Feeds:
         self._history = history
         self.max_index_entries = max_index_entries
         self._feeds: dict[Ranges, Feed] = {}
+        self._last_serial = 0
         self._index: RangeTree[Feed] = RangeTree()
         self._history_index = HistoryIndex(history)
         self._last_read: _Read | None = None
@@ -180,7 +183,8 @@ class Feeds:
             return feed
         if len(ranges) > 1 and len(self._index) + len(ranges) > self.max_index_entries:
             raise Overloaded("too many ranges are watched at this replica; retry on another one")
-        feed = self._feeds[ranges] = Feed(ranges, self._history.revision)
+        self._last_serial += 1
+        feed = self._feeds[ranges] = Feed(self._last_serial, ranges, self._history.revision)
         for key_range in ranges:
             self._index.add(key_range, feed)
         return feed

@@ -8,6 +8,7 @@ Each call does a limited amount of work, however many leases there are.
 """
 
 import heapq
+import zlib
 from typing import Final, TypeAlias, final
 
 from sharedlogkv_replica.core.lease.lease_records import Lease
@@ -133,7 +134,7 @@ class LeaseTimers:
         """Return the time of the checkpoint that follows a keepalive or checkpoint at `time`."""
         assert self._began_at is not None, "a timer has started"
         longest = min(max(lease.ttl_seconds / CHECKPOINTS_PER_TTL, MIN_CHECKPOINT_SECONDS), MAX_CHECKPOINT_SECONDS)
-        spread = 1 + hash(lease_id) % 1000 / 2000
+        spread = 1 + zlib.crc32(lease_id.encode()) % 1000 / 2000
         return time + spread * min(max(time - self._began_at, FIRST_CHECKPOINT_SECONDS), longest)
 
     def _schedule(self, now: float) -> None:

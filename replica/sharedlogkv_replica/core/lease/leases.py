@@ -51,7 +51,7 @@ class Leases:
         self.granted: Final[ShardedDict[LeaseId, Lease]] = ShardedDict()
         self.keys: Final[ShardedDict[LeaseId, set[bytes]]] = ShardedDict()
         self.deletion_bytes: Final[ShardedDict[LeaseId, int]] = ShardedDict()
-        self.orphans: Final[set[LeaseId]] = set()
+        self.orphans: Final[dict[LeaseId, None]] = {}
         self.checkpoint_count = 0
         self.timers: LeaseTimers | None = None
         self.is_paused = False
@@ -72,7 +72,7 @@ class Leases:
             self.checkpoint_count += 1
         if previous is None:
             self._index.add(key)
-            self.orphans.discard(lease_id)
+            self.orphans.pop(lease_id, None)
             if self.timers is not None:
                 self.timers.add(lease_id)
 
@@ -82,7 +82,7 @@ class Leases:
         if self.timers is not None:
             self.timers.discard(lease_id)
         if lease_id in self.keys:
-            self.orphans.add(lease_id)
+            self.orphans[lease_id] = None
 
     def attach(self, lease_id: LeaseId, key: bytes) -> None:
         """Add a key to a lease. After compaction, the lease's record may come later, or may be gone."""
@@ -94,7 +94,7 @@ class Leases:
         keys.add(key)
         self.deletion_bytes.put(lease_id, (self.deletion_bytes.get(lease_id) or 0) + record_bound_bytes(key, None))
         if not key[0] and lease_id not in self.granted:
-            self.orphans.add(lease_id)
+            self.orphans[lease_id] = None
 
     def detach(self, lease_id: LeaseId, key: bytes) -> None:
         """Remove a key from its lease."""
@@ -106,7 +106,7 @@ class Leases:
         else:
             self.keys.pop(lease_id)
             self.deletion_bytes.pop(lease_id)
-            self.orphans.discard(lease_id)
+            self.orphans.pop(lease_id, None)
 
     def scan(self, after: LeaseId) -> Iterator[tuple[LeaseId, Lease]]:
         """Yield the leases with an id above `after`, in order. The map must not change meanwhile."""

@@ -1,13 +1,13 @@
 """etcd's JSON gateway: `POST /v3/kv/range` and the other routes call the same handlers as gRPC."""
 
 import functools
-import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final, final
 
 from google.protobuf.message import Message
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.errors import AccessDenied, ReplicaError
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.etcd_api.gateway.call import GatewayCall
@@ -186,7 +186,7 @@ class Gateway:
         call.metadata = {name: headers[field] for field, name in self._metadata_names.items() if field in headers}
         if _TIMEOUT_FIELD in headers:
             try:
-                call.deadline = time.monotonic() + parse_timeout(headers[_TIMEOUT_FIELD])
+                call.deadline = clock.monotonic() + parse_timeout(headers[_TIMEOUT_FIELD])
             except StatusError as error:
                 call.fail(error)
         answer = carrier.begin(route.request_type)

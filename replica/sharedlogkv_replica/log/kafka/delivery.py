@@ -26,12 +26,12 @@ Invariants:
 import asyncio
 import logging
 import math
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, TypeVar
 
 from confluent_kafka import KafkaError
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.alarm import ReusableTimeout
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry, Offset
@@ -102,7 +102,7 @@ class BatchDelivery:
         if loop.time() > self._renewal_at:
             await self._renew_transactional_id()
         sequence = self._next_sequence if producer == self._producer else 0
-        now_ms = time.time_ns() // 1_000_000
+        now_ms = clock.unix_ms()
         batch = build_batch(entries, producer=producer, sequence=sequence, now_ms=now_ms)
         attempts = 0
 

@@ -18,10 +18,10 @@ with a record that says so (`core/revisions.py`).
 | otherwise | the effects of the waiting writes |
 """
 
-import time
 from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import (
     Compaction,
     LeaderNumbering,
@@ -53,7 +53,6 @@ class BatchBuilder:
         state: has the map against which conditions are checked.
         queue: the accepted writes.
         leader_lease_holds: see `WriteQueue.take_batch`.
-        clock: monotonic clock in seconds.
 
     Attributes:
         committed_offset: offset of the last record acknowledged in this term.
@@ -68,19 +67,17 @@ class BatchBuilder:
         queue: WriteQueue,
         *,
         leader_lease_holds: Callable[[], bool],
-        clock: Callable[[], float],
     ) -> None:
         self._state = state
         self._queue = queue
         self._leader_lease_holds = leader_lease_holds
-        self._clock = clock
         self.committed_offset = Offset(-1)
         self.committed_revision = Revision(0)
         self.standbys: tuple[str, ...] = ()
         self.barrier_entry = BARRIER
         self._batch_number = 0
         self._producer_id = -1  # of the last claim
-        self._next_rewrite_at = clock()
+        self._next_rewrite_at = clock.monotonic()
         self._is_clients_turn = False  # True after a rewrite, so that slow rewrites do not starve clients
 
     @property
@@ -128,7 +125,7 @@ class BatchBuilder:
 
     def _skip_lost_revisions(self, planner: BatchPlanner) -> list[Entry]:
         """Raise the revision of a leader's batch, and return its records. etcd's API reports the past as compacted."""
-        now_us = time.time_ns() // 1000
+        now_us = clock.unix_us()
         revision = first_revision_after_take_over(max(planner.revision, self._state.lost.pending), now_us=now_us)
         planner.revision = revision
         return [
@@ -142,7 +139,7 @@ class BatchBuilder:
         if position < lost <= position + FILL_LIMIT_OFFSETS:
             fitting = max(1, self._queue.batch_room_bytes // record_bound_bytes(BARRIER.key, b""))
             return [BARRIER] * min(lost - position, self._queue.batch_records, fitting)
-        return [encode_control_record(RevisionSkip(Revision(max(lost, position) + 1), time.time_ns() // 1_000_000))]
+        return [encode_control_record(RevisionSkip(Revision(max(lost, position) + 1), clock.unix_ms()))]
 
     def _create_planner(self, term: Term | None, ownership: Ownership | None) -> BatchPlanner:
         state = self._state
@@ -150,25 +147,25 @@ class BatchBuilder:
         if term is not None:
             revision = self.committed_revision if self.is_map_behind else state.revisions.revision
             if ownership is not None and state.ownership.current is not None:
-                revision = first_revision_after_take_over(revision, now_us=time.time_ns() // 1000)
+                revision = first_revision_after_take_over(revision, now_us=clock.unix_us())
         return BatchPlanner(
             state.store,
             revision=revision,
             room_bytes=self._queue.batch_room_bytes,
-            now=self._clock(),
+            now=clock.monotonic(),
             past_views=state.recorder.past_views,
             compact_revision=state.compact_revision,
             restore=state.restore,
         )
 
     def _is_rewrite_due(self) -> bool:
-        if not self._state.store.foreign.pending or self._clock() < self._next_rewrite_at:
+        if not self._state.store.foreign.pending or clock.monotonic() < self._next_rewrite_at:
             return False
         return not (self._is_clients_turn and len(self._queue) > 0)
 
     def _plan_rewrites(self, planner: BatchPlanner) -> None:
         """Fill a batch with foreign records. A record that is too large for any batch keeps its weak ETag."""
-        self._next_rewrite_at = self._clock() + REWRITE_INTERVAL_SECONDS
+        self._next_rewrite_at = clock.monotonic() + REWRITE_INTERVAL_SECONDS
         room_bytes = self._queue.batch_room_bytes
         for key, (_, value) in self._state.store.foreign.pending.items():
             size_bytes = record_bound_bytes(key, value)

@@ -21,10 +21,10 @@ import asyncio
 import collections
 import contextlib
 import secrets
-import time
 from collections.abc import Callable, Collection, Coroutine, Sequence
 from typing import Any, Final, Protocol, TypeAlias
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.control_records import (
     ControlRecord,
@@ -139,7 +139,6 @@ class Committer:
         needs_term: bool,
         only_barriers: bool = False,
         limits: QueueLimits | None = None,
-        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the committer, which writes nothing before `run`.
 
@@ -152,14 +151,11 @@ class Committer:
                 and `attach_election` is required before `run`.
             only_barriers: True for the second committer in the write mode `Leader`.
             limits: limits of the queue.
-            clock: monotonic clock in seconds. The event loop's clock does not fit: it is read once per turn of the
-                loop, so it would not show that the process was suspended.
         """
         self._log = log
         self._fenced_writer = log.fenced_writer() if needs_term else None
         self._writes_without_term = not needs_term and not only_barriers
         self._state = state
-        self._clock = clock
         self._election: Election | None = None
         self._callbacks: CommitterCallbacks | None = None
         self._wake = asyncio.Event()
@@ -172,7 +168,7 @@ class Committer:
             refusal=_NOT_LEADING if needs_term else None,
         )
         self.in_doubt = InDoubtBatches(self.queue)
-        self._builder = BatchBuilder(state, self.queue, leader_lease_holds=self._lease_holds, clock=clock)
+        self._builder = BatchBuilder(state, self.queue, leader_lease_holds=self._lease_holds)
         self._in_flight = InFlightBatch(
             state,
             self.queue,
@@ -181,7 +177,6 @@ class Committer:
             window=window,
             commit_delay=self._commit_delay,
             own_batches=log.own_batches,
-            clock=clock,
         )
         self.term: Term | None = None
         self.barriers = self.heartbeats = self.resignations = 0
@@ -222,7 +217,7 @@ class Committer:
     @property
     def append_age_seconds(self) -> float:
         """Seconds since the current append or claim began; 0 if there is none."""
-        return 0.0 if self._busy_since is None else self._clock() - self._busy_since
+        return 0.0 if self._busy_since is None else clock.monotonic() - self._busy_since
 
     def barrier(self) -> "asyncio.Future[Offset]":
         """Return a future that ends with the offset of the last record of the next batch.
@@ -366,7 +361,7 @@ class Committer:
         callbacks: CommitterCallbacks,
     ) -> None:
         assert self._fenced_writer is not None
-        sent_at = self._busy_since = self._clock()
+        sent_at = self._busy_since = clock.monotonic()
         try:
             claimed = await self._fenced_writer.claim(
                 build_batch, open_producer_ids=open_producer_ids, timeout_seconds=APPEND_TIMEOUT_SECONDS
@@ -382,7 +377,7 @@ class Committer:
 
     async def _resign(self, entry: Entry, callbacks: CommitterCallbacks) -> None:
         assert self._fenced_writer is not None
-        self._busy_since = self._clock()
+        self._busy_since = clock.monotonic()
         try:
             await self._fenced_writer.append([entry], timeout_seconds=APPEND_TIMEOUT_SECONDS)
         except _APPEND_ERRORS as error:
@@ -439,7 +434,7 @@ class Committer:
         """End the term if the log has acknowledged no batch of it for too long. Return whether it was ended."""
         if self.term is None or self._election is None or self._callbacks is None:
             return False
-        if self._election.may_append(self._clock()):
+        if self._election.may_append(clock.monotonic()):
             return False
         self._callbacks.on_append_deadline()
         return True
@@ -458,7 +453,7 @@ class Committer:
 
     async def _send(self, batch: SentBatch) -> Offset:
         """Append a batch, and end its writes. Return its last offset. Raises the errors of the log's writers."""
-        sent_at = self._busy_since = self._clock()
+        sent_at = self._busy_since = clock.monotonic()
         self._in_flight.begin(batch, is_leading=self.term is not None)
         try:
             if self._fenced_writer is None:

@@ -17,8 +17,8 @@ For each batch, `committer.py` calls `begin`, then `succeed` or `fail` unless it
 """
 
 import asyncio
-from collections.abc import Callable
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
@@ -42,7 +42,6 @@ class InFlightBatch:
         window: gets the requests that were carried out.
         commit_delay: learns the size and the duration of each batch.
         own_batches: tells the reader which records it need not read at once.
-        clock: monotonic clock in seconds.
 
     Attributes:
         ended: future that ends with the current batch; None while no batch is in flight.
@@ -59,7 +58,6 @@ class InFlightBatch:
         window: IdempotencyWindow,
         commit_delay: CommitDelay,
         own_batches: OwnBatches,
-        clock: Callable[[], float],
     ) -> None:
         self._state = state
         self._queue = queue
@@ -68,7 +66,6 @@ class InFlightBatch:
         self._window = window
         self._commit_delay = commit_delay
         self._own_batches = own_batches
-        self._clock = clock
         self._announced_end: Position | None = None  # of the current batch
         self.ended: asyncio.Future[None] | None = None
         self.failure: ReplicaError | None = None
@@ -95,7 +92,7 @@ class InFlightBatch:
         end = first + len(batch.entries)
         self.failure = None
         queue.batch_records = min(queue.batch_records * 9 // 8 + 1, BATCH_RECORDS)
-        seconds = self._clock() - sent_at
+        seconds = clock.monotonic() - sent_at
         self._commit_delay.batch_committed(len(batch.writes), queued=len(queue), duration_seconds=seconds)
         revision_base = end - len(batch.writes) if header is None else 0  # a leader's writes have their revisions
         # Callbacks run in the next turn, after the map has applied the batch.
@@ -104,7 +101,7 @@ class InFlightBatch:
             self._builder.committed_offset = Offset(end - 1)
             self._builder.committed_revision = header.revision
             if state.apply_own_batch(first, batch.entries) and header.requests:
-                self._window.add(header, timestamp_ms=state.lag.applied_ms, now=self._clock())
+                self._window.add(header, timestamp_ms=state.lag.applied_ms, now=clock.monotonic())
         return Offset(end - 1)
 
     def fail(self, batch: SentBatch, error: ReplicaError) -> None:

@@ -34,15 +34,16 @@ import asyncio
 import contextlib
 import logging
 import math
-import time
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Final, Literal
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.health.lag import LagMeter
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.lost_revisions import contradicts
-from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness, Moment
+from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import (
     LogRefused,
@@ -55,9 +56,9 @@ from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
 from sharedlogkv_replica.replication.follow.memory_guard import RELEASE_SECONDS, MapNearLimit, MemoryGuard, MemoryTooLow
 from sharedlogkv_replica.replication.follow.open_transaction import OpenTransaction
-from sharedlogkv_replica.replication.follow.replay import Replay, ReplayTimeCheck, no_garbage_collection, release_map
-from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
-from sharedlogkv_replica.replication.state.applied_state import AppliedState
+from sharedlogkv_replica.replication.follow.replay import Replay, ReplayTimeCheck, release_map
+from sharedlogkv_replica.replication.resources.meter import Meter
+from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
 
 logger = logging.getLogger(__name__)
 
@@ -107,12 +108,12 @@ class Follower:
         self,
         log: SharedLog,
         *,
+        meter: Meter,
+        budget: MemoryBudget,
         ownership: OwnershipTracker | None = None,
         is_read_only: bool = False,
         on_open: Callable[[LogDescription], None] = lambda _: None,
         is_only_copy: Callable[[], Awaitable[bool]] | None = None,
-        memory: MemoryMeter | None = None,
-        now: Callable[[], Moment] = lambda: Moment(time.monotonic(), time.time_ns() // 1_000_000),
     ) -> None:
         """Create a follower of `log`.
 
@@ -121,12 +122,12 @@ class Follower:
 
         Args:
             log: the log to follow.
+            meter: measures the process.
+            budget: the memory of the replica.
             ownership: keeps track of the log's owner. By default, this replica belongs to a store without a name.
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
             is_only_copy: asks whether the log has lost records that the map has.
-            memory: measures the memory. By default, the follower has a meter of its own.
-            now: returns the time.
         """
         self._log = log
         self._is_read_only = is_read_only
@@ -136,17 +137,17 @@ class Follower:
         self._has_had_map = False  # in the current run; unlike `has_map`, it stays True in `_catch_up`
         self._is_only_copy = is_only_copy
         self._keeps_only_copy = False  # True once this run has decided to keep a map that may lack deletions
-        self._now = now
-        self._memory = MemoryGuard(memory or MemoryMeter())
+        self._meter = meter
+        self._memory = MemoryGuard(meter, budget)
         self._on_open = on_open
         self._pinned_id: str | None = None
-        self.state = AppliedState(ownership or OwnershipTracker(""), now)
+        self.state = AppliedState(ownership or OwnershipTracker(""), meter)
         self.replay: Replay | None = None
         self.starts = 0
-        self.open_transaction = OpenTransaction(log, lambda: now().monotonic)
+        self.open_transaction = OpenTransaction(log)
         self.loss_found = asyncio.Event()
         self.is_urgent = False
-        self.last_active_at = time.monotonic()
+        self.last_active_at = clock.monotonic()
         self._outages: dict[str, float] = {}  # what fails ("read" or "query"), and since when (monotonic clock)
         self._read_failed_at = -math.inf
         self._record_read_at = -math.inf
@@ -157,12 +158,12 @@ class Follower:
     @property
     def log_unavailable_seconds(self) -> float:
         """Seconds since reading the log or asking for its end began to fail; 0 while both work."""
-        return time.monotonic() - min(self._outages.values()) if self._outages else 0.0
+        return clock.monotonic() - min(self._outages.values()) if self._outages else 0.0
 
     @property
     def quiet_seconds(self) -> float:
         """Seconds since this replica has read a record. While it is small, another program may write to the log."""
-        return self._now().monotonic - self._record_read_at
+        return clock.monotonic() - self._record_read_at
 
     @property
     def copy_problem(self) -> str:
@@ -177,7 +178,7 @@ class Follower:
         skipped = self._log.counters.undecodable_records - self._skipped_at_start
         lost = f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
         problems = {
-            "WritesLost": self.state.lost.describe(self.state.revisions.revision, now_ms=self._now().wall_ms),
+            "WritesLost": self.state.lost.describe(self.state.revisions.revision, now_ms=clock.unix_ms()),
             "RecordLost": lost if skipped else "",
             "DeletionsMayBeMissing": self._replay_time_check.problem,
             "ForeignTransaction": self.open_transaction.reason,
@@ -212,7 +213,7 @@ class Follower:
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self.replay = None
-            await release_map(self.state.store.garbage)
+            await release_map(self.state.store.garbage, self._meter)
             if self.state.readiness.reason is Reason.MEMORY_TOO_LOW:
                 await self._memory.wait_for_retry(self._note_active)
             else:
@@ -220,7 +221,7 @@ class Follower:
             backoff = min(backoff * 2, LAST_BACKOFF_SECONDS)
 
     def _note_active(self) -> None:
-        self.last_active_at = time.monotonic()
+        self.last_active_at = clock.monotonic()
 
     async def _run_once(self) -> None:
         """Follow the log until an error of the log, then drop the map."""
@@ -238,7 +239,7 @@ class Follower:
         follow = asyncio.create_task(self._follow(description), name="log-follow")
         try:
             done, _ = await asyncio.wait({poll, follow}, return_when=asyncio.FIRST_COMPLETED)
-            failures = [task.exception() for task in done]
+            failures = [task.exception() for task in (poll, follow) if task in done]
             for failure in failures:
                 if isinstance(failure, RUN_ERRORS):  # before the tasks are cancelled: closing a reader may take a while
                     self._reset(failure)
@@ -296,7 +297,7 @@ class Follower:
         if self.state.readiness.reason is not Reason.MEMORY_TOO_LOW:  # this reason stays until an attempt succeeds
             self.state.readiness = Readiness(False, Reason.REPLAYING, f"the log is replayed up to offset {target}")
         await self._memory.prepare_replay(self._log.read, target)
-        self.replay = Replay(target, time.monotonic())
+        self.replay = Replay(target, clock.monotonic())
         backoff = FIRST_BACKOFF_SECONDS
         while True:
             try:
@@ -329,7 +330,7 @@ class Follower:
                     raise
                 # Reads go on after a revoked permission or a broken reader. The map is still a prefix of the log, its
                 # lag is visible, and the poll ends this run if the log is replaced.
-                self._read_failed_at = time.monotonic()
+                self._read_failed_at = clock.monotonic()
                 self._begin_outage("read", error)
                 self._drop_held()
             await asyncio.sleep(backoff)
@@ -337,7 +338,7 @@ class Follower:
 
     async def _catch_up(self, batches: AsyncGenerator[Batch, None], description: LogDescription) -> None:
         """Stop serving, apply the held batches and further ones until the map is complete, and become Ready again."""
-        replay = self.replay = Replay(self._required_end, time.monotonic())
+        replay = self.replay = Replay(self._required_end, clock.monotonic())
         self.state.has_map = False
         self.state.readiness = Readiness(
             False, Reason.REPLAYING, "the replica catches up with compacted or repeated records"
@@ -357,9 +358,9 @@ class Follower:
             LogUnavailable: the reader has stopped.
             MapNearLimit, MemoryTooLow: the map does not fit.
         """
-        logged_at, began = replay.started, self._now()
+        logged_at, began = replay.started, read_moment()
         logger.info("replay started", extra={"log": description.log_id, "target": replay.target})
-        with no_garbage_collection():
+        with self._meter.no_garbage_collection():
             if self.state.position == START:
                 self.state.store.clear()  # only an empty map can be loaded
                 self.state.store.begin_load()
@@ -389,7 +390,7 @@ class Follower:
                 if self._may_need_replay:
                     await self._require_only_copy()
                 self._apply_in_replay(batch, replay)
-                now = time.monotonic()
+                now = clock.monotonic()
                 if now - logged_at >= PROGRESS_SECONDS:
                     logged_at = now
                     logger.info("replaying", extra={**replay.describe(now), "keys": len(self.state.store)})
@@ -397,9 +398,11 @@ class Follower:
             while self.state.store.end_load_slice():
                 self._memory.check_replay()
                 await asyncio.sleep(0)
-        now = time.monotonic()
+        now = clock.monotonic()
         replay.seconds = now - replay.started
-        self._replay_time_check.check(began.seconds_until(self._now()), tombstone_seconds=description.tombstone_seconds)
+        self._replay_time_check.check(
+            began.seconds_until(read_moment()), tombstone_seconds=description.tombstone_seconds
+        )
         self._memory.end_replay()
         if self._has_had_map and not self.state.recorder.history.has_every_change:
             self.state.recorder.restart(self.state.revisions.revision)  # the history has states that the log never had
@@ -426,7 +429,7 @@ class Follower:
 
     def _note_read(self, batch: Batch) -> None:
         """Process a batch that the reader has delivered, before it is applied or held back."""
-        now = self._now()
+        now = read_moment()
         counters = self._log.counters
         is_damaged = counters.undecodable_records > self._skipped_at_start
         self.state.has_skipped_records = is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
@@ -482,12 +485,12 @@ class Follower:
         """Ask the log for its end, and update `lag` and `freshness`. Raises the errors of `SharedLog.end`."""
         # Keep the objects of this run. If the run ends during the await, this end belongs to the old log.
         lag, freshness, completeness = self.state.lag, self.state.freshness, self.state.completeness
-        asked_at = self._now()
+        asked_at = read_moment()
         end = await self._log.end()
         lag.observe_end(end, asked_at_ms=asked_at.wall_ms)
         freshness.observe_end(end, position=lag.position, asked_at=asked_at)
         required_end = await self._log.stable_end() if self._is_read_only and completeness.position < end else end
-        completeness.observe_end(required_end, asked_at=asked_at, now=self._now())
+        completeness.observe_end(required_end, asked_at=asked_at, now=read_moment())
         if completeness is self.state.completeness:
             self._required_end = required_end
             self.state.lost.check_end(end)
@@ -503,7 +506,7 @@ class Follower:
             LogTruncated: the log has lost records.
         """
         while True:
-            self.last_active_at = asked_at = time.monotonic()
+            self.last_active_at = asked_at = clock.monotonic()
             try:
                 self._check_id(await self._log.identify())
                 await self.open_transaction.check(self.state.completeness.position, await self.ask_end())
@@ -521,7 +524,7 @@ class Follower:
 
     def _begin_outage(self, failing: Literal["read", "query"], error: ReplicaError) -> None:
         if failing not in self._outages:
-            self._outages[failing] = time.monotonic()
+            self._outages[failing] = clock.monotonic()
             logger.warning("the log is unreachable", extra={"failing": failing, "detail": str(error)})
         if self.state.readiness.ready:
             self.state.readiness = Readiness(
@@ -531,7 +534,7 @@ class Follower:
     def _end_outage(self, failing: Literal["read", "query"]) -> None:
         since = self._outages.pop(failing, None)
         if since is not None:
-            seconds = round(time.monotonic() - since, 1)
+            seconds = round(clock.monotonic() - since, 1)
             logger.info("the log is reachable again", extra={"failing": failing, "seconds": seconds})
         if self.state.readiness.ready and not self._outages:
             self.state.readiness = Readiness(True, Reason.SERVING, "serving")

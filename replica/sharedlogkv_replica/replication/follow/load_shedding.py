@@ -7,9 +7,9 @@ refuse the first reads then.
 
 import asyncio
 import logging
-import time
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.health.overload import SHEDDING_BEGINS_AT, is_urgent, share_to_shed
 from sharedlogkv_replica.replication.follow.follower import Follower
 
@@ -48,10 +48,10 @@ class LoadShedder:
 
     async def run(self) -> None:
         """Check the lag at regular intervals, until cancelled."""
-        load, checked_at, waited = self._follower.state.load, time.monotonic(), 0.0
+        load, checked_at, waited = self._follower.state.load, clock.monotonic(), 0.0
         while self._limit_seconds > 0:
             await asyncio.sleep(CHECK_SECONDS)
-            now, waited_before, waited = time.monotonic(), waited, load.fetch_wait_seconds
+            now, waited_before, waited = clock.monotonic(), waited, load.fetch_wait_seconds
             self.check(waiting_share=(waited - waited_before) / (now - checked_at))
             checked_at = now
 
@@ -62,7 +62,7 @@ class LoadShedder:
             waiting_share: share of the time since the last check in which the follower waited for records, from 0 to 1.
         """
         follower, limit = self._follower, self._limit_seconds
-        lag_seconds = follower.lag_seconds(time.time_ns() // 1_000_000)
+        lag_seconds = follower.lag_seconds(clock.unix_ms())
         if not follower.state.readiness.ready:
             self._has_been_current = False
         elif lag_seconds < limit * SHEDDING_BEGINS_AT:

@@ -12,11 +12,11 @@ import logging
 from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
-from sharedlogkv_replica.core.health.memory_budget import Shortage
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.core.storage.live_records import LiveRecords, LiveRecordScan
 from sharedlogkv_replica.errors import LogUnavailable, NotReady
-from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.resources.meter import Meter
 
 logger = logging.getLogger(__name__)
 
@@ -47,7 +47,8 @@ class MemoryGuard:
         live: the live records for the current replay; None if it keeps all records.
     """
 
-    def __init__(self, meter: MemoryMeter) -> None:
+    def __init__(self, meter: Meter, budget: MemoryBudget) -> None:
+        self._budget = budget
         self._meter = meter
         self.live: LiveRecords | None = None
         self._needs_scan = False
@@ -57,11 +58,11 @@ class MemoryGuard:
     @property
     def limit_bytes(self) -> int:
         """The memory limit, as it was read last."""
-        return self._meter.budget.limit_bytes
+        return self._budget.limit_bytes
 
     def check_replay(self) -> None:
         """Check the memory after a batch of a replay. Raises `MapNearLimit` or `MemoryTooLow`."""
-        if self._meter.measure() >= Shortage.CRITICAL:
+        if self._meter.measure(self._budget) >= Shortage.CRITICAL:
             raise self._report_shortage() if self.live is None else self._report_too_low(self.live.size_bytes)
 
     def end_replay(self) -> None:
@@ -76,7 +77,7 @@ class MemoryGuard:
         """
         has_grown, self._size_bytes = size_bytes > self._size_bytes, size_bytes
         is_large = size_bytes > min(self.limit_bytes * 11 // 20, self.limit_bytes - _PROGRAM_BYTES)
-        if has_grown and is_large and self._meter.measure() is Shortage.EXHAUSTED:
+        if has_grown and is_large and self._meter.measure(self._budget) is Shortage.EXHAUSTED:
             raise self._report_shortage()
 
     def has_room_for_history(self, history_bytes: int) -> bool:
@@ -111,7 +112,7 @@ class MemoryGuard:
         for _ in range(round(self._retry_seconds / RELEASE_SECONDS)):
             on_alive()
             await asyncio.sleep(RELEASE_SECONDS)
-            self._meter.refresh_limit()
+            self._meter.refresh_limit(self._budget)
             if self.limit_bytes > limit_bytes:
                 return
         self._retry_seconds = min(2 * self._retry_seconds, LAST_RETRY_SECONDS)

@@ -7,9 +7,9 @@ docs/operations.md explains what to do.
 """
 
 import logging
-from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.log.base import SharedLog
 
@@ -24,20 +24,20 @@ class OpenTransaction:
 
     Args:
         log: the log that the follower reads.
-        clock: monotonic clock in seconds.
     """
 
-    def __init__(self, log: SharedLog, clock: Callable[[], float]) -> None:
+    def __init__(self, log: SharedLog) -> None:
         self._log = log
-        self._clock = clock
         self._position = START  # of the reader
-        self._reached_at = clock()  # the last time at which the reader made progress, or was at the end of the log
+        self._reached_at = (
+            clock.monotonic()
+        )  # the last time at which the reader made progress, or was at the end of the log
         self._is_open = False
 
     @property
     def seconds(self) -> float:
         """Time for which the transaction has held up the log; 0 if there is none."""
-        return self._clock() - self._reached_at if self._is_open else 0.0
+        return clock.monotonic() - self._reached_at if self._is_open else 0.0
 
     @property
     def reason(self) -> str:
@@ -58,7 +58,7 @@ class OpenTransaction:
             position: the next offset to read.
             end: the log's end, which was asked for a moment ago.
         """
-        now = self._clock()
+        now = clock.monotonic()
         if position != self._position or position >= end:
             if self._is_open:
                 logger.info("the open transaction has ended", extra={"seconds": round(self.seconds, 1)})

@@ -1,16 +1,14 @@
-"""A replay of the log from its beginning: its progress, its time limit, and a pause of the garbage collector."""
+"""A replay of the log from its beginning: its progress, its time limit, and the release of a dropped map."""
 
 import asyncio
-import gc
 import logging
-from collections.abc import Iterator
-from contextlib import contextmanager
 from dataclasses import dataclass
 
 from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.errors import LogTruncated
+from sharedlogkv_replica.replication.resources.meter import Meter
 
 logger = logging.getLogger(__name__)
 
@@ -103,24 +101,9 @@ async def free_garbage(garbage: Garbage) -> None:
         await asyncio.sleep(0)
 
 
-async def release_map(garbage: Garbage) -> None:
+async def release_map(garbage: Garbage, meter: Meter) -> None:
     """Free a dropped map, so that its memory can go back to the kernel."""
     if garbage:
         await free_garbage(garbage)
-        gc.collect()  # it also empties Python's lists of free tuples, which would keep nearly all arenas in use
-
-
-@contextmanager
-def no_garbage_collection() -> Iterator[None]:
-    """Pause the garbage collector. This makes a replay up to twice as fast.
-
-    The collector would scan the growing heap again and again, and find nothing to free. Afterwards the replayed objects
-    are frozen, so that later collections skip them: one scan of a million records takes a quarter of a second.
-    """
-    gc.collect()  # while the heap is small: garbage that is frozen below is never freed
-    gc.disable()
-    try:
-        yield
-    finally:
-        gc.freeze()
-        gc.enable()
+        # This also empties Python's lists of free tuples, which would keep nearly all arenas in use.
+        meter.collect_garbage()

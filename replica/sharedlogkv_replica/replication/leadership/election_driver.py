@@ -15,10 +15,10 @@ late resigns before it leads.
 import asyncio
 import logging
 import math
-import time
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, assert_never
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
@@ -94,7 +94,6 @@ class ElectionDriver:
         has_connection_failure: Callable[[], bool],
         send_report: Callable[[UnreachableReport], None],
         on_view: Callable[[LeaderView], None],
-        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the driver, which decides nothing before `run`.
 
@@ -111,7 +110,6 @@ class ElectionDriver:
             has_connection_failure: returns whether the connection to the leader has failed, and is not open again.
             send_report: appends a report to the log.
             on_view: called after `view` has changed.
-            clock: monotonic clock in seconds, the same as the committer's.
         """
         self._election = election
         self._committer = committer
@@ -124,7 +122,6 @@ class ElectionDriver:
         self._has_connection_failure = has_connection_failure
         self._send_report = send_report
         self.reachability = Reachability(name)
-        self._clock = clock
         self._on_view = on_view
         self.view = election.view
         self.leader_changes = 0
@@ -137,7 +134,7 @@ class ElectionDriver:
         self._transfers: list[asyncio.Future[None]] = []
         self._sent_standbys: tuple[str, ...] = ()
         self._sent_standbys_at = 0.0
-        self._checked_at = self._leader_heard_at = clock()
+        self._checked_at = self._leader_heard_at = clock.monotonic()
         self._leader_lease_seconds = lease_seconds  # of the newest claim
         committer.attach_election(election, self)
         self._state.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)
@@ -145,29 +142,31 @@ class ElectionDriver:
     @property
     def seconds_since_check(self) -> float:
         """Seconds since the last check by `run`, for the liveness probe."""
-        return self._clock() - self._checked_at
+        return clock.monotonic() - self._checked_at
 
     def has_leader(self) -> bool:
         """Return whether a leader was heard within `LEADER_SILENCE_LEASES` leases, or the replay ended within them."""
-        return self._clock() - self._leader_heard_at < LEADER_SILENCE_LEASES * self._leader_lease_seconds
+        return clock.monotonic() - self._leader_heard_at < LEADER_SILENCE_LEASES * self._leader_lease_seconds
 
     # --- requests ---
 
     def holds_term(self, term: Term) -> bool:
         """See `Election.holds_term`."""
-        return self._election.holds_term(term, self._clock())
+        return self._election.holds_term(term, clock.monotonic())
 
     def now(self) -> float:
         """Return the time of the election's clock, for `read_lease_holds`."""
-        return self._clock()
+        return clock.monotonic()
 
     def read_lease_holds(self, at: float | None = None) -> bool:
         """Return whether this replica accepts writes, and its read lease ends after `at` (default: now)."""
-        return self._committer.term is not None and self._election.read_lease_holds(self._clock() if at is None else at)
+        return self._committer.term is not None and self._election.read_lease_holds(
+            clock.monotonic() if at is None else at
+        )
 
     def long_lease_holds(self) -> bool:
         """Return whether this replica accepts writes, and the log acknowledges them. This does not permit a read."""
-        return self._committer.term is not None and self._election.long_lease_holds(self._clock())
+        return self._committer.term is not None and self._election.long_lease_holds(clock.monotonic())
 
     def note_hint(self, hint: events.Hint) -> None:
         """Process a hint from the connection to the leader in `view`."""
@@ -180,7 +179,7 @@ class ElectionDriver:
 
     def note_peer(self, name: str, report: PeerReport) -> None:
         """Store the report of a peer."""
-        self._peers[name] = report, self._clock()
+        self._peers[name] = report, clock.monotonic()
 
     def transfer(self, successor: str) -> "asyncio.Future[None]":
         """Transfer the leadership to `successor`; an empty name means the best standby.
@@ -223,8 +222,8 @@ class ElectionDriver:
         applied_ms = self._state.lag.applied_ms
         for offset, record in control_records:
             if isinstance(record, BatchHeader):
-                self._window.add(record, timestamp_ms=applied_ms, now=self._clock())
-                self._leader_heard_at = self._clock()
+                self._window.add(record, timestamp_ms=applied_ms, now=clock.monotonic())
+                self._leader_heard_at = clock.monotonic()
             elif isinstance(record, Claim):
                 self._leader_lease_seconds = record.lease_ms / 1000
             self._committer.record_applied(offset, record)
@@ -239,10 +238,10 @@ class ElectionDriver:
     def _track_reachability(self, record: ControlRecord) -> None:
         if self.view.role is Role.LEADER:
             if isinstance(record, UnreachableReport):
-                self.reachability.note_report(record, self._clock())
+                self.reachability.note_report(record, clock.monotonic())
         # A replica that is not eligible may be far behind, and read the heartbeats of a leader that is dead by now.
         elif isinstance(record, BatchHeader) and record.term == self.view.term and self.is_eligible:
-            report = self.reachability.note_heartbeat(self._clock(), has_failure=self._has_connection_failure())
+            report = self.reachability.note_heartbeat(clock.monotonic(), has_failure=self._has_connection_failure())
             if report is not None:
                 self._send_report(report)
 
@@ -291,7 +290,7 @@ class ElectionDriver:
         """Check at regular intervals which replicas are eligible to lead, until cancelled."""
         try:
             while True:
-                self._checked_at = self._clock()
+                self._checked_at = clock.monotonic()
                 self._check()
                 await asyncio.sleep(ELIGIBILITY_INTERVAL_SECONDS)
         finally:
@@ -302,15 +301,15 @@ class ElectionDriver:
     def _check(self) -> None:
         self._check_eligibility()
         if self.long_lease_holds() or not self._state.has_map:
-            self._leader_heard_at = self._clock()
+            self._leader_heard_at = clock.monotonic()
         if self._committer.term is not None:
             self._rank_standbys()
             self._hand_over_if_unreachable()
-        self._window.forget_expired(self._state.lag.applied_ms, now=self._clock())
+        self._window.forget_expired(self._state.lag.applied_ms, now=clock.monotonic())
         self._dispatch(events.Tick())
 
     def _hand_over_if_unreachable(self) -> None:
-        successor = self.reachability.choose_successor(self._peers, self._clock())
+        successor = self.reachability.choose_successor(self._peers, clock.monotonic())
         if successor is not None:
             logger.warning("most peers can't reach this leader, so it hands over", extra={"successor": successor})
             self._dispatch(events.TransferRequested(successor))
@@ -328,7 +327,7 @@ class ElectionDriver:
     def _staleness_seconds(self) -> float:
         """Return for how long the map may have missed records of the log."""
         follower = self._follower
-        return max(follower.log_unavailable_seconds, follower.lag_seconds(time.time_ns() // 1_000_000))
+        return max(follower.log_unavailable_seconds, follower.lag_seconds(clock.unix_ms()))
 
     def _max_staleness_seconds(self) -> float:
         """Return the staleness up to which this replica is eligible.
@@ -342,7 +341,7 @@ class ElectionDriver:
 
         The highest position of the map comes first, then the order of the names.
         """
-        oldest = self._clock() - PEER_REPORT_SECONDS
+        oldest = clock.monotonic() - PEER_REPORT_SECONDS
         self._peers = {name: (report, at) for name, (report, at) in self._peers.items() if at > oldest}
         positions = {
             name: -report.position
@@ -351,15 +350,15 @@ class ElectionDriver:
         }
         eligible = sorted(positions, key=lambda name: (positions[name], name))
         standbys = tuple(eligible[:MAX_STANDBYS])
-        if standbys != self._sent_standbys or self._clock() > self._sent_standbys_at + STANDBYS_SECONDS:
+        if standbys != self._sent_standbys or clock.monotonic() > self._sent_standbys_at + STANDBYS_SECONDS:
             self._committer.standbys = self._sent_standbys = standbys  # the next batch header brings them to the peers
-            self._sent_standbys_at = self._clock()
+            self._sent_standbys_at = clock.monotonic()
         self._dispatch(events.StandbysRanked(standbys))
         return eligible
 
     def _dispatch(self, event: events.ElectionEvent) -> Sequence[events.Effect]:
         """Process an event, and carry out its effects. Return them."""
-        now = self._clock()
+        now = clock.monotonic()
         effects = self._election.step(event, now)
         for effect in effects:
             self._carry_out(effect)
@@ -459,7 +458,7 @@ class ElectionDriver:
             if view.term is not None:
                 self.leader_changes += 1
                 self.claim_failure = None
-            self.reachability.begin_term(view.term, self._clock())
+            self.reachability.begin_term(view.term, clock.monotonic())
         self.view = view
         self._on_view(view)
 

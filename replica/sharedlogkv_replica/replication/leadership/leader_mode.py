@@ -9,8 +9,6 @@ The path of a write, and the path of a change of the leader:
 
 import asyncio
 import functools
-import time
-from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -79,7 +77,6 @@ class LeaderMode:
         barrier_committer: Committer,
         connect: ConnectLeader | None,
         value_limit_bytes: int,
-        clock: Callable[[], float] = time.monotonic,
     ) -> None:
         """Create the parts. They claim nothing and open no connection before `run`.
 
@@ -91,7 +88,6 @@ class LeaderMode:
             barrier_committer: appends the reports about an unreachable leader.
             connect: connects to a leader on another replica; None if there are no peers.
             value_limit_bytes: size of the largest value that the HTTP API accepts.
-            clock: monotonic clock in seconds; see `Committer`.
         """
         self._state = follower.state
         self._value_limit_bytes = value_limit_bytes
@@ -108,9 +104,8 @@ class LeaderMode:
             has_connection_failure=lambda: self._connection_failure is not None,
             send_report=barrier_committer.send_report,
             on_view=self._on_view,
-            clock=clock,
         )
-        self._expire_leases = functools.partial(expire_leases, self._state.store.leases, committer, clock=clock)
+        self._expire_leases = functools.partial(expire_leases, self._state.store.leases, committer)
         self.local_leader = LocalLeader(committer, self.election_driver, self._state)
         limits = WriteRouterLimits(settings.write_timeout_seconds, waiting_bytes=committer.queue.limits.size_bytes)
         self.write_router = WriteRouter(

@@ -7,9 +7,9 @@ and a keepalive behind it learns that the lease has ended.
 import asyncio
 import itertools
 import logging
-from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.writes.transactions import CheckpointLease, ExpireLease, Transaction
@@ -30,11 +30,11 @@ CHECKPOINTS_PER_CHECK: Final = 100
 """Limit of the checkpoints in `CHECK_SECONDS`. Further ones wait, so their leases may end later."""
 
 
-async def expire_leases(leases: Leases, committer: Committer, *, clock: Callable[[], float]) -> None:
-    """End expired leases whenever this replica leads, until cancelled. `clock` is the clock of the committer."""
-    completions, next_checkpoints_at = CompletionQueue(), clock()
+async def expire_leases(leases: Leases, committer: Committer) -> None:
+    """End expired leases whenever this replica leads, until cancelled."""
+    completions, next_checkpoints_at = CompletionQueue(), clock.monotonic()
     while True:
-        timers, now = None if leases.is_paused else leases.timers, clock()
+        timers, now = None if leases.is_paused else leases.timers, clock.monotonic()
         if timers is not None:
             expired = timers.poll_expired(now, limit=EXPIRIES_AT_ONCE)
             expired += itertools.islice(leases.orphans, EXPIRIES_AT_ONCE - len(expired))

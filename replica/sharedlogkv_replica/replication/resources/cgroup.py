@@ -56,6 +56,15 @@ def read_used_memory_bytes() -> int:
     return (int(resident) - int(shared)) * os.sysconf("SC_PAGE_SIZE")
 
 
+def read_resident_bytes() -> int | None:
+    """Return the resident memory of this process (proc_pid_statm(5)), or None if `/proc` can't be read."""
+    try:
+        pages = int(Path("/proc/self/statm").read_text().split()[1])
+    except OSError:
+        return None
+    return pages * os.sysconf("SC_PAGE_SIZE")
+
+
 class SocketMemory:
     """The kernel's buffers of the sockets in this control group. Only version 2 counts them against the limit.
 

@@ -6,13 +6,11 @@ CPU time is measured around each batch, never around a request:
     records:  CPU time in which it applies batches, and all CPU time of other threads (fetching and decoding)
 """
 
-import os
-import time
 from collections.abc import Callable
-from pathlib import Path
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import Batch
-from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
+from sharedlogkv_replica.replication.resources.meter import Meter
 
 
 class LoadMeter:
@@ -24,11 +22,12 @@ class LoadMeter:
         count_shed: returns the number of reads refused because of overload; set by the server.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, meter: Meter) -> None:
+        self._meter = meter
         self.applied_bytes = 0
         self.count_served: Callable[[], int] = lambda: 0
         self.count_shed: Callable[[], int] = lambda: 0
-        self._started = time.monotonic()
+        self._started = clock.monotonic()
         self._apply_seconds = 0.0
         self._waited_seconds = 0.0
         self._waiting_since: float | None = None
@@ -36,7 +35,7 @@ class LoadMeter:
 
     def wait_for_batch(self) -> None:
         """Note that the follower waits for the next batch from now on."""
-        self._waiting_since = time.monotonic()
+        self._waiting_since = clock.monotonic()
 
     def end_wait(self) -> None:
         """Note that the next batch has arrived."""
@@ -45,11 +44,11 @@ class LoadMeter:
 
     def begin_batch(self) -> None:
         """Note that the follower begins to apply a batch."""
-        self._began = time.thread_time()
+        self._began = self._meter.read_thread_seconds()
 
     def end_batch(self, batch: Batch) -> None:
         """Note that the follower has applied the batch."""
-        self._apply_seconds += time.thread_time() - self._began
+        self._apply_seconds += self._meter.read_thread_seconds() - self._began
         if batch.records:
             _, key, value, _ = batch.records[-1]
             self.applied_bytes += len(batch.records) * (len(key or b"") + len(value or b""))
@@ -57,23 +56,24 @@ class LoadMeter:
     @property
     def fetch_wait_seconds(self) -> float:
         """Total time in which the follower waited for records, including the current wait."""
-        waiting = 0.0 if self._waiting_since is None else time.monotonic() - self._waiting_since
+        waiting = 0.0 if self._waiting_since is None else clock.monotonic() - self._waiting_since
         return self._waited_seconds + waiting
 
     @property
     def apply_cpu_seconds(self) -> float:
         """CPU time for fetching, decoding and applying records."""
-        return self._apply_seconds + max(0.0, time.process_time() - time.thread_time())
+        other_threads_seconds = self._meter.read_process_seconds() - self._meter.read_thread_seconds()
+        return self._apply_seconds + max(0.0, other_threads_seconds)
 
     @property
     def serve_cpu_seconds(self) -> float:
         """CPU time for everything else, mostly requests."""
-        return max(0.0, time.thread_time() - self._apply_seconds)
+        return max(0.0, self._meter.read_thread_seconds() - self._apply_seconds)
 
     @property
     def uptime_seconds(self) -> float:
         """Seconds since the start."""
-        return time.monotonic() - self._started
+        return clock.monotonic() - self._started
 
     def status(self, *, applied_records: int) -> dict[str, object]:
         """Return the `load` object of the `/status` document.
@@ -83,8 +83,8 @@ class LoadMeter:
         """
         return {
             "uptimeSeconds": self.uptime_seconds,
-            "cpuLimit": read_cpu_limit(),
-            "memoryBytes": _read_resident_bytes(),
+            "cpuLimit": self._meter.read_cpu_limit(),
+            "memoryBytes": self._meter.read_resident_bytes(),
             "applyCpuSeconds": self.apply_cpu_seconds,
             "appliedRecords": applied_records,
             "appliedBytes": self.applied_bytes,
@@ -93,12 +93,3 @@ class LoadMeter:
             "servedRequests": self.count_served(),
             "shedRequests": self.count_shed(),
         }
-
-
-def _read_resident_bytes() -> int | None:
-    """Return the resident memory of this process (proc_pid_statm(5)), or None if `/proc` can't be read."""
-    try:
-        pages = int(Path("/proc/self/statm").read_text().split()[1])
-    except OSError:
-        return None
-    return pages * os.sysconf("SC_PAGE_SIZE")

@@ -4,18 +4,17 @@ See `core/health/memory_budget.py`.
 """
 
 import asyncio
-import ctypes
 import itertools
 import logging
-import time
 from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.changes.history import History
-from sharedlogkv_replica.core.health.memory_budget import Shortage
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.replication.resources.memory_meter import MemoryMeter
+from sharedlogkv_replica.replication.resources.meter import Meter
 
 logger = logging.getLogger(__name__)
 
@@ -30,27 +29,27 @@ _TRIM_STEP_BYTES: Final = 8 << 20
 _TRIM_PAUSE_FACTOR: Final = 20  # giving memory back takes at most a twentieth of the time
 _LOG_INTERVAL_SECONDS: Final = 10.0
 
-_malloc_trim: Final[Callable[[int], int] | None] = getattr(ctypes.CDLL(None), "malloc_trim", None)
-"""Makes glibc give all free pages back to the kernel. By itself, it only gives back the end of the heap."""
-
 
 class MemoryKeeper:
     """Keeps one replica within its budget.
 
     Args:
-        meter: measures the memory, and has the budget.
+        meter: measures the memory.
+        budget: gets the measurements.
         store: its size limit is lowered in a critical shortage.
         history: its size limit is lowered in a severe shortage.
         window: may take a quarter of the memory, and stops growing in a critical shortage.
     """
 
-    def __init__(self, meter: MemoryMeter, store: Store, history: History, window: IdempotencyWindow) -> None:
+    def __init__(
+        self, meter: Meter, budget: MemoryBudget, store: Store, history: History, window: IdempotencyWindow
+    ) -> None:
         self._meter = meter
-        self._budget = meter.budget
+        self._budget = budget
         self._store = store
         self._history = history
         self._window = window
-        affordable_requests = meter.budget.limit_bytes // 4 // REQUEST_BYTES
+        affordable_requests = budget.limit_bytes // 4 // REQUEST_BYTES
         window.max_requests = min(window.max_requests, max(MIN_REQUESTS, affordable_requests))
         self._max_bytes, self._history_bytes = store.max_bytes, history.limit_bytes
         self._max_requests = window.max_requests
@@ -61,8 +60,8 @@ class MemoryKeeper:
         """Measure at regular intervals until cancelled, and call `on_measured` each time."""
         for count in itertools.count():
             if count % _MEASUREMENTS_PER_LIMIT == 0:
-                self._meter.refresh_limit()
-            self._meter.measure()
+                self._meter.refresh_limit(self._budget)
+            self._meter.measure(self._budget)
             self._give_back()
             self.adjust_limits()
             on_measured()
@@ -90,17 +89,17 @@ class MemoryKeeper:
         uncounted_bytes = self._budget.used_bytes - counted_bytes
         self._least_uncounted_bytes = min(self._least_uncounted_bytes, uncounted_bytes)
         has_gathered = uncounted_bytes > self._least_uncounted_bytes + _TRIM_STEP_BYTES
-        began = time.monotonic()
-        if _malloc_trim is None or began < self._next_trim_at or not (has_gathered or self._budget.shortage):
+        began = clock.monotonic()
+        if began < self._next_trim_at or not (has_gathered or self._budget.shortage):
             return
-        _malloc_trim(0)
-        ended = time.monotonic()
+        self._meter.trim()
+        ended = clock.monotonic()
         self._next_trim_at = ended + min(1.0, _TRIM_PAUSE_FACTOR * (ended - began))
-        self._meter.measure()
+        self._meter.measure(self._budget)
         self._least_uncounted_bytes = self._budget.used_bytes - counted_bytes
 
     def _log_shortage(self) -> None:
-        budget, now = self._budget, time.monotonic()
+        budget, now = self._budget, clock.monotonic()
         if now < self._next_log_at:
             return
         self._next_log_at = now + _LOG_INTERVAL_SECONDS

@@ -9,6 +9,7 @@ A batch is applied within one step of the event loop, so readers never see a par
 import logging
 from collections.abc import Callable, Sequence
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import (
     LEADER_VERSION,
     BatchHeader,
@@ -39,10 +40,16 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
 )
 from sharedlogkv_replica.replication.resources.load import LoadMeter
+from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.state.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.state.waiters import Waiters
 
 logger = logging.getLogger(__name__)
+
+
+def read_moment() -> Moment:
+    """Return the time of both clocks."""
+    return Moment(clock.monotonic(), clock.unix_ms())
 
 
 class AppliedState:
@@ -81,9 +88,8 @@ class AppliedState:
         load: counters of the work, for autoscaling.
     """
 
-    def __init__(self, ownership: OwnershipTracker, now: Callable[[], Moment]) -> None:
-        """Create the state of an empty log that is not open yet. `now` returns the time."""
-        self._now = now
+    def __init__(self, ownership: OwnershipTracker, meter: Meter) -> None:
+        """Create the state of an empty log that is not open yet."""
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None
         self.store = Store()
@@ -112,7 +118,7 @@ class AppliedState:
         self._all_waiters = (self.offset_waiters, self.revision_waiters, self.compaction_waiters)
         self.records = 0
         self.foreign_records = 0
-        self.load = LoadMeter()
+        self.load = LoadMeter(meter)
 
     def subscribe(
         self,
@@ -151,7 +157,7 @@ class AppliedState:
 
     def staleness_ms(self) -> int | None:
         """Return the maximum age in milliseconds of an acknowledged write that the map may lack. None if unknown."""
-        return self.freshness.staleness_ms(self._now())
+        return self.freshness.staleness_ms(read_moment())
 
     @property
     def may_report_loss(self) -> bool:

@@ -6,10 +6,10 @@ each one gets several transactions at once.
 """
 
 import asyncio
-import time
 from collections.abc import Callable
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
 from sharedlogkv_replica.core.changes.feeds import INDEX_ENTRY_BYTES, Changes, Feed, Feeds, Ranges, Watch
 from sharedlogkv_replica.core.changes.history import History
@@ -137,7 +137,7 @@ class Watches:
             self._work.add(self._begin_round)
 
     def _begin_round(self) -> None:
-        for feed in self._changed_feeds:
+        for feed in sorted(self._changed_feeds, key=_serial_of):  # the order of a set differs from run to run
             self._woken.update(feed.watches)
         self._changed_feeds.clear()
         self._round, self._woken, self._round_seconds = [*reversed(self._woken)], {}, 0.0
@@ -146,13 +146,12 @@ class Watches:
             self._continue_round()
 
     def _continue_round(self) -> None:
-        read_clock = time.perf_counter
-        began = read_clock()
-        while self._round and read_clock() - began < SLICE_SECONDS:
+        began = clock.slice_time()
+        while self._round and clock.slice_time() - began < SLICE_SECONDS:
             watch = self._round.pop()
             if watch in self._watches:
                 watch.on_ready()
-        self._round_seconds += read_clock() - began
+        self._round_seconds += clock.slice_time() - began
         if self._round:
             self._work.add(self._continue_round)
         else:
@@ -161,3 +160,7 @@ class Watches:
                 asyncio.get_running_loop().call_later(self._round_seconds, self._work.add, self._begin_round)
             elif self._woken or self._changed_feeds:
                 self._schedule()
+
+
+def _serial_of(feed: Feed) -> int:
+    return feed.serial

@@ -1,0 +1,137 @@
+"""Everything that a replica asks of its process, or does to it: memory, CPU time and the garbage collector.
+
+Several replicas can run in one process if each one has a meter that leaves the process alone.
+"""
+
+import abc
+import contextlib
+import ctypes
+import gc
+import time
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from prometheus_client import CollectorRegistry, GCCollector, ProcessCollector
+
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
+from sharedlogkv_replica.replication.resources import cgroup
+
+_malloc_trim: Final[Callable[[int], int] | None] = getattr(ctypes.CDLL(None), "malloc_trim", None)
+"""Makes glibc give all free pages back to the kernel. By itself, it only gives back the end of the heap."""
+
+
+class Meter(abc.ABC):
+    """The source of all measurements of one replica."""
+
+    def measure(self, budget: MemoryBudget) -> Shortage:
+        """Update `budget`, and return its shortage. A shortage is checked against the current limit."""
+        budget.update(self.read_used_bytes())
+        if budget.shortage is not Shortage.NONE:
+            self.refresh_limit(budget)
+        return budget.shortage
+
+    def refresh_limit(self, budget: MemoryBudget) -> None:
+        """Read the limit of `budget` again. This takes longer than a measurement."""
+        budget.limit_bytes = self.read_limit_bytes()
+        budget.update(budget.used_bytes)
+
+    @abc.abstractmethod
+    def read_limit_bytes(self) -> int:
+        """Return the memory limit. Kubernetes can change it while the process runs."""
+
+    @abc.abstractmethod
+    def read_used_bytes(self) -> int:
+        """Return the memory that counts against the limit, and that the kernel can't take back."""
+
+    @abc.abstractmethod
+    def read_resident_bytes(self) -> int | None:
+        """Return the resident memory, with mapped files; None if it is unknown."""
+
+    @abc.abstractmethod
+    def read_cpu_limit(self) -> float:
+        """Return the number of CPUs that the replica can use."""
+
+    @abc.abstractmethod
+    def read_thread_seconds(self) -> float:
+        """Return the CPU time of the calling thread."""
+
+    @abc.abstractmethod
+    def read_process_seconds(self) -> float:
+        """Return the CPU time of all threads."""
+
+    @abc.abstractmethod
+    def add_metrics(self, registry: CollectorRegistry) -> None:
+        """Add the metrics of the process and of Python's garbage collector to `registry`."""
+
+    @abc.abstractmethod
+    def trim(self) -> None:
+        """Give freed memory back to the kernel."""
+
+    @abc.abstractmethod
+    def collect_garbage(self) -> None:
+        """Run a full garbage collection."""
+
+    @abc.abstractmethod
+    def no_garbage_collection(self) -> contextlib.AbstractContextManager[None]:
+        """Return a context in which the garbage collector pauses. This makes a replay up to twice as fast."""
+
+
+class ProcessMeter(Meter):
+    """The meter of a replica that has its process to itself."""
+
+    def __init__(self) -> None:
+        self._sockets = cgroup.SocketMemory()
+
+    def read_limit_bytes(self) -> int:
+        """See `Meter.read_limit_bytes`."""
+        return cgroup.read_memory_limit_bytes()
+
+    def read_used_bytes(self) -> int:
+        """See `Meter.read_used_bytes`."""
+        return cgroup.read_used_memory_bytes() + self._sockets.read_bytes()
+
+    def read_resident_bytes(self) -> int | None:
+        """See `Meter.read_resident_bytes`."""
+        return cgroup.read_resident_bytes()
+
+    def read_cpu_limit(self) -> float:
+        """See `Meter.read_cpu_limit`."""
+        return cgroup.read_cpu_limit()
+
+    def read_thread_seconds(self) -> float:
+        """See `Meter.read_thread_seconds`."""
+        return time.thread_time()
+
+    def read_process_seconds(self) -> float:
+        """See `Meter.read_process_seconds`."""
+        return time.process_time()
+
+    def add_metrics(self, registry: CollectorRegistry) -> None:
+        """See `Meter.add_metrics`."""
+        ProcessCollector(registry=registry)
+        GCCollector(registry=registry)
+
+    def trim(self) -> None:
+        """See `Meter.trim`. Only glibc can do this."""
+        if _malloc_trim is not None:
+            _malloc_trim(0)
+
+    def collect_garbage(self) -> None:
+        """See `Meter.collect_garbage`."""
+        gc.collect()
+
+    @contextlib.contextmanager
+    def no_garbage_collection(self) -> Iterator[None]:
+        """See `Meter.no_garbage_collection`.
+
+        The collector would scan the growing heap again and again, and find nothing to free. Afterwards the replayed
+        objects are frozen, so that later collections skip them: one scan of a million records takes a quarter of a
+        second.
+        """
+        gc.collect()  # while the heap is small: garbage that is frozen below is never freed
+        gc.disable()
+        try:
+            yield
+        finally:
+            gc.freeze()
+            gc.enable()
