@@ -5,17 +5,24 @@ status 2.
 """
 
 import argparse
-import math
 import re
 import socket
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, fields
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final
 
 from sharedlogkv import __version__
 from sharedlogkv.commit import add_version_option
 from sharedlogkv.inputs.addresses import add_scheme
+from sharedlogkv.inputs.settings import (
+    Problem,
+    declare,
+    in_range,
+    list_settings,
+    list_unknown_variables,
+    parse_settings,
+)
 from sharedlogkv.inputs.typed import (
     parse_boolean,
     parse_integer,
@@ -41,55 +48,9 @@ from sharedlogkv_replica.replication.resources.cgroup import read_memory_limit_b
 PREFIX: Final = "SLKV_REPLICA_"
 
 
-T = TypeVar("T")
-N = TypeVar("N", int, float)
-
 _PROCESS_BYTES: Final = 120 << 20  # memory of a replica beside its map and its history
 _MIN_HISTORY_BYTES: Final = 8 << 20
 _MIN_WAITING_BYTES: Final = 4 << 20
-
-
-@dataclass(frozen=True, slots=True)
-class Setting:
-    """One setting.
-
-    Attributes:
-        field: the field of `Config`.
-        default: the default value as text; None: the setting is required.
-        parse: converts the text, and raises a `ValueError` if it is invalid.
-        help: the description for `--help`.
-    """
-
-    field: str
-    default: str | None
-    parse: Callable[[str], Any]
-    help: str
-
-    @property
-    def variable(self) -> str:
-        """Name of the environment variable."""
-        return PREFIX + self.field.upper()
-
-    @property
-    def flag(self) -> str:
-        """Name of the command-line flag."""
-        return "--" + self.field.replace("_", "-")
-
-
-def _setting(default: str | None, parse: Callable[[str], T], text: str) -> T:
-    """Declare a field of `Config`, with the attributes of its `Setting`."""
-    return cast(T, field(metadata={"default": default, "parse": parse, "help": text}))
-
-
-def _number(kind: Callable[[str], N], *, minimum: float, maximum: float = math.inf) -> Callable[[str], N]:
-    def parse(text: str) -> N:
-        value = kind(text)
-        if not minimum <= value <= maximum:
-            limits = f"from {minimum} to {maximum}" if maximum < math.inf else f"{minimum} or more"
-            raise ValueError(f"must be {limits}")
-        return value
-
-    return parse
 
 
 def _text(text: str) -> str | None:
@@ -118,11 +79,11 @@ def _peer_address(text: str) -> str | None:
 
 
 def _max_bytes(text: str) -> int:
-    return _number(parse_size, minimum=1)(text) if text else read_memory_limit_bytes() // 2
+    return in_range(parse_size, minimum=1)(text) if text else read_memory_limit_bytes() // 2
 
 
 def _history_bytes(text: str) -> int:
-    return _number(parse_size, minimum=1)(text) if text else default_history_bytes(read_memory_limit_bytes())
+    return in_range(parse_size, minimum=1)(text) if text else default_history_bytes(read_memory_limit_bytes())
 
 
 def default_history_bytes(memory_bytes: int) -> int:
@@ -158,7 +119,7 @@ def _mechanism(text: str) -> str | None:
     return parse_word(text, MECHANISMS) if text else None
 
 
-_port: Final = _number(parse_integer, minimum=0, maximum=65535)
+_port: Final = in_range(parse_integer, minimum=0, maximum=65535)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -170,152 +131,152 @@ class Config:
     is part of `stop_seconds`.
     """
 
-    log: str = _setting(
+    log: str = declare(
         None, complete_log_url, "the log: kafka://host:port[,host:port...]/topic, the path of a file, or memory:"
     )
-    topic_id: str | None = _setting(
+    topic_id: str | None = declare(
         "", _text, "id of the topic; a topic with another id is not served (default: the id found at the start)"
     )
-    first_offset: int = _setting(
+    first_offset: int = declare(
         "0",
-        _number(parse_integer, minimum=0),
+        in_range(parse_integer, minimum=0),
         "offset at which the log is known to begin; the replica warns if it begins later",
     )
-    lost_revision: int = _setting(
+    lost_revision: int = declare(
         "0",
-        _number(parse_integer, minimum=0, maximum=MAX_LOST_REVISION),
+        in_range(parse_integer, minimum=0, maximum=MAX_LOST_REVISION),
         "highest revision that clients may know from a lost log; the store skips it once",
     )
-    owner: str = _setting(
+    owner: str = declare(
         "", str, "owner of the store, for example <cluster>/<namespace>/<name>; a topic of another owner is not written"
     )
-    write_mode: WriteMode = _setting(
+    write_mode: WriteMode = declare(
         "Leaderless",
         _write_mode,
         "Leader: an elected replica writes; Leaderless: every replica writes; ReadOnly: no replica writes",
     )
-    name: str = _setting("", lambda text: text or socket.gethostname(), "name of this replica (default: the host name)")
-    zone: str = _setting(
+    name: str = declare("", lambda text: text or socket.gethostname(), "name of this replica (default: the host name)")
+    zone: str = declare(
         "", str, "zone of this replica; it reads from a broker with this broker.rack if Kafka allows it"
     )
-    host: str | None = _setting("", _text, "address to listen on (default: all addresses)")
-    http_port: int = _setting("8080", _port, "port for clients")
-    etcd_port: int | None = _setting(
+    host: str | None = declare("", _text, "address to listen on (default: all addresses)")
+    http_port: int = declare("8080", _port, "port for clients")
+    etcd_port: int | None = declare(
         "", lambda text: _port(text) if text else None, "port of etcd's API, usually 2379 (default: no such port)"
     )
-    etcd_advertise_urls: tuple[str, ...] = _setting(
+    etcd_advertise_urls: tuple[str, ...] = declare(
         "", _urls, "URLs of the etcd port for the list of members, with commas (default: the URL that the client used)"
     )
-    etcd_progress_seconds: float = _setting(
+    etcd_progress_seconds: float = declare(
         "5",
-        _number(parse_seconds, minimum=0.01, maximum=3600),
+        in_range(parse_seconds, minimum=0.01, maximum=3600),
         "interval of the progress notifications of a quiet watch on the etcd port",
     )
-    admin_port: int = _setting("9090", _port, "port of /livez, /readyz, /metrics and /status")
-    lease_seconds: float = _setting(
+    admin_port: int = declare("9090", _port, "port of /livez, /readyz, /metrics and /status")
+    lease_seconds: float = declare(
         "3",
-        _number(parse_seconds, minimum=0.5, maximum=60),
+        in_range(parse_seconds, minimum=0.5, maximum=60),
         "duration of a leader's long lease, which scales the times of a failover",
     )
-    peer_port: int = _setting("8081", _number(parse_integer, minimum=1, maximum=65535), "port for other replicas")
-    peer_address: str | None = _setting(
+    peer_port: int = declare("8081", in_range(parse_integer, minimum=1, maximum=65535), "port for other replicas")
+    peer_address: str | None = declare(
         "", _peer_address, "host[:port] at which other replicas reach this one (default: the host's own address)"
     )
-    peer_secret_file: Path | None = _setting(
+    peer_secret_file: Path | None = declare(
         "", _file, "file of the secret that all replicas share; without it, the replica has no peers"
     )
-    tls_certificate_file: Path | None = _setting(
+    tls_certificate_file: Path | None = declare(
         "", _file, "PEM file of the data port's certificate, with its chain (default: no TLS)"
     )
-    tls_key_file: Path | None = _setting("", _file, "PEM file of the data port's private key, without a passphrase")
-    tls_client_ca_file: Path | None = _setting(
+    tls_key_file: Path | None = declare("", _file, "PEM file of the data port's private key, without a passphrase")
+    tls_client_ca_file: Path | None = declare(
         "", _file, "PEM file of the CAs that sign client certificates (default: clients are not asked for one)"
     )
-    internal_tls_certificate_file: Path | None = _setting(
+    internal_tls_certificate_file: Path | None = declare(
         "", _file, "PEM file of the admin and peer ports' certificate, with its chain (default: no TLS)"
     )
-    internal_tls_key_file: Path | None = _setting(
+    internal_tls_key_file: Path | None = declare(
         "", _file, "PEM file of the admin and peer ports' private key, without a passphrase"
     )
-    internal_tls_ca_file: Path | None = _setting(
+    internal_tls_ca_file: Path | None = declare(
         "", _file, "PEM file of the CAs that sign the certificates of the other replicas"
     )
-    internal_tls_name: str | None = _setting(
-        "", _text, "DNS name that the certificates of the other replicas must have"
-    )
-    access_file: Path | None = _setting(
+    internal_tls_name: str | None = declare("", _text, "DNS name that the certificates of the other replicas must have")
+    access_file: Path | None = declare(
         "", _file, "JSON file of users, rules and limits; without it, everyone may read and write"
     )
-    console: bool = _setting("true", parse_boolean, "whether the data port serves the console at /ui/: true or false")
-    await_restore: bool = _setting(
+    console: bool = declare("true", parse_boolean, "whether the data port serves the console at /ui/: true or false")
+    await_restore: bool = declare(
         "false", parse_boolean, "whether a new store refuses its clients until a backup is restored: true or false"
     )
-    default_consistency: ConsistencyLevel = _setting("eventual", _level, "consistency level of a read that sets none")
-    default_max_lag_seconds: float = _setting(
-        "1", _number(parse_seconds, minimum=0, maximum=3600), "greatest lag that a bounded read accepts if it sets none"
+    default_consistency: ConsistencyLevel = declare("eventual", _level, "consistency level of a read that sets none")
+    default_max_lag_seconds: float = declare(
+        "1",
+        in_range(parse_seconds, minimum=0, maximum=3600),
+        "greatest lag that a bounded read accepts if it sets none",
     )
-    read_timeout_seconds: float = _setting(
-        "1", _number(parse_seconds, minimum=0.001, maximum=60), "longest time that a read waits"
+    read_timeout_seconds: float = declare(
+        "1", in_range(parse_seconds, minimum=0.001, maximum=60), "longest time that a read waits"
     )
-    write_timeout_seconds: float = _setting(
-        "5", _number(parse_seconds, minimum=0.1, maximum=60), "longest time that a write waits"
+    write_timeout_seconds: float = declare(
+        "5", in_range(parse_seconds, minimum=0.1, maximum=60), "longest time that a write waits"
     )
-    max_bytes: int = _setting(
+    max_bytes: int = declare(
         "", _max_bytes, "size limit of the store (default: half of the memory that the replica can use)"
     )
-    history_bytes: int = _setting(
+    history_bytes: int = declare(
         "",
         _history_bytes,
         "size limit of the history for watches and past reads (default: up to a quarter of the memory, and 256 MiB)",
     )
-    idempotency_seconds: float | None = _setting(
+    idempotency_seconds: float | None = declare(
         "",
-        lambda text: _number(parse_seconds, minimum=600)(text) if text else None,
+        lambda text: in_range(parse_seconds, minimum=600)(text) if text else None,
         "longest time for which an Idempotency-Key is remembered (default: the topic's min.compaction.lag.ms)",
     )
-    value_limit_bytes: int = _setting(
+    value_limit_bytes: int = declare(
         "1048576",
-        _number(parse_size, minimum=1, maximum=64 << 20),
+        in_range(parse_size, minimum=1, maximum=64 << 20),
         "size limit of a value; a request of etcd's API may have 1.5 times this size",
     )
-    shed_at_lag_seconds: float = _setting(
+    shed_at_lag_seconds: float = declare(
         "30",
-        _number(parse_seconds, minimum=0, maximum=3600),
+        in_range(parse_seconds, minimum=0, maximum=3600),
         "limit of the map's lag; some reads are refused before the lag reaches it; 0: no limit",
     )
-    max_connections: int = _setting(
-        "10000", _number(parse_integer, minimum=1), "limit of open connections on the ports for clients"
+    max_connections: int = declare(
+        "10000", in_range(parse_integer, minimum=1), "limit of open connections on the ports for clients"
     )
-    drain_seconds: float = _setting(
-        "5", _number(parse_seconds, minimum=0, maximum=600), "time from NotReady until new connections are refused"
+    drain_seconds: float = declare(
+        "5", in_range(parse_seconds, minimum=0, maximum=600), "time from NotReady until new connections are refused"
     )
-    stop_seconds: float = _setting(
-        "20", _number(parse_seconds, minimum=0, maximum=3600), "limit of the duration of a graceful stop"
+    stop_seconds: float = declare(
+        "20", in_range(parse_seconds, minimum=0, maximum=3600), "limit of the duration of a graceful stop"
     )
-    log_level: str = _setting("info", _log_level, "level of the program's own log: debug, info, warning or error")
-    kafka_client_id: str = _setting(
+    log_level: str = declare("info", _log_level, "level of the program's own log: debug, info, warning or error")
+    kafka_client_id: str = declare(
         DEFAULT_CLIENT_ID, _client_id, "client id of all connections to Kafka; clients with one id share its quota"
     )
-    kafka_tls: bool = _setting("false", parse_boolean, "whether to use TLS for connections to Kafka: true or false")
-    kafka_ca_file: Path | None = _setting(
+    kafka_tls: bool = declare("false", parse_boolean, "whether to use TLS for connections to Kafka: true or false")
+    kafka_ca_file: Path | None = declare(
         "", _file, "PEM file of the authorities that sign the brokers' certificates (default: the system's)"
     )
-    kafka_certificate_file: Path | None = _setting(
+    kafka_certificate_file: Path | None = declare(
         "", _file, "PEM file of the client certificate for Kafka, with its chain"
     )
-    kafka_key_file: Path | None = _setting(
+    kafka_key_file: Path | None = declare(
         "", _file, "PEM file of the client certificate's private key, without a passphrase"
     )
-    kafka_sasl_mechanism: str | None = _setting(
+    kafka_sasl_mechanism: str | None = declare(
         "", _mechanism, "SASL mechanism of the login to Kafka: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER"
     )
-    kafka_sasl_username: str | None = _setting("", _text, "user name or OAuth client id of the login to Kafka")
-    kafka_sasl_password_file: Path | None = _setting(
+    kafka_sasl_username: str | None = declare("", _text, "user name or OAuth client id of the login to Kafka")
+    kafka_sasl_password_file: Path | None = declare(
         "", _file, "file of the password or OAuth client secret of the login to Kafka"
     )
-    kafka_oauth_token_url: str | None = _setting("", _https_url, "https URL of the token endpoint for OAUTHBEARER")
-    kafka_oauth_scope: str | None = _setting("", _text, "scope of the access tokens")
-    kafka_oauth_ca_file: Path | None = _setting(
+    kafka_oauth_token_url: str | None = declare("", _https_url, "https URL of the token endpoint for OAUTHBEARER")
+    kafka_oauth_scope: str | None = declare("", _text, "scope of the access tokens")
+    kafka_oauth_ca_file: Path | None = declare(
         "", _file, "PEM file of the token endpoint's CAs; the system's CAs unless given"
     )
 
@@ -335,7 +296,16 @@ class Config:
         )
 
 
-SETTINGS: Final = tuple(Setting(declared.name, **declared.metadata) for declared in fields(Config))
+SETTINGS: Final = list_settings(Config, prefix=PREFIX)
+
+
+def _describe_problem(problem: Problem) -> str:
+    name = f"{problem.setting.flag} (or {problem.setting.variable})"
+    if problem.error is None:
+        return f"{name} is missing: {problem.setting.help}"
+    if isinstance(problem.error, ConfigError):
+        return str(problem.error)
+    return f"{name} is {problem.text!r}: {problem.error}"
 
 
 def _find_incomplete_tls(values: Mapping[str, Any]) -> Iterator[str]:
@@ -366,8 +336,7 @@ def find_unknown_variables(environment: Mapping[str, str]) -> list[str]:
 
     They are not errors, because a newer operator may set variables that this version does not know yet.
     """
-    known = {setting.variable for setting in SETTINGS}
-    return sorted(name for name in environment if name.startswith(PREFIX) and name not in known)
+    return list_unknown_variables(SETTINGS, environment, prefix=PREFIX)
 
 
 def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Config:
@@ -390,19 +359,8 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
         parser.add_argument(setting.flag, dest=setting.field, help=setting.help + shown)
     given = vars(parser.parse_args(arguments))
 
-    values: dict[str, Any] = {}
-    problems = []
-    for setting in SETTINGS:
-        text = given[setting.field] or environment.get(setting.variable) or setting.default
-        if text is None:
-            problems.append(f"{setting.flag} (or {setting.variable}) is missing: {setting.help}")
-            continue
-        try:
-            values[setting.field] = setting.parse(text)
-        except ValueError as error:
-            problems.append(f"{setting.flag} (or {setting.variable}) is {text!r}: {error}")
-        except ConfigError as error:
-            problems.append(str(error))
+    values, unusable = parse_settings(SETTINGS, given, environment, refusals=(ValueError, ConfigError))
+    problems = list(map(_describe_problem, unusable))
     if (values.get("write_mode"), values.get("default_consistency")) == (
         WriteMode.READ_ONLY,
         ConsistencyLevel.LINEARIZABLE,

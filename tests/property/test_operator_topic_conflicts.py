@@ -8,7 +8,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_operator.core.errors import KubeUnavailable, OperatorError
-from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from tests.support.operator.objects import build_resource_body
 from tests.support.operator.world import World
 
@@ -26,7 +25,7 @@ class Stores:
 
     def __init__(self) -> None:
         self.world = World()
-        self.world.restart_operator(topic_prefixes=TopicPrefixes([""]))
+        self.world.restart_operator(topic_prefixes=[""])
         self._uids = itertools.count()
 
     def names(self) -> list[str]:

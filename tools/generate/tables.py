@@ -91,8 +91,8 @@ def _chart_values() -> str:
 
 def _operator_settings() -> str:
     rows = (
-        (f"`{operator_config.PREFIX}{name}`", variable.default, _format_text(variable.help))
-        for name, variable in operator_config.VARIABLES.items()
+        (f"`{each.variable}`", operator_config.describe_default(each), _format_text(each.help))
+        for each in operator_config.SETTINGS
     )
     return format_table(("variable", "default", "meaning"), rows)
 

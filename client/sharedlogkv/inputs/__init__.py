@@ -4,6 +4,7 @@
 |---|---|
 | `typed` | durations, sizes, words and paths |
 | `addresses` | the URL of a store, lists of brokers, and the origin of a web page |
+| `settings` | the flags and environment variables of the replica and the operator |
 | `saved` | the content of a file or a Secret: text, passwords, tokens and PEM |
 | `files` | files, and TLS contexts made from them |
 

@@ -84,7 +84,7 @@ class Reconciler:
         self._kube = kube
         self._now = now
         self._access = AccessStep(kube, now=now)
-        self._prefixes = config.topic_prefixes
+        self._prefixes = config.allowed_topics
         self._children = Children(kube, config=config, now=now)
         self._observer = ReplicaObserver(kube, replica_client)
         self._reporter = Reporter(

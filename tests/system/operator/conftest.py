@@ -14,7 +14,6 @@ from sharedlogkv_operator.config import Config
 from sharedlogkv_operator.core.children.scaling import ScalingRegistry
 from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner
-from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.reconciler import Reconciler
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
@@ -83,7 +82,7 @@ async def reconciler(cluster: Cluster, api_server: ApiServer) -> AsyncIterator[R
         api_server,
         pool,
         replica_client=replica_client,
-        config=Config("localhost/sharedlogkv-absent:0", topic_prefixes=TopicPrefixes(TOPIC_PREFIXES)),
+        config=Config("localhost/sharedlogkv-absent:0", topic_prefixes=TOPIC_PREFIXES),
         scaling_registry=ScalingRegistry(),
         instance="operator-1",
         now=lambda: datetime.now(UTC),

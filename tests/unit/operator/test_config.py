@@ -2,10 +2,9 @@
 
 import pytest
 
-from sharedlogkv_operator.config import VARIABLES, Config, find_unknown_variables, parse_config
+from sharedlogkv_operator.config import SETTINGS, Config, find_unknown_variables, parse_config
 from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.core.errors import ConfigError
-from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 
 IMAGE = {"SLKV_OPERATOR_REPLICA_IMAGE": "image:1"}
 
@@ -33,23 +32,24 @@ def test_every_variable_is_read() -> None:
         "SLKV_OPERATOR_TOPIC_PREFIXES": "[]",
         "SLKV_OPERATOR_EXTRA_TOPIC_PREFIXES": '{"a": ["b."]}',
     }
-    assert {name.removeprefix("SLKV_OPERATOR_") for name in environment} == set(VARIABLES)
+    assert set(environment) == {setting.variable for setting in SETTINGS}
     assert parse_config([], environment) == Config(
-        "image:1",
-        ("a", "b"),
-        "127.0.0.1",
-        0,
-        "debug",
-        3,
-        60,
-        ("ops", "operator"),
-        "prod-eu.1",
-        False,
-        [],
-        PodMonitorSettings("5s"),
-        0,
-        7,
-        TopicPrefixes((), {"a": ("b.",)}),
+        replica_image="image:1",
+        namespaces=("a", "b"),
+        http_host="127.0.0.1",
+        http_port=0,
+        log_level="debug",
+        workers=3,
+        resync_seconds=60,
+        lease=("ops", "operator"),
+        cluster_name="prod-eu.1",
+        network_policies=False,
+        admin_clients=[],
+        pod_monitor=PodMonitorSettings("5s"),
+        upgrade_pause_seconds=0,
+        upgrade_timeout_seconds=7,
+        topic_prefixes=(),
+        extra_topic_prefixes={"a": ("b.",)},
     )
 
 
@@ -85,6 +85,14 @@ def test_all_problems_are_reported_together() -> None:
         "'prod/eu'",
     ):
         assert any(wanted in line for line in lines), wanted
+
+
+def test_each_invalid_item_of_a_list_has_its_own_line() -> None:
+    with pytest.raises(ConfigError) as caught:
+        parse_config(["--namespace=A,fine", "--namespace=b_"], IMAGE)
+    assert str(caught.value).splitlines() == [
+        f"SLKV_OPERATOR_NAMESPACES holds '{name}', which is not a valid namespace name" for name in ("A", "b_")
+    ]
 
 
 def test_an_unknown_variable_is_found_and_ignored() -> None:

@@ -9,7 +9,6 @@ import pytest
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.model.pods import read_template_variables
-from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from sharedlogkv_operator.reconcile.legacy import MIGRATION_ANNOTATION
 from tests.support.operator.objects import build_resource_body
 from tests.support.operator.world import WRITES, World, failing, never, set_interference, settled
@@ -55,12 +54,12 @@ async def test_stored_defaults_of_deprecated_fields_cause_no_warning():
 async def running_old_store(*, count=3, spec=None, metadata=None):
     """Return a world as the release leaves it: a bound store without the topic prefix, and its workload."""
     world = World()
-    world.restart_operator(topic_prefixes=TopicPrefixes([""]))
+    world.restart_operator(topic_prefixes=[""])
     world.create(spec={"topic": {"name": TOPIC}, **(spec or {})}, metadata=metadata)
     annotations = world.body["metadata"].pop("annotations", {})
     await world.reconcile()
     world.annotate(annotations)
-    world.restart_operator(topic_prefixes=TopicPrefixes())
+    world.restart_operator(topic_prefixes=["{namespace}."])
     deployment = world.deployment
     deployment["spec"]["selector"]["matchLabels"] = dict(OLD_LABELS)
     deployment["spec"]["template"]["metadata"]["labels"] = dict(OLD_LABELS)
@@ -223,7 +222,7 @@ def drop_exemption(world):
 @pytest.mark.parametrize("drop", [drop_annotations, drop_exemption])
 async def test_a_migration_continues_if_one_of_its_two_marks_is_dropped(drop, passes_before):
     world = await running_old_store(count=7, spec={"autoscaling": {"mode": "BuiltIn"}})
-    world.restart_operator(topic_prefixes=TopicPrefixes([""]))
+    world.restart_operator(topic_prefixes=[""])
     for _ in range(passes_before):
         await world.reconcile()
     drop(world)

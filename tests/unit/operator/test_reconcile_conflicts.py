@@ -6,13 +6,12 @@ import pytest
 
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
 from sharedlogkv_operator.core.model.leader import LeaderReport
-from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from tests.support.operator.world import World, settled
 
 pytestmark = pytest.mark.asyncio
 
 DELETE = {"topic": {"reclaimPolicy": "Delete", "allowDataLoss": True}}
-SHARED = TopicPrefixes(extra={"other": ["demo."]})
+SHARED = {"other": ["demo."]}
 
 
 async def two_clusters(**spec: object) -> tuple[World, World]:
@@ -64,7 +63,7 @@ async def test_deleting_the_first_store_keeps_a_topic_that_the_second_cluster_to
 @pytest.mark.parametrize("write_mode", ["Leader", "ReadOnly"])
 async def test_another_namespace_cannot_write_change_or_delete_a_bound_topic(write_mode: str) -> None:
     world = await settled()
-    world.restart_operator(topic_prefixes=SHARED)
+    world.restart_operator(extra_topic_prefixes=SHARED)
     before = dict(world.kafka.topics)
     topic = {**DELETE["topic"], "name": "demo.store", "adoptionPolicy": "Always", "config": {"segment.ms": "1"}}
     world.create(metadata={"namespace": "other", "uid": "0"}, spec={"topic": topic, "writeMode": write_mode})
@@ -77,7 +76,7 @@ async def test_another_namespace_cannot_write_change_or_delete_a_bound_topic(wri
 
 async def test_a_store_does_not_use_its_default_topic_if_another_namespace_took_it_first() -> None:
     world = World()
-    world.restart_operator(topic_prefixes=SHARED)
+    world.restart_operator(extra_topic_prefixes=SHARED)
     world.create(metadata={"namespace": "other", "uid": "other"}, spec={"topic": {"name": "demo.store"}})
     await world.reconciler.reconcile("other", "store")
     world.create()

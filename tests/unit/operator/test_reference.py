@@ -10,7 +10,7 @@ import pytest
 import yaml
 from msgspec import structs
 
-from sharedlogkv_operator.config import PREFIX, VARIABLES, parse_config
+from sharedlogkv_operator.config import PREFIX, SETTINGS, parse_config
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.autoscaler.decision import Limit, Rule
 from sharedlogkv_operator.core.autoscaler.policy import Policy
@@ -127,10 +127,10 @@ def test_every_event_is_there() -> None:
 
 def test_every_variable_is_there_with_its_default() -> None:
     documented = rows("The operator's settings")
-    assert set(documented) == {PREFIX + name for name in VARIABLES}
+    assert set(documented) == {setting.variable for setting in SETTINGS}
     config = parse_config([], {PREFIX + "REPLICA_IMAGE": "x"})
     for name in ("HTTP_PORT", "LOG_LEVEL", "WORKERS", "RESYNC_SECONDS"):
-        assert documented[PREFIX + name].split(" | ")[0] == str(getattr(config, name.lower()))
+        assert documented[PREFIX + name].split(" | ")[0] == str(getattr(config, name.lower())).removesuffix(".0")
 
 
 def test_the_crd_fits_into_the_annotation_of_a_client_side_apply() -> None:

@@ -11,12 +11,12 @@ from sharedlogkv_operator.core.topic.topic_prefixes import TopicPrefixes
 from tests.support.operator.world import World, settled
 
 DELETE = {"reclaimPolicy": "Delete", "allowDataLoss": True}
-ONLY_OTHER = TopicPrefixes((), {"other": ["demo."]})
+ONLY_OTHER = {"topic_prefixes": (), "extra_topic_prefixes": {"other": ["demo."]}}
 
 
 def parse(common: str = "", extra: str = "") -> TopicPrefixes:
     flags = ["--replica-image", "i", "--topic-prefixes", common, "--extra-topic-prefixes", extra]
-    return parse_config(flags, {}).topic_prefixes
+    return parse_config(flags, {}).allowed_topics
 
 
 @pytest.mark.parametrize(
@@ -65,7 +65,7 @@ async def test_the_setting_in_the_message_allows_the_topic() -> None:
     world.create(spec={"topic": {"name": "shop.a"}})
     await world.reconcile()
     (setting,) = re.findall(r"\{.*\}", world.condition("Ready").message)
-    world.restart_operator(topic_prefixes=parse(extra=setting))
+    world.restart_operator(extra_topic_prefixes=parse(extra=setting).extra)
     await world.reconcile()
     assert world.condition("TopicReady").reason == "TopicBound"
 
@@ -83,7 +83,7 @@ async def test_an_older_refused_store_does_not_block_the_topic() -> None:
 async def test_the_binding_and_the_pods_of_a_refused_store_do_not_block_the_topic() -> None:
     world = await settled()
     world.report_owner()
-    world.restart_operator(topic_prefixes=ONLY_OTHER)
+    world.restart_operator(**ONLY_OTHER)
     world.create(metadata={"namespace": "other", "uid": "z"}, spec={"topic": {"name": "demo.store"}})
     await world.reconciler.reconcile("other", "store")
     assert ("Deployment", "other", "store") in world.kube.children
@@ -94,7 +94,7 @@ async def test_a_store_whose_prefix_is_withdrawn_serves_and_leaves_its_topic_alo
     world = await settled(spec={"topic": DELETE})
     world.report_owner()
     topics = dict(world.kafka.topics)
-    world.restart_operator(topic_prefixes=ONLY_OTHER)
+    world.restart_operator(**ONLY_OTHER)
     topic = {**world.body["spec"]["topic"], "config": {"segment.ms": "1"}}
     world.kube.change_spec("demo", "store", topic=topic, replicas=2)
     await world.reconcile()
@@ -111,7 +111,7 @@ async def test_a_store_whose_prefix_is_withdrawn_serves_and_leaves_its_topic_alo
 @pytest.mark.asyncio
 async def test_a_token_can_be_revoked_after_the_prefix_is_withdrawn() -> None:
     world = await settled()
-    world.restart_operator(topic_prefixes=ONLY_OTHER)
+    world.restart_operator(**ONLY_OTHER)
     revoked = world.kube.secrets.pop(("demo", "store-admin"))
     await world.reconcile()
     assert world.kube.secrets["demo", "store-admin"]["data"] != revoked["data"]

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_operator.core.model.conditions import Finding
@@ -24,8 +24,8 @@ class TopicPrefixes:
         extra: further prefixes, by namespace.
     """
 
-    common: Sequence[str] = (f"{PLACEHOLDER}.",)
-    extra: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    common: Sequence[str]
+    extra: Mapping[str, Sequence[str]]
 
     def allows(self, namespace: str, topic: str) -> bool:
         """Return True if the stores of the namespace may use the topic."""
