@@ -7,9 +7,12 @@ value, a delivery to many watches, or a TLS handshake. It waits in a `WorkQueue`
 
 So a turn of the loop has one slice at most, however many clients ask for long work. A commit needs several turns, and
 gets them without a slice in between. If there is no short work, these turns take microseconds.
+
+A coroutine does long work in steps, and awaits `take_turn` before each one.
 """
 
 import asyncio
+import functools
 import weakref
 from collections import OrderedDict
 from collections.abc import Callable
@@ -101,12 +104,31 @@ class _Scheduler:
         finally:
             del self._queues[queue]
             queue.resume()  # behind the other queues
+        if clock.slice_time() - began >= SLICE_SECONDS:
+            self._begin_free_turns(began)
+        else:
+            self._free_turns = 0
+
+    def wake(self, turn: "asyncio.Future[None]") -> None:
+        """Give a slice to the task that awaits `turn`. It runs in the next turn of the loop, before this scheduler."""
+        if not turn.cancelled():
+            turn.set_result(None)
+            asyncio.get_running_loop().call_soon(self._begin_free_turns, clock.slice_time())
+
+    def _begin_free_turns(self, slice_began: float) -> None:
         ended = clock.slice_time()
-        self._free_turns = FREE_TURNS if ended - began >= SLICE_SECONDS else 0
-        self._free_until = ended + (ended - began)
+        self._free_turns = FREE_TURNS
+        self._free_until = ended + (ended - slice_began)
 
 
 _schedulers: Final["weakref.WeakKeyDictionary[asyncio.AbstractEventLoop, _Scheduler]"] = weakref.WeakKeyDictionary()
+
+
+def take_turn() -> "asyncio.Future[None]":
+    """Return a future that is done when the caller has a slice. The slice lasts until the caller waits again."""
+    turn: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+    WorkQueue().add(functools.partial(_find_scheduler().wake, turn))
+    return turn
 
 
 def _find_scheduler() -> _Scheduler:

@@ -4,14 +4,13 @@ A read scans the whole log, and passes on the changes before its point. The clie
 the replica needs no memory for the state.
 """
 
-import asyncio
 import contextlib
 import math
 from collections.abc import AsyncGenerator, Iterator
 from datetime import UTC, datetime
 from typing import Final, NamedTuple, final
 
-from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio import clock, long_work
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange
 from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
@@ -135,10 +134,10 @@ class PastRead:
                     if batch is None:
                         raise LogUnavailable("the replica stops; retry")
                     for part in _split(batch):
+                        await long_work.take_turn()
                         reads.guard.admit_again(self._call)
                         reads.guard.require(self._call, Action.READ, self._key_range)
                         yield scan.add(part)
-                        await asyncio.sleep(0)
         except LogTruncated:
             await self._require_beginning()
             raise

@@ -6,7 +6,7 @@ import time
 
 import pytest
 
-from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
+from sharedlogkv_replica.aio.long_work import FREE_TURNS, SLICE_SECONDS, WorkQueue, take_turn
 from tests.support.eventually import eventually
 
 pytestmark = pytest.mark.asyncio
@@ -65,3 +65,27 @@ async def test_a_job_that_fails_does_not_stop_the_others() -> None:
     queue.add(functools.partial(done.append, "next"))
     await eventually(lambda: done == ["next"])
     assert [type(error) for error in errors] == [ValueError]
+
+
+async def test_short_work_gets_several_turns_between_two_steps_of_a_coroutine(replace_clocks) -> None:
+    turns, seen = 0, []
+    replace_clocks(slice_time=lambda: len(seen) * SLICE_SECONDS / 2)  # only steps take time
+
+    async def work() -> None:
+        for _ in range(2):
+            await take_turn()
+            seen.append(turns)
+
+    task = asyncio.create_task(work())
+    while not task.done():
+        await asyncio.sleep(0)
+        turns += 1
+    assert seen[1] - seen[0] > FREE_TURNS
+
+
+async def test_a_cancelled_turn_is_skipped() -> None:
+    errors: list[object] = []
+    asyncio.get_running_loop().set_exception_handler(lambda _, context: errors.append(context))
+    take_turn().cancel()
+    await take_turn()
+    assert not errors

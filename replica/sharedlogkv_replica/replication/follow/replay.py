@@ -1,9 +1,9 @@
 """A replay of the log from its beginning: its progress, its time limit, and the release of a dropped map."""
 
-import asyncio
 import logging
 from dataclasses import dataclass
 
+from sharedlogkv_replica.aio import long_work
 from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.core.storage.garbage import Garbage
@@ -95,10 +95,10 @@ class ReplayTimeCheck:
 
 
 async def free_garbage(garbage: Garbage) -> None:
-    """Free all of `garbage`, and let other tasks run meanwhile."""
+    """Free all of `garbage`, as long work."""
     while garbage:
+        await long_work.take_turn()
         garbage.free_slice()
-        await asyncio.sleep(0)
 
 
 async def release_map(garbage: Garbage, meter: Meter) -> None:
