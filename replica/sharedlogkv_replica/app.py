@@ -29,9 +29,14 @@ from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.loop_lag import LAG_BOUNDS_SECONDS, measure_loop_lag
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
-from sharedlogkv_replica.config import Config, waiting_write_bytes
+from sharedlogkv_replica.config import Config
 from sharedlogkv_replica.core.access.access_policy import OPEN_POLICY, parse_access_policy
-from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, default_transfer_bytes
+from sharedlogkv_replica.core.health.memory_budget import (
+    MIN_TRANSFER_BYTES,
+    MemoryBudget,
+    MemoryPlan,
+    plan_memory,
+)
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api.admin import AdminHandler
@@ -47,12 +52,11 @@ from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.ports.transfers import Transfers
-from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
-from sharedlogkv_replica.replication.resources.memory_keeper import MemoryKeeper
 from sharedlogkv_replica.replication.resources.meter import Meter, ProcessMeter
+from sharedlogkv_replica.replication.resources.shortage_limiter import ShortageLimiter
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.counters import Histogram
@@ -74,10 +78,13 @@ class App:
 
     Attributes:
         replica: the replica, without its servers.
+        service: the operations that both ports for clients offer.
         data: server of the data port.
         etcd: server of etcd's API; None if the replica has no such port.
         admin: server of the admin port.
         peers: server of the peer port; None if the replica has no peers.
+        peer_endpoint: makes and accepts the connections to the peers; None if the replica has none.
+        started: set once all ports listen.
     """
 
     def __init__(
@@ -86,6 +93,7 @@ class App:
         *,
         log: SharedLog | None = None,
         meter: Meter | None = None,
+        plan: MemoryPlan | None = None,
         limits: Limits | None = None,
         jitter: float | None = None,
     ) -> None:
@@ -95,6 +103,7 @@ class App:
             config: the settings.
             log: replaces the log that `config` names.
             meter: replaces the measurements of this process.
+            plan: replaces the shares of the memory.
             limits: replace the limits of the ports for clients.
             jitter: replaces the random number from 0 to 1 that delays this replica's claims.
 
@@ -111,9 +120,11 @@ class App:
             client_id=config.kafka_client_id,
             value_limit_bytes=config.value_limit_bytes,
         )
-        self._peer_endpoint = self._build_peer_endpoint(config)
+        self.peer_endpoint = self._build_peer_endpoint(config)
         meter = meter or ProcessMeter()
-        budget = MemoryBudget(meter.read_limit_bytes(), max_transfer_bytes=default_transfer_bytes(config.max_bytes))
+        plan = plan or plan_memory(
+            meter.read_limit_bytes(), store_bytes=config.max_bytes, history_bytes=config.history_bytes
+        )
         self.replica = Replica(
             self._log,
             name=config.name,
@@ -124,16 +135,14 @@ class App:
             first_offset=Position(config.first_offset),
             lost_revision=config.lost_revision,
             leader=_leader_settings(config, random.random() if jitter is None else jitter),
-            connect=None if self._peer_endpoint is None else self._peer_endpoint.connector.connect_to,
+            connect=None if self.peer_endpoint is None else self.peer_endpoint.connector.connect_to,
             shed_at_lag_seconds=config.shed_at_lag_seconds,
-            max_bytes=config.max_bytes,
-            history_bytes=config.history_bytes,
             idempotency_seconds=config.idempotency_seconds,
             awaits_restore=config.await_restore,
-            queue_limits=QueueLimits(size_bytes=waiting_write_bytes(budget.limit_bytes)),
             meter=meter,
-            budget=budget,
+            plan=plan,
         )
+        budget = self.replica.budget
         self.peers = self._build_peer_server(config)
         internal_files = config.internal_tls_certificate_file, config.internal_tls_key_file
         self._tls: dict[str, TlsServer] = {}  # by the name of the port
@@ -150,11 +159,12 @@ class App:
         read_defaults = ReadOptions(
             config.read_timeout_seconds, config.default_consistency, round(config.default_max_lag_seconds * 1000)
         )
-        service = Service(self.replica, guard=self._data_guard, read_defaults=read_defaults)
+        self.service = service = Service(self.replica, guard=self._data_guard, read_defaults=read_defaults)
         self.replica.state.load.count_served = lambda: service.counters.count_served(counters.count_responses())
         self.replica.state.load.count_shed = lambda: service.counters.shed_reads
-        self._memory_keeper = MemoryKeeper(meter, budget, self.replica.store, self.replica.history, self.replica.window)
-        self.replica.watches.follow_budget(budget)
+        self._shortage_limiter = ShortageLimiter(
+            meter, budget, self.replica.store, self.replica.history, self.replica.window
+        )
         self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
         data = DataHandler(service, counters=counters, has_console=config.console)
         data_limits = limits or Limits(connections=config.max_connections)
@@ -180,6 +190,7 @@ class App:
         admin_state = ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, PortCounters())
         admin_state.transfers = Transfers(MemoryBudget(max_transfer_bytes=MIN_TRANSFER_BYTES))
         self.admin = HttpServer(admin_state)
+        self.started = asyncio.Event()
         self._stop = asyncio.Event()
         self._stop_now = asyncio.Event()
 
@@ -229,9 +240,9 @@ class App:
         return PeerEndpoint(config.name, config.peer_secret_file, tls=tls, log_id=self._log_id, report=self._report)
 
     def _build_peer_server(self, config: Config) -> PeerServer | None:
-        if self._peer_endpoint is None or self.replica.leader_mode is None:
+        if self.peer_endpoint is None or self.replica.leader_mode is None:
             return None
-        return self._peer_endpoint.build_server(
+        return self.peer_endpoint.build_server(
             self.replica.leader_mode.local_leader,
             on_report=self.replica.leader_mode.election_driver.note_peer,
             on_peer_lost=self.replica.leader_mode.election_driver.note_lost_peer,
@@ -239,12 +250,12 @@ class App:
         )
 
     def _build_peer_collector(self) -> PeerCollector | None:
-        if self._peer_endpoint is None or self.replica.leader_mode is None:
+        if self.peer_endpoint is None or self.replica.leader_mode is None:
             return None
         return PeerCollector(
             self.replica.leader_mode.write_router,
-            client_counters=self._peer_endpoint.client_counters,
-            server_counters=self._peer_endpoint.server_counters,
+            client_counters=self.peer_endpoint.client_counters,
+            server_counters=self.peer_endpoint.server_counters,
         )
 
     def _log_id(self) -> str | None:
@@ -297,6 +308,7 @@ class App:
                     "tls_ports": list(self._tls),
                 },
             )
+            self.started.set()
             replica_task = asyncio.create_task(self._run_parts(), name="replica")
             try:
                 await self._until_stopped(replica_task)
@@ -308,8 +320,8 @@ class App:
             if not replica_task.cancelled():
                 replica_task.result()
         finally:
-            if self._peer_endpoint is not None:
-                await self._peer_endpoint.connector.close()
+            if self.peer_endpoint is not None:
+                await self.peer_endpoint.connector.close()
             await self._stop_client_ports(timeout_seconds=0)
             if self.peers is not None:
                 await self.peers.stop(timeout_seconds=0)
@@ -320,7 +332,7 @@ class App:
     async def _run_parts(self) -> None:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reloader.run(), name="file reloader")
-            tasks.create_task(self._memory_keeper.run(self._follow_budget), name="memory keeper")
+            tasks.create_task(self._shortage_limiter.run(self._follow_budget), name="shortage limiter")
             tasks.create_task(measure_loop_lag(self._loop_lag.observe), name="loop lag")
             await self.replica.run()
 
@@ -333,8 +345,10 @@ class App:
 
     async def _until_stopped(self, replica_task: "asyncio.Task[None]") -> None:
         stop = asyncio.create_task(self._stop.wait())
-        await asyncio.wait([stop, replica_task], return_when=asyncio.FIRST_COMPLETED)
-        stop.cancel()
+        try:
+            await asyncio.wait([stop, replica_task], return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            stop.cancel()
         if replica_task.done():
             logger.critical("a part of the replica failed, and the replica ends")
 

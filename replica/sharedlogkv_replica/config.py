@@ -32,7 +32,6 @@ from sharedlogkv.inputs.typed import (
     parse_size,
     parse_word,
 )
-from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
@@ -42,15 +41,8 @@ from sharedlogkv_replica.log.kafka.protocol import DEFAULT_CLIENT_ID
 from sharedlogkv_replica.log.kafka.security import MECHANISMS, KafkaSecurity
 from sharedlogkv_replica.log.open import complete_log_url
 from sharedlogkv_replica.peers.address import complete_address
-from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
-from sharedlogkv_replica.replication.resources.cgroup import read_memory_limit_bytes
 
 PREFIX: Final = "SLKV_REPLICA_"
-
-
-_PROCESS_BYTES: Final = 120 << 20  # memory of a replica beside its map and its history
-_MIN_HISTORY_BYTES: Final = 8 << 20
-_MIN_WAITING_BYTES: Final = 4 << 20
 
 
 def _text(text: str) -> str | None:
@@ -78,23 +70,8 @@ def _peer_address(text: str) -> str | None:
     return text or None
 
 
-def _max_bytes(text: str) -> int:
-    return in_range(parse_size, minimum=1)(text) if text else read_memory_limit_bytes() // 2
-
-
-def _history_bytes(text: str) -> int:
-    return in_range(parse_size, minimum=1)(text) if text else default_history_bytes(read_memory_limit_bytes())
-
-
-def default_history_bytes(memory_bytes: int) -> int:
-    """Return a size limit of the history that leaves room for a full store in `memory_bytes` (docs/sizing.md)."""
-    free_bytes = memory_bytes // 2 - _PROCESS_BYTES
-    return max(_MIN_HISTORY_BYTES, min(DEFAULT_LIMIT_BYTES, memory_bytes // 4, free_bytes))
-
-
-def waiting_write_bytes(memory_bytes: int) -> int:
-    """Return the size limit of each queue of writes, for a replica that can use `memory_bytes` (docs/sizing.md)."""
-    return max(_MIN_WAITING_BYTES, min(QueueLimits().size_bytes, memory_bytes // 32))
+def _size(text: str) -> int | None:
+    return in_range(parse_size, minimum=1)(text) if text else None
 
 
 def _write_mode(text: str) -> WriteMode:
@@ -221,12 +198,12 @@ class Config:
     write_timeout_seconds: float = declare(
         "5", in_range(parse_seconds, minimum=0.1, maximum=60), "longest time that a write waits"
     )
-    max_bytes: int = declare(
-        "", _max_bytes, "size limit of the store (default: half of the memory that the replica can use)"
+    max_bytes: int | None = declare(
+        "", _size, "size limit of the store (default: half of the memory that the replica can use)"
     )
-    history_bytes: int = declare(
+    history_bytes: int | None = declare(
         "",
-        _history_bytes,
+        _size,
         "size limit of the history for watches and past reads (default: up to a quarter of the memory, and 256 MiB)",
     )
     idempotency_seconds: float | None = declare(

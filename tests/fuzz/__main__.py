@@ -45,7 +45,6 @@ class GrowthCheck:
         self._inputs += 1
         if self._inputs % MEMORY_CHECK_INPUTS == 0:
             sys._clear_type_cache()
-            gc.unfreeze()  # a replay freezes all objects, including a replica that a target replaces later
             gc.collect()
             self._first_count = self._first_count or sys.getallocatedblocks()
             growth = sys.getallocatedblocks() - self._first_count

@@ -8,20 +8,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_server.server import HttpServer
-from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
-from sharedlogkv_replica.service.clock import CoarseClock
-from sharedlogkv_replica.service.read_waits import ReadOptions
-from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
-from tests.support.replica.access import open_guard
-from tests.support.replica.app import build_replica
+from tests.support.replica.app import build_app
 from tests.support.replica.http import request
 from tests.support.replica.transport import RecordingTransport
 
@@ -70,17 +61,12 @@ async def answers(pieces: list[bytes], *, expected: int, settle: bool) -> tuple[
     """Return `expected` responses to the pieces, and whether the connection ended. `settle` adds pauses."""
     broker = MemoryBroker()
     broker.append([Entry(b"present", b"value")])
-    replica = build_replica(
-        MemoryLog(broker), name="t", write_mode=WriteMode.LEADERLESS, write_timeout_seconds=5, value_limit_bytes=1 << 20
-    )
+    app = build_app(MemoryLog(broker), limits=Limits(pipelined_requests=3), read_timeout_seconds=5)
+    replica = app.replica
     work = asyncio.create_task(replica.run())
     try:
         await eventually(lambda: replica.readiness.ready)
-        clock, counters = CoarseClock(), PortCounters()
-        service = Service(replica, guard=open_guard(clock), read_defaults=ReadOptions(timeout_seconds=5))
-        handler = DataHandler(service, counters=counters)
-        server = HttpServer(ServerState(handler, Limits(pipelined_requests=3), clock, counters))
-        connection = server.connect()
+        connection = app.data.connect()
         transport = RecordingTransport(connection)
         for piece in pieces:
             await eventually(transport.is_reading)

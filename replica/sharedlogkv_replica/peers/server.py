@@ -91,8 +91,12 @@ class PeerServer:
         Raises:
             OSError: the address is not available.
         """
-        await self._connections.listen(lambda: PeerServerConnection(self), host, port, tls)
+        await self._connections.listen(self.accept, host, port, tls)
         self._tick()
+
+    def accept(self) -> PeerServerConnection:
+        """Return the protocol object of a new connection."""
+        return PeerServerConnection(self)
 
     def begin_handshake(self) -> ServerHandshake:
         """Return a new handshake."""

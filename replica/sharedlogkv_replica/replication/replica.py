@@ -11,16 +11,15 @@ from sharedlogkv import __version__
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
-from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.control_records import Ownership
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, START, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import REV_LIMIT_BYTES
-from sharedlogkv_replica.core.storage.store import NO_LIMIT, Store
+from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
@@ -45,7 +44,9 @@ from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderMode, LeaderSettings
 from sharedlogkv_replica.replication.leadership.take_over import TakeOver
+from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.resources.meter import Meter
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 VERSION: Final = __version__
 COMPILED: Final = not records.__file__.endswith(".py")
@@ -105,18 +106,15 @@ class Replica:
         write_timeout_seconds: float,
         value_limit_bytes: int,
         meter: Meter,
-        budget: MemoryBudget,
-        owner: str = "",
-        first_offset: Position = START,
-        lost_revision: int = 0,
-        leader: LeaderSettings | None = None,
-        connect: ConnectLeader | None = None,
-        shed_at_lag_seconds: float = 0.0,
-        max_bytes: int = NO_LIMIT,
-        history_bytes: int = DEFAULT_LIMIT_BYTES,
-        idempotency_seconds: float | None = None,
-        awaits_restore: bool = False,
-        queue_limits: QueueLimits | None = None,
+        plan: MemoryPlan,
+        owner: str,
+        first_offset: Position,
+        lost_revision: int,
+        leader: LeaderSettings | None,
+        connect: ConnectLeader | None,
+        shed_at_lag_seconds: float,
+        idempotency_seconds: float | None,
+        awaits_restore: bool,
     ) -> None:
         """Create the replica, which does nothing before `run`.
 
@@ -127,7 +125,7 @@ class Replica:
             write_timeout_seconds: longest time from the arrival of a write to its answer.
             value_limit_bytes: size of the largest accepted value.
             meter: measures the process.
-            budget: the memory of the replica.
+            plan: the shares of the memory.
             owner: owner of the store; see `OwnershipTracker`.
             first_offset: offset at which the log is known to begin.
             lost_revision: clients may know the revisions up to this one from another log.
@@ -135,16 +133,13 @@ class Replica:
             connect: connects to a leader on another replica; None if there are no peers.
             shed_at_lag_seconds: largest lag that the map should have. Reads are refused before the lag gets larger;
                 0 disables this.
-            max_bytes: size limit of the store; see `Store.max_bytes`.
-            history_bytes: size limit of the history.
             idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
             awaits_restore: see `AppliedState.await_restore`. It needs the write mode `Leader`.
-            queue_limits: limits of the writes that wait for a batch, and of those that wait for a leader.
         """
         assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
         self.name = name
         self.log = log
-        self.budget = budget
+        self.budget = MemoryBudget(plan.limit_bytes, max_transfer_bytes=plan.transfer_bytes)
         self.write_mode = write_mode
         self.value_limit_bytes = value_limit_bytes
         self._is_stopping = False
@@ -154,16 +149,16 @@ class Replica:
         self._idempotency_seconds = idempotency_seconds or math.inf
         self.ownership = OwnershipTracker(owner, is_checked=write_mode is not WriteMode.READ_ONLY)
         self.log_monitor = LogMonitor(log, first_offset=first_offset, on_settings=self._use_log_settings)
+        self.state = AppliedState(self.ownership, LoadMeter(meter), plan, self.budget)
         self.follower = Follower(
             log,
-            ownership=self.ownership,
+            self.state,
             is_read_only=write_mode is WriteMode.READ_ONLY,
             on_open=self._log_opened,
             is_only_copy=self.log_monitor.has_lost_read_records,
             meter=meter,
-            budget=budget,
+            budget=self.budget,
         )
-        self.state = self.follower.state
         self.take_over = TakeOver(self.follower, self.ownership, write_mode, require_ready=self.require_ready)
         self._copy_id = ""
         if write_mode is not WriteMode.READ_ONLY:
@@ -172,12 +167,10 @@ class Replica:
             self.state.await_restore()
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
         self.store: Store = self.state.store
-        self.store.max_bytes = max_bytes
         self.history = self.state.recorder.history
-        self.history.limit_bytes = history_bytes
         self.past_views = self.state.recorder.past_views
         self.watches = self.state.recorder.watches
-        self.window = IdempotencyWindow()
+        self.window = IdempotencyWindow(max_requests=plan.requests)
         self.committer: Committer | None = None
         self.barrier_committer: Committer | None = None
         self.leader_mode: LeaderMode | None = None
@@ -188,7 +181,7 @@ class Replica:
                 self.state,
                 self.window,
                 batch_limit_bytes=value_limit_bytes + _VALUE_OVERHEAD_BYTES,
-                limits=queue_limits,
+                limits=QueueLimits(size_bytes=plan.write_queue_bytes),
             )
             self.committer = self.barrier_committer = create_committer(needs_term=leader is not None)
             self.committer.queue.throttle = log.throttle

@@ -33,9 +33,6 @@ Start: TypeAlias = Revision | Token | Literal["now", "oldest"]
 WATCHER_BYTES: Final = 2650
 """Approximate memory of a watcher with its range, beside the bounds of the range."""
 
-MAX_WATCHERS_BYTES: Final = 256 << 20
-"""Limit of the watchers that share their connections. They also get no more than an eighth of the replica's memory."""
-
 _SAMPLE_EVENTS: Final = 32
 _LIST_ITEM_BYTES: Final = 9  # a pointer, and the spare room of a list
 
@@ -144,9 +141,7 @@ class WatchService:
         return size_bytes <= self.watches.budget.transfer_limit_bytes + MIN_TRANSFER_BYTES
 
     def _require_room(self, size_bytes: int) -> None:
-        budget = self.watches.budget
-        limit_bytes = MIN_TRANSFER_BYTES if budget.shortage else min(MAX_WATCHERS_BYTES, budget.limit_bytes // 8)
-        if self.reserved_bytes + size_bytes > limit_bytes:
+        if self.reserved_bytes + size_bytes > self.watches.budget.watchers_bytes:
             raise Overloaded("this replica has no memory for another watch; retry on another one")
 
     def _is_unchanged_key(self, key_range: KeyRange, *, since: Revision) -> bool:

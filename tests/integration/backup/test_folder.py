@@ -84,7 +84,7 @@ def test_a_restored_store_goes_on_in_the_same_folder(start_store, slkv, back_up,
 
 
 def test_a_store_that_is_empty_after_a_cancel_deletes_no_backup(start_store, slkv, back_up, tmp_path):
-    original, empty = start_store().url, start_store(awaits_restore=True).url
+    original, empty = start_store().url, start_store(await_restore=True).url
     fill(original, 1)
     good = back_up(original)
     assert slkv(empty, "restore", "--cancel").status == 0
@@ -141,7 +141,7 @@ def test_a_refused_deletion_stops_neither_the_retention_nor_the_backup(start_sto
 def test_a_backup_that_replaces_the_only_one_during_a_restore_is_found(
     start_store, slkv, back_up, tmp_path, monkeypatch
 ):
-    url, new, read_head = start_store().url, start_store(awaits_restore=True).url, LocalStorage.read_head
+    url, new, read_head = start_store().url, start_store(await_restore=True).url, LocalStorage.read_head
     fill(url, 1)
     old = tmp_path / back_up(url)["name"]
 
@@ -244,7 +244,7 @@ def test_a_backup_creates_its_folder(start_store, slkv, tmp_path):
 
 
 def test_a_store_starts_empty_only_if_its_folder_is_readable_and_has_no_backup(start_store, slkv, back_up, tmp_path):
-    store, result = start_store(awaits_restore=True), tmp_path / "result"
+    store, result = start_store(await_restore=True), tmp_path / "result"
     assert slkv(store.url, "restore", f"{tmp_path}/missing/", "--allow-empty").status == ExitStatus.NOT_FOUND
     (damaged := tmp_path / "nightly.gz").write_bytes(b"")
     assert slkv(store.url, "restore", tmp_path, "--allow-empty").status == ExitStatus.FAILED
@@ -257,7 +257,7 @@ def test_a_store_starts_empty_only_if_its_folder_is_readable_and_has_no_backup(s
     assert slkv(store.url, "restore", tmp_path, "--allow-empty").status == ExitStatus.CONDITION_FAILED
 
     back_up(store.url)
-    new = start_store(awaits_restore=True).url
+    new = start_store(await_restore=True).url
     assert slkv(new, "restore", tmp_path, "--allow-empty", "--store=other").status == ExitStatus.NOT_FOUND
     assert slkv(new, "restore", tmp_path, "--allow-empty").status == 0
     assert read_contents(new) == read_contents(store.url)

@@ -5,7 +5,6 @@ import tracemalloc
 
 import pytest
 
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.transactions import Compact, Delete, Put
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
@@ -158,8 +157,7 @@ async def test_a_large_transaction_is_in_memory_once_for_all_watches() -> None:
 
 @pytest.mark.asyncio
 async def test_previous_values_that_exceed_the_memory_budget_end_the_watch_as_compacted() -> None:
-    async with etcd_calls() as store:
-        store.replica.watches.follow_budget(MemoryBudget(max_transfer_bytes=0))
+    async with etcd_calls(transfer_bytes=0) as store:
         for batch in range(3):
             await store.write(*[Put(b"%d/%d" % (batch, number), bytes(30_000)) for number in range(50)])
         stream = store.watch()
@@ -172,9 +170,9 @@ async def test_previous_values_that_exceed_the_memory_budget_end_the_watch_as_co
 
 @pytest.mark.asyncio
 async def test_the_memory_of_the_watches_is_limited() -> None:
+    limit_bytes = 1 << 20
     async with etcd_calls() as store:
-        limit_bytes = 1 << 20
-        store.replica.watches.follow_budget(MemoryBudget(8 * limit_bytes))
+        store.replica.budget.limit_bytes = 8 * limit_bytes
         stream, count = store.watch(), 0
         with tracing_memory():
             while not (response := await stream.open(b"%d" % count, progress_notify=True)).canceled:

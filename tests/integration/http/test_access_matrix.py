@@ -228,8 +228,9 @@ async def test_each_endpoint_serves_exactly_its_roles(kind: str, tls: bool, tmp_
     async with serving(policy=POLICY, tls=TlsPort(tmp_path) if tls else None) as service:
         for endpoint, role in itertools.product(list_endpoints(service), sorted(EVERYONE)):
             roles, status = EXPECTED[endpoint]
-            refusal = 401 if role == STRANGER else 403
-            await check(service, endpoint, role, kind, status if role in roles else refusal)
+            acts_as = STRANGER if (endpoint[0], kind) == ("admin", "certificate") else role  # this port asks for none
+            refusal = 401 if acts_as == STRANGER else 403
+            await check(service, endpoint, role, kind, status if acts_as in roles else refusal)
 
 
 @pytest.mark.parametrize("tls", [False, True])

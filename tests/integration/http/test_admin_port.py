@@ -19,7 +19,7 @@ async def test_the_admin_port_answers_probes_metrics_and_status() -> None:
         assert (await admin.ask("GET", "/readyz?verbose")).body == b"ok\n"
         metrics = await admin.ask("GET", "/metrics")
         assert metrics.header("content-type") == "text/plain; version=0.0.4; charset=utf-8"
-        assert metrics.body.startswith(b"# TYPE")
+        assert b"\nslkv_replica_ready 1.0\n" in metrics.body
         status = await admin.ask("GET", "/status")
         assert (status.json["ready"], status.json["reason"]) == (True, "Serving")
         assert (await admin.ask("HEAD", "/status")).status == 200

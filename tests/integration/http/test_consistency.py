@@ -79,7 +79,7 @@ async def test_max_lag_ms_is_refused_with_any_other_level(query: str) -> None:
 
 
 async def test_the_default_level_applies_to_reads_without_a_level() -> None:
-    async with serving(default_level=ConsistencyLevel.LINEARIZABLE) as service:
+    async with serving(default_consistency=ConsistencyLevel.LINEARIZABLE) as service:
         client = await service.connect()
         for number in range(20):
             assert (await client.ask("PUT", "/v1/kv/a", body=b"%d" % number)).status == 204
@@ -90,7 +90,7 @@ async def test_the_default_level_applies_to_reads_without_a_level() -> None:
 
 
 async def test_the_default_bound_applies_to_bounded_reads_without_a_bound() -> None:
-    async with serving(default_level=ConsistencyLevel.BOUNDED, default_max_lag_ms=0) as service:
+    async with serving(default_consistency=ConsistencyLevel.BOUNDED, default_max_lag_seconds=0) as service:
         client = await service.connect()
         for number in range(20):
             service.broker.append([Entry(b"a", b"%d" % number)])

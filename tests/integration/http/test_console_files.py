@@ -54,7 +54,7 @@ async def test_only_the_own_origin_may_write(origin, host, site, with_token, if_
     head = f"PUT /v1/kv/shop/a HTTP/1.1\r\nHost: {host}\r\nOrigin: {origin}\r\nAuthorization: {bearer('shop')}\r\n"
     head += f"Sec-Fetch-Site: {site}\r\n" if site else ""
     for policy, has_console, status in ((POLICY, True, with_token), (None, True, if_open), (POLICY, False, 403)):
-        async with serving(policy=policy, has_console=has_console) as service:
+        async with serving(policy=policy, console=has_console) as service:
             client = await service.connect()
             await client.send(f"{head}Content-Length: 0\r\n\r\n".encode())
             reply = await client.reply()

@@ -71,7 +71,7 @@ async def test_an_invalid_item_is_refused(leader, item, problem):
 
 
 async def test_only_a_new_log_awaits_a_restore():
-    async with serving(write_mode=WriteMode.LEADER, awaits_restore=True) as new:
+    async with serving(write_mode=WriteMode.LEADER, await_restore=True) as new:
         assert (await new.ask("GET", "/v1/kv/a")).problem == "not-ready"
     async with serving(write_mode=WriteMode.LEADER) as old:
         await old.ask("PUT", "/v1/kv/a", body=b"value")

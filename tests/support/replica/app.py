@@ -5,6 +5,7 @@ from typing import Any
 
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import parse_config
+from sharedlogkv_replica.core.health.memory_budget import plan_memory
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.replication.follow.follower import Follower
@@ -17,11 +18,21 @@ _CONFIG = parse_config(_FLAGS.split(), {})
 
 
 def build_app(
-    log: SharedLog, *, meter: Meter | None = None, limits: Limits | None = None, jitter: float = 0.0, **settings: Any
+    log: SharedLog,
+    *,
+    meter: Meter | None = None,
+    limits: Limits | None = None,
+    transfer_bytes: int | None = None,
+    jitter: float = 0.0,
+    **settings: Any,
 ) -> App:
     """Return a replica that would listen on free ports of loopback. `settings` are fields of `Config`."""
     config = dataclasses.replace(_CONFIG, **settings)
-    return App(config, log=log, meter=meter or FixedMeter(), limits=limits, jitter=jitter)
+    meter, plan = meter or FixedMeter(), None
+    if transfer_bytes is not None:
+        plan = plan_memory(meter.read_limit_bytes(), store_bytes=config.max_bytes, history_bytes=config.history_bytes)
+        plan = dataclasses.replace(plan, transfer_bytes=transfer_bytes)
+    return App(config, log=log, meter=meter, plan=plan, limits=limits, jitter=jitter)
 
 
 def build_replica(log: SharedLog, **settings: Any) -> Replica:

@@ -4,18 +4,13 @@ import asyncio
 import contextlib
 from collections.abc import AsyncIterator
 
-from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.writes.transactions import Operation, Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.etcd_api.api import EtcdApi
 from sharedlogkv_replica.grpc_server.call import CallContext
-from sharedlogkv_replica.service.read_waits import ReadOptions
-from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
-from tests.support.replica.access import open_guard
-from tests.support.replica.app import build_replica
+from tests.support.replica.app import build_app
 from tests.support.replica.memory_call import MemoryCall
 
 PROGRESS_SECONDS = 5.0
@@ -50,22 +45,16 @@ class WatchCall(MemoryCall):
 class EtcdCalls:
     """One replica with its service and its API."""
 
-    def __init__(self, history_bytes: int) -> None:
+    def __init__(self, **settings) -> None:
         self.broker = MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=600)
-        self.replica = build_replica(
-            FaultyLog(self.broker),
-            name="test-0",
-            write_mode=WriteMode.LEADER,
-            write_timeout_seconds=5,
-            value_limit_bytes=1 << 20,
-            history_bytes=history_bytes,
-            lease_seconds=60.0,
-        )
-        self.service = Service(self.replica, guard=open_guard(), read_defaults=ReadOptions(timeout_seconds=5))
-        api = EtcdApi(
-            self.service, advertise_urls=(), progress_seconds=PROGRESS_SECONDS, has_tls=False, value_limit_bytes=1 << 20
-        )
-        self.context = CallContext(api)
+        settings = {
+            "lease_seconds": 60.0,
+            "read_timeout_seconds": 5.0,
+            "etcd_progress_seconds": PROGRESS_SECONDS,
+        } | settings
+        app = build_app(FaultyLog(self.broker), write_mode=WriteMode.LEADER, etcd_port=0, **settings)
+        self.replica, self.service = app.replica, app.service
+        self.context = CallContext(app.etcd.api, app.etcd.state.transfers, app.etcd.state.limits)
 
     async def write(self, *operations: Operation, user: str = "") -> int:
         """Write one transaction past the API, and return its revision."""
@@ -83,9 +72,9 @@ class EtcdCalls:
 
 
 @contextlib.asynccontextmanager
-async def etcd_calls(*, history_bytes: int = DEFAULT_LIMIT_BYTES) -> AsyncIterator[EtcdCalls]:
-    """Run a replica that leads."""
-    store = EtcdCalls(history_bytes)
+async def etcd_calls(**settings) -> AsyncIterator[EtcdCalls]:
+    """Run a replica that leads, without its servers. See `build_app` for the settings."""
+    store = EtcdCalls(**settings)
     work = asyncio.create_task(store.replica.run())
     try:
         await eventually(lambda: store.replica.readiness.ready and store.replica.is_latest())

@@ -16,30 +16,17 @@ import orjson
 import uvloop
 
 from sharedlogkv_replica.core.access.access_policy import AccessPolicy
-from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
-from sharedlogkv_replica.core.health.memory_budget import MAX_TRANSFER_BYTES, MemoryBudget
-from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.etcd_api.api import EtcdApi
-from sharedlogkv_replica.etcd_api.port import ALPN, EtcdPort
-from sharedlogkv_replica.http_api.admin import AdminHandler
-from sharedlogkv_replica.http_api.routes import DataHandler
-from sharedlogkv_replica.http_server.handler import Handler
+from sharedlogkv_replica.etcd_api.port import EtcdPort
 from sharedlogkv_replica.http_server.server import HttpServer
-from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.ports.counters import PortCounters
-from sharedlogkv_replica.ports.limits import Limits
-from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.service.clock import CoarseClock
-from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service as ReplicaService
 from tests.support.certificates import Certificate, client_context
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
-from tests.support.replica.access import open_guard
-from tests.support.replica.app import build_replica
+from tests.support.replica.app import build_app
 from tests.support.replica.tls_port import TlsPort
 
 LOOPBACK = "127.0.0.1"
@@ -196,7 +183,7 @@ class Service:
         rules: the service below the protocols.
         server: the data port's server.
         admin: the admin port's server.
-        work: the replica's own task.
+        work: the task that runs the replica and its servers.
         tls: TLS of all ports, if any.
         etcd: the server of etcd's API, if any.
     """
@@ -264,109 +251,48 @@ class Service:
 @contextlib.asynccontextmanager
 async def serving(
     *,
-    limits: Limits | None = None,
-    write_mode: WriteMode = WriteMode.LEADERLESS,
-    default_level: ConsistencyLevel = ConsistencyLevel.EVENTUAL,
-    default_max_lag_ms: int = 1000,
-    read_timeout_seconds: float = 5.0,
-    write_timeout_seconds: float = 5.0,
-    value_limit_bytes: int = 1 << 20,
-    history_bytes: int = DEFAULT_LIMIT_BYTES,
-    compaction_lag_seconds: float = 600.0,
-    handler: Handler | None = None,
-    policy: AccessPolicy | None = None,
-    ready: bool = True,
-    tls: TlsPort | None = None,
-    transfer_bytes: int = MAX_TRANSFER_BYTES,
-    lease_seconds: float = 60.0,
-    has_etcd_port: bool = False,
-    awaits_restore: bool = False,
-    has_console: bool = True,
     broker: MemoryBroker | None = None,
-    first_offset: int = 0,
+    compaction_lag_seconds: float = 600.0,
+    ready: bool = True,
+    policy: AccessPolicy | None = None,
+    tls: TlsPort | None = None,
+    has_etcd_port: bool = False,
+    **settings: Any,
 ) -> AsyncIterator[Service]:
-    """A service on free ports of loopback.
+    """A service on free ports of loopback. In the write mode `Leader` it leads, being alone.
 
     Args:
-        limits: of the data port.
-        write_mode: of the replica; with `Leader` it leads, being alone.
-        default_level: of a read that names none.
-        default_max_lag_ms: of a bounded read that names none.
-        read_timeout_seconds: the longest wait of a read.
-        write_timeout_seconds: the longest wait of a write.
-        value_limit_bytes: the largest value.
-        history_bytes: size limit of the history.
-        compaction_lag_seconds: of the log.
-        handler: serve this on the data port instead of the replica.
-        policy: content of the access file; None if there is no such file.
-        ready: the log can be reached, and the replica is ready; False: neither.
-        tls: encrypts all ports.
-        transfer_bytes: limit of the transfers of the data port.
-        lease_seconds: of a leader.
-        has_etcd_port: whether to serve etcd's API too.
-        awaits_restore: whether the store refuses clients until a restore has finished.
-        has_console: whether to serve the console.
         broker: the log of an earlier service; by default a new one.
-        first_offset: offset at which the log is known to begin.
+        compaction_lag_seconds: of a new log.
+        ready: the log can be reached, and the replica is ready; False: neither.
+        policy: content of the access file; None if there is no such file.
+        tls: its files encrypt all ports.
+        has_etcd_port: whether to serve etcd's API too.
+        **settings: see `build_app`. The defaults of timeouts are long, for a busy machine.
     """
     broker = broker or MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
     if not ready:
         broker.fault = Fault.UNREACHABLE
-    log = FaultyLog(broker)
-    replica = build_replica(
-        log,
-        write_mode=write_mode,
-        write_timeout_seconds=write_timeout_seconds,
-        value_limit_bytes=value_limit_bytes,
-        history_bytes=history_bytes,
-        await_restore=awaits_restore,
-        first_offset=first_offset,
-        lease_seconds=lease_seconds,
-    )
-    clock, counters = CoarseClock(), PortCounters()
-    read_defaults = ReadOptions(read_timeout_seconds, default_level, default_max_lag_ms)
-    rules = ReplicaService(replica, guard=open_guard(clock), read_defaults=read_defaults)
-    data = DataHandler(rules, counters=counters, has_console=has_console)
-    transfers = Transfers(MemoryBudget(max_transfer_bytes=transfer_bytes))
-    server = HttpServer(ServerState(handler or data, limits or Limits(), clock, counters, transfers=transfers))
-    metrics = b"# TYPE slkv_replica_up gauge\nslkv_replica_up 1.0\n"
-    admin_handler = AdminHandler(replica, metrics=lambda: metrics, guard=open_guard())
-    admin = HttpServer(ServerState(admin_handler, Limits(), admin_handler.guard.clock, PortCounters()))
-    await server.listen(LOOPBACK, 0, tls.tls if tls else None)
-    await admin.listen(LOOPBACK, 0, tls.tls if tls else None)
-    etcd = await _open_etcd_port(rules, server.state, tls, value_limit_bytes) if has_etcd_port else None
-    service = Service(broker, replica, rules, server, admin, asyncio.create_task(replica.run()), tls, etcd)
+    defaults = {"read_timeout_seconds": 5.0, "lease_seconds": 60.0, **(tls.settings if tls else {})}
+    app = build_app(FaultyLog(broker), etcd_port=0 if has_etcd_port else None, **defaults | settings)
+    replica = app.replica
+    service = Service(broker, replica, app.service, app.data, app.admin, asyncio.create_task(app.run()), tls, app.etcd)
     if policy is not None:
         service.set_policy(policy)
     try:
+        await asyncio.wait_for(app.started.wait(), 10)
         if ready:
             await eventually(lambda: replica.readiness.ready)
-        if ready and write_mode is WriteMode.LEADER:
+        if ready and replica.write_mode is WriteMode.LEADER:
             await eventually(replica.is_latest)
         yield service
     finally:
         for client in service.clients:
             await client.close()
-        if etcd is not None:
-            await etcd.stop(timeout_seconds=1)
-        await server.stop(timeout_seconds=1)
-        await admin.stop(timeout_seconds=1)
         service.work.cancel()
         await asyncio.wait([service.work])
-
-
-async def _open_etcd_port(
-    rules: ReplicaService, shared: ServerState, tls: TlsPort | None, value_limit_bytes: int
-) -> EtcdPort:
-    api = EtcdApi(
-        rules, advertise_urls=(), progress_seconds=5.0, has_tls=tls is not None, value_limit_bytes=value_limit_bytes
-    )
-    health = rules.state.find_health_problem
-    port = EtcdPort(
-        api, counters=shared.counters, limits=shared.limits, transfers=shared.transfers, find_health_problem=health
-    )
-    await port.listen(LOOPBACK, 0, tls.build_server("etcd", alpn=ALPN) if tls else None)
-    return port
+        if not service.work.cancelled():
+            service.work.result()
 
 
 @contextlib.contextmanager

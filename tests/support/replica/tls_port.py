@@ -75,6 +75,18 @@ class TlsPort:
     def address(self) -> tuple[str, int]:
         return "127.0.0.1", self.listener.port
 
+    @property
+    def settings(self) -> dict[str, Path]:
+        """The settings with which a replica uses these files on all ports."""
+        certificate, key = self._folder / "tls.crt", self._folder / "tls.key"
+        return {
+            "tls_certificate_file": certificate,
+            "tls_key_file": key,
+            "tls_client_ca_file": self._folder / "ca.crt",
+            "internal_tls_certificate_file": certificate,
+            "internal_tls_key_file": key,
+        }
+
     def build_server(self, port_name: str, **options: Any) -> TlsServer:
         return TlsServer(
             port_name,

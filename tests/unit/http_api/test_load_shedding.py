@@ -6,18 +6,13 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
+from sharedlogkv_replica.app import App
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.http_server.messages import Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.log.memory import MemoryLog
-from sharedlogkv_replica.ports.counters import PortCounters
-from sharedlogkv_replica.replication.replica import Replica
-from sharedlogkv_replica.service.read_waits import ReadOptions
-from sharedlogkv_replica.service.service import Service
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
-from tests.support.replica.access import open_guard
-from tests.support.replica.app import build_replica
+from tests.support.replica.app import build_app
 from tests.support.replica.transactions import put
 
 pytestmark = pytest.mark.asyncio
@@ -26,11 +21,9 @@ pytestmark = pytest.mark.asyncio
 class Served:
     """A replica that has `key`, and its handler."""
 
-    def __init__(self, replica: Replica) -> None:
-        self.replica = replica
-        self.counters = PortCounters()
-        self.service = Service(replica, guard=open_guard(), read_defaults=ReadOptions(1.0))
-        self.handler = DataHandler(self.service, counters=self.counters)
+    def __init__(self, app: App) -> None:
+        self.replica, self.service = app.replica, app.service
+        self.counters, self.handler = app.data.state.counters, app.data.state.handler
 
     def shed(self, share: float) -> None:
         """Refuse that share of the reads from now on."""
@@ -50,10 +43,11 @@ async def served() -> AsyncIterator[Served]:
     broker = MemoryBroker()
     broker.append([Entry(b"key", b"value")])
     log = MemoryLog(broker)
-    replica = build_replica(log, name="r", value_limit_bytes=1024)
+    app = build_app(log)
+    replica = app.replica
     task = asyncio.create_task(replica.run())
     await eventually(lambda: replica.readiness.ready, what="Ready")
-    yield Served(replica)
+    yield Served(app)
     task.cancel()
     await asyncio.wait([task])
     await log.close()

@@ -6,11 +6,10 @@ import pytest
 
 from sharedlogkv_replica.config import (
     SETTINGS,
-    default_history_bytes,
     find_unknown_variables,
     parse_config,
-    waiting_write_bytes,
 )
+from sharedlogkv_replica.core.health.memory_budget import plan_memory
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
@@ -135,12 +134,12 @@ def test_every_setting_has_a_field_a_variable_and_help() -> None:
 
 @pytest.mark.parametrize(("memory_mib", "history_mib"), [(128, 8), (256, 8), (384, 72), (512, 128), (4096, 256)])
 def test_the_default_history_leaves_room_for_a_full_store(memory_mib: int, history_mib: int) -> None:
-    assert default_history_bytes(memory_mib << 20) == history_mib << 20
+    assert plan_memory(memory_mib << 20).history_bytes == history_mib << 20
 
 
 @pytest.mark.parametrize(("memory_mib", "waiting_mib"), [(64, 4), (256, 8), (1024, 32), (65_536, 64)])
 def test_the_room_for_waiting_writes_follows_the_memory(memory_mib: int, waiting_mib: int) -> None:
-    assert waiting_write_bytes(memory_mib << 20) == waiting_mib << 20
+    assert plan_memory(memory_mib << 20).write_queue_bytes == waiting_mib << 20
 
 
 @pytest.mark.parametrize(("flag", "text"), [("--first-offset", "-1"), ("--kafka-client-id", "my store")])

@@ -1,30 +1,24 @@
 """Replicas on one in-memory log that elect a leader, in one process and in virtual time (`virtual_time.run`)."""
 
 import asyncio
+import tempfile
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue
-from sharedlogkv_replica.core.control_records import Term
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
-from sharedlogkv_replica.core.leadership.election import Election
-from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
 from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
-from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
-from sharedlogkv_replica.log.base import LogDescription
-from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
-from sharedlogkv_replica.replication.follow.follower import Follower
-from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.log.memory import FaultyLog, MemoryBroker
-from tests.support.replica.meter import FixedMeter
+from tests.support.replica.app import build_app
+from tests.support.replica.network import Network
 
 
 class Member:
-    """One replica without servers: its follower, its committer and its election driver.
+    """One replica. Its peer port is in the group's network, and its other ports do not listen.
 
     Attributes:
         views: all changes of `ElectionDriver.view`, in order.
@@ -32,30 +26,28 @@ class Member:
 
     def __init__(self, group: "ReplicaGroup", name: str, *, jitter: float) -> None:
         self.name = name
-        self.views: list[LeaderView] = []
         self.log = FaultyLog(group.broker)
-        self.window = IdempotencyWindow()
-        self.follower = Follower(self.log, meter=FixedMeter(), budget=MemoryBudget(), on_open=self._on_open)
-        self.committer = Committer(
-            self.log, self.follower.state, self.window, batch_limit_bytes=100_000, needs_term=True
-        )
-        self._completions = CompletionQueue()
-        self.election_driver = ElectionDriver(
-            Election(ElectionConfig(name, f"{name}:8081", jitter)),
-            self.committer,
-            self.follower,
-            self.window,
+        self._app = build_app(
+            self.log,
             name=name,
-            lease_seconds=3.0,
-            ask=group.ask,
-            has_connection_failure=lambda: False,
-            send_report=lambda _: None,
-            on_view=self.views.append,
+            write_mode=WriteMode.LEADER,
+            peer_address=name,
+            peer_secret_file=group.secret_file,
+            jitter=jitter,
         )
-        self._tasks: list[asyncio.Task[None]] = []
+        self._network, self._address = group.network, f"{name}:8081"
+        self._app.peer_endpoint.connector.connect = group.network.connect
+        replica = self._app.replica
+        self.window, self.follower, self.committer = replica.window, replica.follower, replica.committer
+        self.election_driver = replica.leader_mode.election_driver
+        self.views: list[LeaderView] = []
+        self._tell_view, self.election_driver._on_view = self.election_driver._on_view, self._note_view
+        self._completions = CompletionQueue()
+        self._task: asyncio.Task[None] | None = None
 
-    def _on_open(self, description: LogDescription) -> None:
-        self.window.window_ms = description.compaction_lag_seconds * 1000
+    def _note_view(self, view: LeaderView) -> None:
+        self.views.append(view)
+        self._tell_view(view)
 
     def write(self, transaction: Transaction) -> PendingWrite:
         """Submit a write to the committer."""
@@ -71,52 +63,40 @@ class Member:
     @property
     def is_running(self) -> bool:
         """True from `start` until `kill`."""
-        return bool(self._tasks)
+        return self._task is not None
 
     def start(self) -> None:
-        """Start the three tasks of this replica."""
-        runs = (self.follower.run(), self.committer.run(), self.election_driver.run())
-        self._tasks = [asyncio.create_task(run) for run in runs]
+        """Start this replica."""
+        self._network.servers[self._address] = self._app.peers.accept
+        self._task = asyncio.create_task(self._app.replica.run())
 
     async def kill(self) -> None:
         """End this replica without a resignation."""
-        for task in self._tasks:
+        task, self._task = self._task, None
+        if task is not None:
+            del self._network.servers[self._address]
             task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
-        self._tasks = []
+            await asyncio.wait([task])
+            await self._app.peers.stop(timeout_seconds=0)
+            await self._app.peer_endpoint.connector.close()
 
 
 class ReplicaGroup:
-    """Replicas on one log. Each follower reports to the leader once a second, as over a peer connection.
+    """Replicas on one log.
 
     Attributes:
         log_ahead_seconds: time by which the clock of the log is ahead of the replicas' clocks.
     """
 
-    def __init__(self, size: int) -> None:
+    def __init__(self, size: int, folder: Path) -> None:
+        self.secret_file = folder / "secret"
+        self.secret_file.write_text("shared by the replicas of one store")
+        self.network = Network()
         self.log_ahead_seconds = 0.0
         self.broker = MemoryBroker(
             compaction_lag_seconds=600, now_ms=lambda: clock.unix_ms() + int(self.log_ahead_seconds * 1000)
         )
         self.members = [Member(self, f"replica-{n}", jitter=(n + 0.5) / size) for n in range(size)]
-
-    async def ask(self, address: str, term: Term) -> bool:
-        """Return whether the replica at `address` leads `term`. A killed replica refuses the connection."""
-        name = address.partition(":")[0]
-        (asked,) = [member for member in self.members if member.name == name]
-        if not asked.is_running:
-            raise ConnectionRefusedError
-        return asked.election_driver.holds_term(term)
-
-    async def report(self) -> None:
-        """Send the reports of all followers to the leaders, until cancelled."""
-        while True:
-            for member in self.members:
-                for other in self.members:
-                    if other.is_running and member.is_leader and other is not member:
-                        position, is_eligible = other.follower.state.position, other.follower.state.readiness.ready
-                        member.election_driver.note_peer(other.name, PeerReport(position, is_eligible))
-            await asyncio.sleep(1)
 
     async def restart(self, member: Member) -> None:
         """Kill a replica, and start a new one with its name."""
@@ -145,13 +125,12 @@ class ReplicaGroup:
 @asynccontextmanager
 async def replica_group(size: int) -> AsyncIterator[ReplicaGroup]:
     """Start a group of replicas, and kill them afterwards."""
-    made = ReplicaGroup(size)
-    for member in made.members:
-        member.start()
-    reports = asyncio.create_task(made.report())
-    try:
-        yield made
-    finally:
-        reports.cancel()
+    with tempfile.TemporaryDirectory() as folder:
+        made = ReplicaGroup(size, Path(folder))
         for member in made.members:
-            await member.kill()
+            member.start()
+        try:
+            yield made
+        finally:
+            for member in made.members:
+                await member.kill()

@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.replication.follow.held_batches import HELD_LIMIT_RECORDS
-from sharedlogkv_replica.replication.follow.memory_guard import FIRST_RETRY_SECONDS
+from sharedlogkv_replica.replication.follow.map_size_guard import FIRST_RETRY_SECONDS
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker

@@ -129,6 +129,7 @@ def test_a_leader_that_does_not_know_of_its_successor_gives_no_read_index_after_
         async with replica_group(2) as group:
             leader = await group.leader()
             [standby] = [member for member in group.members if member is not leader]
+            group.network.freeze()  # otherwise the end of the standby's connection would make the leader look
             with leader.log.stalled_reader():
                 await leader.write(put(b"k", b"old"))
                 standby.election_driver.note_hint(Hint.REFUSED)

@@ -5,8 +5,9 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.core.access.authorization import KeyRange
-from sharedlogkv_replica.core.changes.feeds import INDEX_ENTRY_BYTES, Watch
+from sharedlogkv_replica.core.changes.feeds import MAX_INDEX_ENTRIES, Watch
 from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, plan_memory
 from sharedlogkv_replica.core.records import Entry, Revision
 from sharedlogkv_replica.core.storage.store import Event
 from sharedlogkv_replica.core.writes.transactions import Put, Transaction
@@ -104,8 +105,7 @@ def open_ranges(watches: Watches, *ranges: KeyRange) -> Watch:
 
 
 def test_overlapping_ranges_leave_room_for_other_watches() -> None:
-    watches = Watches(History())
-    watches.limit_index(16 << 20)
+    watches = Watches(History(), MemoryBudget(), max_ranges=plan_memory(256 << 20).watched_ranges)
     for number in range(2000):
         open_ranges(watches, (b"a", b"b%04d" % number))
     open_ranges(watches, (b"x", b"y"), (b"z", None))
@@ -113,8 +113,7 @@ def test_overlapping_ranges_leave_room_for_other_watches() -> None:
 
 
 def test_a_full_index_refuses_only_a_new_watch_of_several_ranges() -> None:
-    watches, several = Watches(History()), ((b"a", b"b"), (b"c", b"d"))
-    watches.limit_index(3 * INDEX_ENTRY_BYTES)
+    watches, several = Watches(History(), MemoryBudget(), max_ranges=3), ((b"a", b"b"), (b"c", b"d"))
     first = open_ranges(watches, *several)
     with pytest.raises(Overloaded):
         open_ranges(watches, (b"e", b"f"), (b"g", b"h"))
@@ -148,7 +147,7 @@ def test_a_quiet_watch_is_gone_only_if_the_history_drops_an_unread_event(
 ) -> None:
     async def main() -> None:
         history = History()
-        watches = Watches(history)
+        watches = Watches(history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
         early, late, slow = (
             watches.open(((b"a", b"b"),), after=Revision(0), with_previous=True, on_ready=list) for _ in range(3)
         )
@@ -171,7 +170,7 @@ def test_a_quiet_watch_is_gone_only_if_the_history_drops_an_unread_event(
 def test_a_quiet_watch_does_not_skip_a_restart_of_the_history_before_its_first_unread_event() -> None:
     async def main() -> None:
         history = History()
-        watches = Watches(history)
+        watches = Watches(history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
         watch = watches.open(((b"a", b"b"),), after=Revision(0), with_previous=False, on_ready=list)
         commit(history, watches, [b"b"], [b"a%d" % number for number in range(513)])
         history.forget_through(Revision(1))
@@ -185,7 +184,7 @@ def test_a_quiet_watch_does_not_skip_a_restart_of_the_history_before_its_first_u
 def test_a_batch_is_not_copied_to_each_of_many_overlapping_feeds() -> None:
     async def main() -> None:
         history = History()
-        watches = Watches(history)
+        watches = Watches(history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
         opened = [open_ranges(watches, (b"%03d" % number, None)) for number in range(500)]
         numbers = [number * 7 % 500 for number in range(500)]
         commit(history, watches, *([b"%03d" % number] for number in numbers))

@@ -64,12 +64,12 @@ class Store:
         "skipped_records",
     )
 
-    def __init__(self) -> None:
+    def __init__(self, max_bytes: int = NO_LIMIT) -> None:
         self._map = SortedMap()
         self._loader: BulkLoader | None = None
         self.garbage = Garbage()
         self.data_bytes = 0
-        self.max_bytes = NO_LIMIT
+        self.max_bytes = max_bytes
         self.skipped_records = 0
         self.left_out = LeftOutRecords()
         self.records_without_rev = 0

@@ -21,7 +21,7 @@ Records become visible in steps, so that reads only see states that the log went
 | the log has lost the next position in another way (`LogTruncated`) | dropped | replay; see `core/lost_revisions.py` |
 | offsets are missing after an outage longer than the log keeps deletions | dropped, unless the only copy | replay |
 | too many records are held back (`held_batches.py`) | kept | NotReady; a replay continues from the map's position |
-| the map is about to exceed the memory limit | dropped | see `memory_guard.py` |
+| the map is about to exceed the memory limit | dropped | see `map_size_guard.py` |
 | the log ends among repeated records of a copy | kept, but not advanced | waits until the copy continues |
 | a replay took longer than the log keeps deletions | dropped | another replay; a second slow one is accepted |
 
@@ -41,7 +41,6 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.health.lag import LagMeter
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
-from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.lost_revisions import contradicts
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness
 from sharedlogkv_replica.core.records import START, Batch, Position
@@ -54,7 +53,12 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
-from sharedlogkv_replica.replication.follow.memory_guard import RELEASE_SECONDS, MapNearLimit, MemoryGuard, MemoryTooLow
+from sharedlogkv_replica.replication.follow.map_size_guard import (
+    RELEASE_SECONDS,
+    MapNearLimit,
+    MapSizeGuard,
+    MemoryTooLow,
+)
 from sharedlogkv_replica.replication.follow.open_transaction import OpenTransaction
 from sharedlogkv_replica.replication.follow.replay import Replay, ReplayTimeCheck, release_map
 from sharedlogkv_replica.replication.resources.meter import Meter
@@ -107,13 +111,13 @@ class Follower:
     def __init__(
         self,
         log: SharedLog,
+        state: AppliedState,
         *,
         meter: Meter,
         budget: MemoryBudget,
-        ownership: OwnershipTracker | None = None,
-        is_read_only: bool = False,
-        on_open: Callable[[LogDescription], None] = lambda _: None,
-        is_only_copy: Callable[[], Awaitable[bool]] | None = None,
+        is_read_only: bool,
+        on_open: Callable[[LogDescription], None],
+        is_only_copy: Callable[[], Awaitable[bool]],
     ) -> None:
         """Create a follower of `log`.
 
@@ -122,9 +126,9 @@ class Follower:
 
         Args:
             log: the log to follow.
+            state: gets the records.
             meter: measures the process.
             budget: the memory of the replica.
-            ownership: keeps track of the log's owner. By default, this replica belongs to a store without a name.
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
             is_only_copy: asks whether the log has lost records that the map has.
@@ -138,10 +142,11 @@ class Follower:
         self._is_only_copy = is_only_copy
         self._keeps_only_copy = False  # True once this run has decided to keep a map that may lack deletions
         self._meter = meter
-        self._memory = MemoryGuard(meter, budget)
+        self._budget = budget
+        self._memory = MapSizeGuard(meter, budget)
         self._on_open = on_open
         self._pinned_id: str | None = None
-        self.state = AppliedState(ownership or OwnershipTracker(""), meter)
+        self.state = state
         self.replay: Replay | None = None
         self.starts = 0
         self.open_transaction = OpenTransaction(log)
@@ -316,7 +321,7 @@ class Follower:
                             await self._require_only_copy()
                         self._show_held()
                         self._memory.check_growth(self.state.store.size_bytes)
-                        if self._held.is_full(self._memory.limit_bytes):
+                        if self._held.is_full(self._budget.held_bytes):
                             await self._catch_up(batches, description)
                         backoff = FIRST_BACKOFF_SECONDS
                         consecutive_batches += 1
@@ -450,7 +455,7 @@ class Follower:
             LogRefused, LogUnavailable: the log did not answer. The map is kept until it does.
         """
         has_passed_beginning = self._log.counters.deleted_unread_offsets > self._deleted_at_start
-        if not (has_passed_beginning or (self._is_only_copy is not None and await self._is_only_copy())):
+        if not (has_passed_beginning or await self._is_only_copy()):
             raise LogTruncated(
                 "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
                 "missed a deletion; the replica reads the log again"

@@ -4,9 +4,6 @@ from typing import Final
 
 from sharedlogkv_replica.core.records import Batch
 
-HELD_LIMIT_BYTES: Final = 64 << 20
-HELD_MEMORY_SHARE: Final = 16
-"""The held records may take a sixteenth of the memory limit, up to `HELD_LIMIT_BYTES`."""
 HELD_LIMIT_RECORDS: Final = 50_000
 """The held records become visible in one step, which blocks the event loop for some microseconds a record."""
 
@@ -37,9 +34,8 @@ class HeldBatches:
                 _RECORD_BYTES + len(key or b"") + len(value or b"") for _, key, value, _ in batch.records
             )
 
-    def is_full(self, memory_limit_bytes: int) -> bool:
-        """Return whether the held records are too many or too large for a replica with this memory limit."""
-        limit_bytes = min(HELD_LIMIT_BYTES, memory_limit_bytes // HELD_MEMORY_SHARE)
+    def is_full(self, limit_bytes: int) -> bool:
+        """Return whether the held records are too many, or larger than `limit_bytes`."""
         return self._size_bytes > limit_bytes or self._record_count > HELD_LIMIT_RECORDS
 
     def take_batches(self) -> list[Batch]:

@@ -26,6 +26,7 @@ from sharedlogkv_replica.core.control_records import (
     term_of,
 )
 from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
@@ -40,7 +41,6 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
 )
 from sharedlogkv_replica.replication.resources.load import LoadMeter
-from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.state.history_recorder import HistoryRecorder
 from sharedlogkv_replica.replication.state.waiters import Waiters
 
@@ -88,12 +88,12 @@ class AppliedState:
         load: counters of the work, for autoscaling.
     """
 
-    def __init__(self, ownership: OwnershipTracker, meter: Meter) -> None:
+    def __init__(self, ownership: OwnershipTracker, load: LoadMeter, plan: MemoryPlan, budget: MemoryBudget) -> None:
         """Create the state of an empty log that is not open yet."""
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None
-        self.store = Store()
-        self.recorder = HistoryRecorder(self.store)
+        self.store = Store(plan.store_bytes)
+        self.recorder = HistoryRecorder(self.store, plan, budget)
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
         self.lost = LostRevisions()
@@ -118,7 +118,7 @@ class AppliedState:
         self._all_waiters = (self.offset_waiters, self.revision_waiters, self.compaction_waiters)
         self.records = 0
         self.foreign_records = 0
-        self.load = LoadMeter(meter)
+        self.load = load
 
     def subscribe(
         self,

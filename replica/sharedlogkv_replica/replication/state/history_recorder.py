@@ -22,6 +22,7 @@ from sharedlogkv_replica.core.control_records import (
     Restore,
     RevisionSkip,
 )
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
@@ -38,11 +39,11 @@ class HistoryRecorder:
         watches: the open watches.
     """
 
-    def __init__(self, store: Store) -> None:
+    def __init__(self, store: Store, plan: MemoryPlan, budget: MemoryBudget) -> None:
         self._garbage = store.garbage
-        self.history = History()
+        self.history = History(plan.history_bytes)
         self.past_views = PastViews(store, self.history)
-        self.watches = Watches(self.history)
+        self.watches = Watches(self.history, budget, max_ranges=plan.watched_ranges)
         self._may_lack_records = False  # the map has crossed a gap, and is not complete yet
         self._awaits_header = False  # no batch header has followed this gap yet
         self._store_id: str | None = None

@@ -11,7 +11,7 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
-from sharedlogkv_replica.core.changes.feeds import INDEX_ENTRY_BYTES, Changes, Feed, Feeds, Ranges, Watch
+from sharedlogkv_replica.core.changes.feeds import Changes, Feed, Feeds, Ranges, Watch
 from sharedlogkv_replica.core.changes.history import History
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Revision
@@ -25,14 +25,16 @@ MIN_PAUSE_SECONDS: Final = 0.001
 class Watches:
     """The open watches on one history; for use on one event loop.
 
-    Attributes:
+    Args:
+        history: the events.
         budget: the memory of the replica.
+        max_ranges: limit of the index of the watched ranges. It can fill up between two measurements.
     """
 
-    def __init__(self, history: History) -> None:
-        self.budget = MemoryBudget()
+    def __init__(self, history: History, budget: MemoryBudget, *, max_ranges: int) -> None:
+        self.budget = budget
         self._history = history
-        self._feeds = Feeds(history)
+        self._feeds = Feeds(history, max_index_entries=max_ranges)
         self._watches: set[Watch] = set()
         self._changed_feeds: set[Feed] = set()
         self._woken: dict[Watch, None] = {}
@@ -43,15 +45,6 @@ class Watches:
 
     def __len__(self) -> int:
         return len(self._watches)
-
-    def follow_budget(self, budget: MemoryBudget) -> None:
-        """Keep the watches within `budget`."""
-        self.budget = budget
-        self.limit_index(budget.limit_bytes // 16)  # it can fill up between two measurements
-
-    def limit_index(self, size_bytes: int) -> None:
-        """Lower the memory that the index of the watched ranges may take."""
-        self._feeds.max_index_entries = min(self._feeds.max_index_entries, size_bytes // INDEX_ENTRY_BYTES)
 
     # --- for the owner of a watch ---
 

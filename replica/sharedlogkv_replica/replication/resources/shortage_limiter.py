@@ -11,9 +11,9 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.changes.history import History
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
+from sharedlogkv_replica.core.health.memory_budget import MIN_HISTORY_BYTES, MIN_REQUESTS, MemoryBudget, Shortage
 from sharedlogkv_replica.core.storage.store import Store
-from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.replication.resources.meter import Meter
 
 logger = logging.getLogger(__name__)
@@ -21,16 +21,12 @@ logger = logging.getLogger(__name__)
 MEASURE_SECONDS: Final = 0.05
 _MEASUREMENTS_PER_LIMIT: Final = 20  # so a lowered limit is noticed within a second
 
-MIN_HISTORY_BYTES: Final = 8 << 20
-MIN_REQUESTS: Final = 100_000
-"""Idempotency keys that are remembered in any shortage. Clients send one with each deletion, too."""
-
 _TRIM_STEP_BYTES: Final = 8 << 20
 _TRIM_PAUSE_FACTOR: Final = 20  # giving memory back takes at most a twentieth of the time
 _LOG_INTERVAL_SECONDS: Final = 10.0
 
 
-class MemoryKeeper:
+class ShortageLimiter:
     """Keeps one replica within its budget.
 
     Args:
@@ -38,7 +34,7 @@ class MemoryKeeper:
         budget: gets the measurements.
         store: its size limit is lowered in a critical shortage.
         history: its size limit is lowered in a severe shortage.
-        window: may take a quarter of the memory, and stops growing in a critical shortage.
+        window: stops growing in a critical shortage.
     """
 
     def __init__(
@@ -49,8 +45,6 @@ class MemoryKeeper:
         self._store = store
         self._history = history
         self._window = window
-        affordable_requests = budget.limit_bytes // 4 // REQUEST_BYTES
-        window.max_requests = min(window.max_requests, max(MIN_REQUESTS, affordable_requests))
         self._max_bytes, self._history_bytes = store.max_bytes, history.limit_bytes
         self._max_requests = window.max_requests
         self._least_uncounted_bytes = 0  # since the last trim; see `_give_back`

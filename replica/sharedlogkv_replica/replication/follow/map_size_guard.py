@@ -12,7 +12,7 @@ import logging
 from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
+from sharedlogkv_replica.core.health.memory_budget import REPLAY_PROCESS_BYTES, MemoryBudget, Shortage
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.core.storage.live_records import LiveRecords, LiveRecordScan
 from sharedlogkv_replica.errors import LogUnavailable, NotReady
@@ -27,7 +27,6 @@ RELEASE_SECONDS: Final = 1.5
 """Pause after the map was dropped, in which the process gives its memory back to the kernel."""
 
 _MIB: Final = 1 << 20
-_PROGRAM_BYTES: Final = 96 * _MIB  # with the reader's queues, and the reserve of a small replica
 
 
 class MapNearLimit(NotReady):
@@ -38,7 +37,7 @@ class MemoryTooLow(NotReady):
     """The live records do not fit the memory limit."""
 
 
-class MemoryGuard:
+class MapSizeGuard:
     """Checks the map of one follower against the memory budget (`core/health/memory_budget.py`).
 
     A batch can take much of the reserve, so the guard does not wait for the next regular measurement.
@@ -76,7 +75,7 @@ class MemoryGuard:
         A map of the usual size is kept in any shortage, because clients have caused it.
         """
         has_grown, self._size_bytes = size_bytes > self._size_bytes, size_bytes
-        is_large = size_bytes > min(self.limit_bytes * 11 // 20, self.limit_bytes - _PROGRAM_BYTES)
+        is_large = size_bytes > self._budget.usual_map_bytes
         if has_grown and is_large and self._meter.measure(self._budget) is Shortage.EXHAUSTED:
             raise self._report_shortage()
 
@@ -94,7 +93,8 @@ class MemoryGuard:
         self.live = None
         if not self._needs_scan:
             return
-        scan = LiveRecordScan(end, room_bytes=max(self.limit_bytes // 8, (self.limit_bytes - _PROGRAM_BYTES) // 2))
+        room_bytes = max(self.limit_bytes // 8, (self.limit_bytes - REPLAY_PROCESS_BYTES) // 2)
+        scan = LiveRecordScan(end, room_bytes=room_bytes)
         while not scan.is_complete and scan.live.size_bytes <= self.limit_bytes:
             if end > START:
                 await _run_pass(scan, read)
@@ -134,7 +134,7 @@ class MemoryGuard:
 
 def _estimate_need_bytes(size_bytes: int) -> int:
     """Return the memory limit under which a store of this size starts. An eighth is for the reserve and for waste."""
-    return _PROGRAM_BYTES + size_bytes * 9 // 8
+    return REPLAY_PROCESS_BYTES + size_bytes * 9 // 8
 
 
 async def _run_pass(scan: LiveRecordScan, read: Callable[[Position], AsyncGenerator[Batch, None]]) -> None:

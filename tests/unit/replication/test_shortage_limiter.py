@@ -3,11 +3,17 @@
 import pytest
 
 from sharedlogkv_replica.core.changes.history import History
-from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget, Shortage
+from sharedlogkv_replica.core.health.memory_budget import (
+    MIN_REQUESTS,
+    MIN_TRANSFER_BYTES,
+    MemoryBudget,
+    Shortage,
+    plan_memory,
+)
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.idempotency import REQUEST_BYTES, IdempotencyWindow
-from sharedlogkv_replica.replication.resources.memory_keeper import MIN_REQUESTS, MemoryKeeper
+from sharedlogkv_replica.replication.resources.shortage_limiter import ShortageLimiter
 from tests.support.background import in_background
 from tests.support.eventually import eventually
 from tests.support.replica.meter import FixedMeter
@@ -21,15 +27,16 @@ class Kept:
     def __init__(self) -> None:
         self.meter = FixedMeter(limit_bytes=256 * MIB, used_bytes=0)
         self.budget = MemoryBudget(256 * MIB, max_transfer_bytes=32 * MIB)
-        self.store, self.history, self.window = Store(), History(64 * MIB), IdempotencyWindow()
-        self.store.max_bytes = 128 * MIB
+        plan = plan_memory(256 * MIB)
+        self.store, self.history = Store(plan.store_bytes), History(64 * MIB)
+        self.window = IdempotencyWindow(max_requests=plan.requests)
         self.store.apply([(Offset(0), b"key", b"value", None)])
         self.history.size_bytes = 60 * MIB
-        self.keeper = MemoryKeeper(self.meter, self.budget, self.store, self.history, self.window)
+        self.limiter = ShortageLimiter(self.meter, self.budget, self.store, self.history, self.window)
 
     def use(self, used_bytes: int) -> None:
         self.budget.update(used_bytes)
-        self.keeper.adjust_limits()
+        self.limiter.adjust_limits()
 
     def limits(self) -> tuple[int, int, int]:
         return self.history.limit_bytes, self.store.max_bytes, self.window.max_requests
@@ -81,7 +88,7 @@ def test_overwrites_in_a_critical_shortage_do_not_raise_the_size_limit() -> None
 async def test_the_limits_follow_a_memory_limit_that_is_lowered_and_raised_in_place() -> None:
     kept = Kept()
     kept.meter.used_bytes = 190 * MIB
-    async with in_background(lambda: kept.keeper.run(lambda: None)):
+    async with in_background(lambda: kept.limiter.run(lambda: None)):
         await eventually(lambda: kept.budget.used_bytes > 0)
         kept.meter.limit_bytes = 192 * MIB
         await eventually(lambda: kept.store.max_bytes == kept.store.size_bytes)
