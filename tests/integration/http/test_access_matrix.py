@@ -20,7 +20,7 @@ from tests.support.certificates import issue
 from tests.support.eventually import eventually
 from tests.support.replica import etcd
 from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
-from tests.support.replica.http import Service, serving
+from tests.support.replica.http import Client, Service, serving
 from tests.support.replica.tls_port import TlsPort
 
 pytestmark = pytest.mark.asyncio
@@ -139,15 +139,21 @@ def list_endpoints(service: Service) -> list[tuple[str, str, str]]:
     return found
 
 
-async def check(service: Service, endpoint: tuple[str, str, str], role: str, kind: str, status: int) -> None:
-    """Send a request and check its result. Repeat it if the connection stays open, so that it meets the caches."""
+async def check(
+    service: Service, endpoint: tuple[str, str, str], role: str, kind: str, status: int, client: Client | None = None
+) -> Client | None:
+    """Send a request and check its result. Repeat it if the connection stays open, so that it meets the caches.
+
+    TLS handshakes would take most of the time. So an open TLS connection is returned, to be the next `client`.
+    """
     port, method, path = endpoint
     if service.replica.store.get(KEY.encode()) is None:
         await service.put(KEY, b"stored-value")
     end = service.broker.end
-    certificate = issue(service.tls.ca, role) if kind == "certificate" and service.tls else None
     headers = {"authorization": AUTHORIZATIONS[kind](role)} if kind in AUTHORIZATIONS else {}
-    client = await service.connect(port=service.admin.port if port == "admin" else None, certificate=certificate)
+    if client is None:
+        certificate = issue(service.tls.ca, role) if kind == "certificate" and service.tls else None
+        client = await service.connect(port=service.admin.port if port == "admin" else None, certificate=certificate)
     query = {("POST", "/v1/leases"): "?ttl=60", ("GET", "/v1/past"): "?prefix=shop/&at=1"}.get((method, path), "")
     target = path.format(key=KEY, id="index.html" if path.startswith("/ui/") else "694d2f0c8a1b3e57") + query
     for _ in range(2):
@@ -156,11 +162,15 @@ async def check(service: Service, endpoint: tuple[str, str, str], role: str, kin
         assert reply.status == status, (endpoint, role, reply)
         assert ("www-authenticate" in dict(reply.headers)) == (status == 401)
         assert b"stored-value" not in reply.body or role in READERS or kind == "none"
-        if reply.header("connection") == "close" or reply.header("transfer-encoding"):
+        if has_ended := reply.header("connection") == "close" or reply.header("transfer-encoding"):
             break
-    await client.close()
+    # The server closes idle connections of the admin port, and connections without credentials, after some seconds.
+    if has_ended or not service.tls or port == "admin" or role == STRANGER:
+        await client.close()
+        client = None
     assert (service.broker.end > end) == (status == 204), (endpoint, role)
     await eventually(lambda: service.replica.position == service.broker.end)
+    return client
 
 
 def list_methods(service: Service, protocol: str) -> list[str]:
@@ -226,11 +236,13 @@ async def test_the_mode_decides_which_method_of_etcd_needs_no_credentials(protoc
 @pytest.mark.parametrize(("kind", "tls"), [*itertools.product(AUTHORIZATIONS, (False, True)), ("certificate", True)])
 async def test_each_endpoint_serves_exactly_its_roles(kind: str, tls: bool, tmp_path: Path) -> None:
     async with serving(policy=POLICY, tls=TlsPort(tmp_path) if tls else None) as service:
+        clients: dict[tuple[str, str], Client | None] = {}  # by port and role
         for endpoint, role in itertools.product(list_endpoints(service), sorted(EVERYONE)):
             roles, status = EXPECTED[endpoint]
             acts_as = STRANGER if (endpoint[0], kind) == ("admin", "certificate") else role  # this port asks for none
             refusal = 401 if acts_as == STRANGER else 403
-            await check(service, endpoint, role, kind, status if acts_as in roles else refusal)
+            expected, client = status if acts_as in roles else refusal, clients.get((endpoint[0], role))
+            clients[endpoint[0], role] = await check(service, endpoint, role, kind, expected, client)
 
 
 @pytest.mark.parametrize("tls", [False, True])
