@@ -22,7 +22,6 @@ from sharedlogkv_replica.errors import PeerRefused
 from sharedlogkv_replica.peers import messages
 from sharedlogkv_replica.peers.handshake import NONCE_BYTES, Challenge, ClientHandshake, Proof, Refusal
 from sharedlogkv_replica.peers.responses import result_of
-from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from tests.support.replica.peers import ScriptedLeader, identity, peer_server
 from tests.support.replica.scripted_connection import turn
 from tests.support.replica.transport import RecordingTransport
@@ -66,7 +65,7 @@ def check(data: bytes) -> None:
 async def _check_server(stream: bytes, *, knows_secret: bool) -> None:
     leader = ScriptedLeader()
     server = peer_server(leader)
-    connection = PeerServerConnection(server)
+    connection = server.accept()
     transport = RecordingTransport(connection)
     if knows_secret:
         connection.data_received(_CLIENT.hello)
@@ -76,9 +75,9 @@ async def _check_server(stream: bytes, *, knows_secret: bool) -> None:
     connection.data_received(stream[middle:])
     await turn()
     transport.close()
-    assert server.counters.connections == int(knows_secret)
-    assert knows_secret or server.counters.requests == 0
-    assert server.counters.open_connections == 0
+    assert server.state.counters.connections == int(knows_secret)
+    assert knows_secret or server.state.counters.requests == 0
+    assert server.state.counters.open_connections == 0
 
 
 def _check_client(payload: memoryview) -> None:

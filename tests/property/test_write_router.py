@@ -26,7 +26,7 @@ from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
-from sharedlogkv_replica.peers.server_connection import PeerServerConnection
+from sharedlogkv_replica.peers.server_state import PeerServerState
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
@@ -196,7 +196,7 @@ class Scenario:
         self.asked: list[tuple[Transaction, PendingWrite]] = []
 
     def _listen(self, name: str) -> None:
-        server = PeerServer(
+        state = PeerServerState(
             self.replicas[name],
             on_report=lambda _name, _report: None,
             identify=lambda: identity(name),
@@ -204,7 +204,8 @@ class Scenario:
             limits=PeerLimits(),
             counters=PeerCounters(),
         )
-        self.network.servers[name] = lambda: PeerServerConnection(server)
+        server = PeerServer(state)
+        self.network.servers[name] = server.accept
 
     def view(self) -> LeaderView:
         """Return the leader according to the log."""

@@ -27,17 +27,15 @@ from abc import ABC, abstractmethod
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Sequence
 from contextlib import aclosing, asynccontextmanager
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from sharedlogkv_replica.core.records import RECORD_OVERHEAD_BYTES, START, Batch, Entry, Offset, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
+from sharedlogkv_replica.log.fenced_writer import FencedWriter
 from sharedlogkv_replica.log.own_batches import OwnBatches
 from sharedlogkv_replica.log.throttle import Throttle
-
-if TYPE_CHECKING:
-    from sharedlogkv_replica.log.fenced_writer import FencedWriter
 
 BATCH_OVERHEAD_BYTES: Final = 61
 """Size of a batch without its records. Source: Kafka's record batch format, version 2 (KIP-98)."""
@@ -280,7 +278,7 @@ class SharedLog(ABC):
         return first
 
     @abstractmethod
-    def fenced_writer(self) -> "FencedWriter":
+    def fenced_writer(self) -> FencedWriter:
         """Return a new writer that appends to this log under its own claims. Closing this handle also ends it."""
 
     @abstractmethod

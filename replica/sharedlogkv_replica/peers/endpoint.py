@@ -13,6 +13,7 @@ from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector, connect_tcp
 from sharedlogkv_replica.peers.server import PeerServer
+from sharedlogkv_replica.peers.server_state import PeerServerState
 from sharedlogkv_replica.replication.leadership.leader import Leader, PeerReport
 
 logger = logging.getLogger(__name__)
@@ -67,7 +68,7 @@ class PeerEndpoint:
         value_limit_bytes: int,
     ) -> PeerServer:
         """Return the server of the peer port. It does not listen yet."""
-        return PeerServer(
+        state = PeerServerState(
             leader,
             on_report=on_report,
             on_peer_lost=on_peer_lost,
@@ -76,3 +77,4 @@ class PeerEndpoint:
             limits=PeerLimits(),
             counters=self.server_counters,
         )
+        return PeerServer(state)

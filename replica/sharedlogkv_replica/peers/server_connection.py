@@ -16,7 +16,7 @@ Invariants:
 import asyncio
 import logging
 import secrets
-from typing import TYPE_CHECKING, cast
+from typing import cast
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.core.writes.transactions import WriteResult
@@ -37,11 +37,9 @@ from sharedlogkv_replica.peers.messages import (
     decode_requests,
 )
 from sharedlogkv_replica.peers.responses import response_bound_bytes, response_of
+from sharedlogkv_replica.peers.server_state import PeerServerState
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
-
-if TYPE_CHECKING:
-    from sharedlogkv_replica.peers.server import PeerServer
 
 logger = logging.getLogger(__name__)
 
@@ -53,7 +51,7 @@ class PeerServerConnection(asyncio.Protocol):
         peer: name of the client; empty before it has proved the secret.
     """
 
-    def __init__(self, server: "PeerServer") -> None:
+    def __init__(self, server: PeerServerState) -> None:
         self._server = server
         self._loop = asyncio.get_running_loop()
         self._limits = server.limits
@@ -191,7 +189,7 @@ class PeerServerConnection(asyncio.Protocol):
         self._server.leader.write(pending)
 
     def _respond(self, response: PeerResponse) -> None:
-        """Send a response from `PeerServer.ask_leader`."""
+        """Send a response from `PeerServerState.ask_leader`."""
         self._open_requests -= 1
         self._send(response)
         self._pause_or_resume_reading()

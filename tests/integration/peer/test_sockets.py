@@ -17,6 +17,7 @@ from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import encode_frame, frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
+from sharedlogkv_replica.peers.server_state import PeerServerState
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from tests.support.eventually import eventually
@@ -49,7 +50,7 @@ class Leader:
 
     async def start(self) -> None:
         """Listens; at the same port when it did before."""
-        self.server = PeerServer(
+        state = PeerServerState(
             self.service,
             on_report=self.service.note_peer,
             identify=IdentityProvider("leader", lambda: LOG, self._secret_file),
@@ -57,6 +58,7 @@ class Leader:
             limits=self._limits,
             counters=PeerCounters(),
         )
+        self.server = PeerServer(state)
         await self.server.listen("127.0.0.1", self.port)
         self.port = self.server.port
 
@@ -68,7 +70,7 @@ class Leader:
     @property
     def failures(self) -> dict[PeerFault, int]:
         """Whom it refused."""
-        return dict(self.server.counters.failures)
+        return dict(self.server.state.counters.failures)
 
 
 @asynccontextmanager
@@ -124,7 +126,7 @@ async def test_a_thousand_clients_at_each_of_two_followers_write_at_once(secret_
         writes = [router.write(put(n)) for n, router in enumerate([one, two] * 1_000)]
         results = await asyncio.gather(*writes)
         assert sorted(result.revision for result in results if is_written(result)) == list(range(1, 2_001))
-        assert leader.server.counters.connections == 2
+        assert leader.server.state.counters.connections == 2
 
 
 async def test_large_values_pass_both_ways_of_pressure(secret_file: Path) -> None:

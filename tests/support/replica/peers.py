@@ -14,7 +14,7 @@ from sharedlogkv_replica.peers.limits import PeerLimits
 from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import Connect, PeerConnector
 from sharedlogkv_replica.peers.server import PeerServer
-from sharedlogkv_replica.peers.server_connection import PeerServerConnection
+from sharedlogkv_replica.peers.server_state import PeerServerState
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
@@ -130,7 +130,7 @@ def peer_server(
     leader: ScriptedLeader, *, name: str = "leader", limits: PeerLimits | None = None, secret: bytes = SECRET
 ) -> PeerServer:
     """Return a server that does not listen."""
-    return PeerServer(
+    state = PeerServerState(
         leader,
         on_report=leader.note_peer,
         identify=lambda: identity(name, secret=secret),
@@ -138,6 +138,7 @@ def peer_server(
         limits=limits or PeerLimits(),
         counters=PeerCounters(),
     )
+    return PeerServer(state)
 
 
 @dataclass
@@ -164,7 +165,7 @@ class Cluster:
         """Add another replica at `address`."""
         leader = self.leaders[address] = ScriptedLeader()
         server = self.servers[address] = peer_server(leader, name=address)
-        self.network.servers[address] = lambda: PeerServerConnection(server)
+        self.network.servers[address] = server.accept
         return leader
 
 

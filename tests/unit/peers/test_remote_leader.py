@@ -24,7 +24,6 @@ from sharedlogkv_replica.peers.messages import (
     encode_frame,
 )
 from sharedlogkv_replica.peers.remote_leader import Connect, PeerConnector, RemoteLeader
-from sharedlogkv_replica.peers.server_connection import PeerServerConnection
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from tests.support.eventually import eventually
@@ -102,7 +101,7 @@ def put_to(leader: RemoteLeader, request: RequestId | None = None) -> PendingWri
 def serve(network: Network, *, secret: bytes | None = None) -> ScriptedLeader:
     leader = ScriptedLeader()
     server = peer_server(leader) if secret is None else peer_server(leader, secret=secret)
-    network.servers[ADDRESS] = lambda: PeerServerConnection(server)
+    network.servers[ADDRESS] = server.accept
     return leader
 
 

@@ -104,7 +104,7 @@ class Service:
     connections: list[PeerServerConnection] = field(default_factory=list)
 
     def accept(self) -> PeerServerConnection:
-        connection = PeerServerConnection(self.server)
+        connection = self.server.accept()
         self.connections.append(connection)
         return connection
 
@@ -125,7 +125,7 @@ class Service:
 
     @property
     def failures(self) -> dict[PeerFault, int]:
-        return dict(self.server.counters.failures)
+        return dict(self.server.state.counters.failures)
 
 
 @asynccontextmanager
@@ -137,7 +137,7 @@ async def serving(limits: PeerLimits | None = None) -> AsyncIterator[Service]:
         yield service
     finally:
         await service.server.stop(timeout_seconds=0)
-    assert service.server.counters.open_connections == 0
+    assert service.server.state.counters.open_connections == 0
 
 
 def put(n: int) -> PeerRequest:
@@ -270,7 +270,7 @@ async def test_a_connection_without_a_handshake_times_out() -> None:
 async def test_a_silent_peer_is_disconnected_and_a_reporting_peer_is_not() -> None:
     async with serving() as service:
         silent, reporting = await service.peer(), await service.peer()
-        await eventually(lambda: service.server.counters.connections == 2)
+        await eventually(lambda: service.server.state.counters.connections == 2)
         for n in range(10):
             reporting.ask(ReportRequest(Position(n), eligible=True))
             await reporting.responses(1)
@@ -283,7 +283,7 @@ async def test_a_silent_peer_is_disconnected_and_a_reporting_peer_is_not() -> No
 async def test_a_peer_that_reads_no_responses_is_paused_and_then_disconnected() -> None:
     async with serving() as service:
         client = await service.peer()
-        await eventually(lambda: service.server.counters.connections == 1)
+        await eventually(lambda: service.server.state.counters.connections == 1)
         client.transport.pause_reading()
         for _ in range(40):
             client.ask(*[ReadIndexRequest()] * 1_000)
@@ -335,7 +335,7 @@ async def test_reading_pauses_above_the_limit_of_open_requests() -> None:
 async def test_connections_above_the_limit_are_refused() -> None:
     async with serving(PeerLimits(connections=2)) as service:
         peers = [await service.peer(), await service.peer()]
-        await eventually(lambda: service.server.counters.connections == 2)
+        await eventually(lambda: service.server.state.counters.connections == 2)
         late = await service.connect()
         await late.wait_closed()
         assert service.failures == {PeerFault.TOO_MANY_CONNECTIONS: 1}
@@ -378,7 +378,7 @@ async def test_stop_answers_open_requests_refuses_new_ones_and_sends_go_away() -
 async def test_stop_closes_the_remaining_connections_at_the_deadline() -> None:
     async with serving() as service:
         client = await service.peer()
-        await eventually(lambda: service.server.counters.connections == 1)
+        await eventually(lambda: service.server.state.counters.connections == 1)
         await service.server.stop(timeout_seconds=3)
         await client.wait_closed()
 
@@ -393,4 +393,4 @@ async def test_a_write_continues_after_its_client_has_disconnected() -> None:
         await client.wait_closed()
         service.leader.release()
         await asyncio.sleep(0.1)
-        assert service.server.counters.open_connections == 0
+        assert service.server.state.counters.open_connections == 0

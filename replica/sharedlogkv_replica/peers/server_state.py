@@ -1,0 +1,113 @@
+"""State that the server of the peer port shares with its connections."""
+
+import asyncio
+from collections.abc import Callable
+from typing import Protocol
+
+from sharedlogkv_replica.aio.listener import Listener
+from sharedlogkv_replica.peers.counters import PeerCounters
+from sharedlogkv_replica.peers.handshake import PeerIdentity, ServerHandshake
+from sharedlogkv_replica.peers.limits import PeerLimits
+from sharedlogkv_replica.peers.messages import (
+    LeadershipRequest,
+    LeadershipResponse,
+    PeerResponse,
+    ReadIndexRequest,
+    ReadIndexResponse,
+)
+from sharedlogkv_replica.replication.leadership.leader import Leader, PeerReport
+
+
+class AcceptedPeer(Protocol):
+    """The interface that the server needs from a connection."""
+
+    def tick(self) -> None:
+        """Close the connection if its client exceeded a timeout."""
+
+    def send_go_away(self) -> None:
+        """Ask the client to send no more requests."""
+
+    def abort(self) -> None:
+        """Close the connection at once."""
+
+
+class PeerServerState:
+    """The leader that answers the peers, and the list of their connections.
+
+    Args:
+        identify: returns the current identity of this replica. Raises `PeerRefused` if there is no secret or no log
+            yet.
+
+    Attributes:
+        leader: carries out the requests.
+        on_report: called with the name of each peer that sends a report.
+        on_peer_lost: called when an authenticated connection has ended.
+        limits: limits of the connections.
+        counters: counters for the metrics.
+        frame_limit_bytes: largest frame that is accepted; `messages.frame_limit_bytes` for the largest value.
+        stopping: true after `PeerServer.stop`: writes are refused, and peers are asked to leave.
+        connections: the port and its open connections.
+    """
+
+    def __init__(
+        self,
+        leader: Leader,
+        *,
+        on_report: Callable[[str, PeerReport], None],
+        identify: Callable[[], PeerIdentity],
+        frame_limit_bytes: int,
+        limits: PeerLimits,
+        counters: PeerCounters,
+        on_peer_lost: Callable[[], None] = lambda: None,
+    ) -> None:
+        self.leader = leader
+        self.on_report = on_report
+        self.on_peer_lost = on_peer_lost
+        self.limits = limits
+        self.counters = counters
+        self.frame_limit_bytes = frame_limit_bytes
+        self.stopping = False
+        self._identify = identify
+        self.connections: Listener[AcceptedPeer] = Listener()
+        self._unauthenticated: set[AcceptedPeer] = set()
+        self._tasks: set[asyncio.Task[None]] = set()
+
+    def begin_handshake(self) -> ServerHandshake:
+        """Return a new handshake."""
+        return ServerHandshake(self._identify)
+
+    def enter(self, connection: AcceptedPeer) -> bool:
+        """Register a new connection. Return False if too many are open, or too many are still in the handshake."""
+        self.connections.add(connection)
+        self._unauthenticated.add(connection)
+        return (
+            len(self.connections) <= self.limits.connections
+            and len(self._unauthenticated) <= self.limits.unauthenticated_connections
+        )
+
+    def mark_authenticated(self, connection: AcceptedPeer) -> None:
+        """Record that the client of this connection has proved the secret."""
+        self._unauthenticated.discard(connection)
+
+    def leave(self, connection: AcceptedPeer) -> None:
+        """Remove a closed connection."""
+        self.connections.discard(connection)
+        self._unauthenticated.discard(connection)
+
+    def ask_leader(
+        self, number: int, request: ReadIndexRequest | LeadershipRequest, respond: Callable[[PeerResponse], None]
+    ) -> None:
+        """Ask the leader in a task, and pass the response to `respond`. `number` identifies the request.
+
+        The task is here because `server_connection.py` is compiled, and so must have no coroutine.
+        """
+
+        async def ask() -> None:
+            if isinstance(request, ReadIndexRequest):
+                respond(ReadIndexResponse(number, await self.leader.read_index()))
+            else:
+                respond(LeadershipResponse(number, is_leader=bool(await self.leader.holds_term(request.term))))
+
+        task = asyncio.get_running_loop().create_task(ask())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
