@@ -122,7 +122,9 @@ COMPILED = (
     "peers/responses",
     "peers/server_connection",
     #
+    "ports/connection",
     "ports/counters",
+    "ports/deferred_job",
     "ports/state",
     "ports/transfers",
     #

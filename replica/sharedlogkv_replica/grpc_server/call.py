@@ -16,11 +16,11 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.aio.long_work import WorkQueue
 from sharedlogkv_replica.errors import NotReady, Overloaded
 from sharedlogkv_replica.grpc_server.status import DEADLINE_EXCEEDED, OK, StatusError
+from sharedlogkv_replica.ports.deferred_job import DeferredJob
 from sharedlogkv_replica.ports.limits import Limits
-from sharedlogkv_replica.ports.transfers import Transfers
+from sharedlogkv_replica.ports.transfers import Room, Transfers
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.session import Session
@@ -200,9 +200,8 @@ class RpcCall(Call):
     """
 
     __slots__ = (
-        "_abandonable", "_context", "_job", "_may_refuse", "_queue", "_queued_at", "_reserved_bytes", "_then",
-        "_wanted_bytes", "authority", "carrier", "deadline", "held_bytes", "is_ended", "is_input_paused", "is_working",
-        "metadata", "on_cancel", "on_half_close", "on_message", "on_writable", "route",
+        "_abandonable", "_context", "_job", "_then", "authority", "carrier", "deadline", "held_bytes", "is_ended",
+        "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_writable", "route",
     )  # fmt: skip
 
     def __init__(self, context: CallContext, carrier: Carrier, route: Method, path: bytes, session: Session) -> None:
@@ -222,11 +221,7 @@ class RpcCall(Call):
         self.carrier: Carrier | None = carrier
         self._abandonable: FutureLike | None = None
         self._then: Callable[[RpcCall, FutureLike], None] | None = None
-        self._job: Callable[[], None] | None = None
-        self._queue: WorkQueue | None = None  # of the job
-        self._may_refuse = False
-        self._queued_at = 0.0
-        self._wanted_bytes = self._reserved_bytes = 0
+        self._job: DeferredJob | None = None
 
     # --- for the handler: output ---
 
@@ -315,15 +310,14 @@ class RpcCall(Call):
             reserved_bytes: memory to reserve from the start of the job to the end of the call, for a large result of a
                 read or a write.
         """
-        assert self._job is None, "a call defers one job at a time"
         if self.is_ended:
             return
-        self._job, self._may_refuse, self._wanted_bytes = job, may_refuse, reserved_bytes
-        self._queued_at = self._context.clock.now
-        transfers = self._context.transfers
-        queue = transfers.reservation_queue if reserved_bytes else transfers.memory_queue
-        self._queue = queue if needs_room else transfers.cpu_queue
-        self._queue.add(self._run_job)
+        now = self._context.clock.now
+        if self._job is None:
+            self._job = DeferredJob(self._context.transfers, now, self._is_held_back)
+        self._job.began_at = now  # each slice has the whole timeout, because a call may read the whole store
+        step = functools.partial(self.run, job)
+        self._job.add(step, needs_room=needs_room, may_refuse=may_refuse, reserved_bytes=reserved_bytes)
 
     def run(self, step: Callable[[], None]) -> None:
         """Run `step` now, unless the call has ended. Its error ends the call. For timers and other outside events."""
@@ -365,17 +359,16 @@ class RpcCall(Call):
 
     def wake(self) -> None:
         """Continue as long work, once the memory budget has room: with the deferred job, and with `on_writable`."""
-        if self._job is not None and self._queue is not None:
-            self._queue.add(self._run_job)
+        if self._job is not None:
+            self._job.wake()
         if self.on_writable is not None:
-            self._context.transfers.stream_queue.add(self._tell_writable)
+            self._context.transfers.add(self._tell_writable, Room.STREAM)
 
     def sweep(self, now: float) -> None:
         """End the call if its deadline has passed, or its job has waited for too long."""
-        limits = self._context.limits
         if now >= self.deadline:
             self.cancel(StatusError(DEADLINE_EXCEEDED, "context deadline exceeded"))
-        elif self._job is not None and self._may_refuse and now - self._queued_at > limits.queue_timeout_seconds:
+        elif self._job is not None and self._job.is_overdue(now, self._context.limits):
             self.cancel(Overloaded("too many lists, large values and past reads wait; retry later"))
 
     def stop(self) -> None:
@@ -410,22 +403,12 @@ class RpcCall(Call):
         if self.is_ended or then is None:
             return
         try:
-            if is_read and self._job is None and self._is_held_back():
+            if is_read and (self._job is None or not self._job.is_waiting) and self._is_held_back():
                 self.defer(functools.partial(then, self, future), may_refuse=False)
             else:
                 then(self, future)
         except Exception as error:  # noqa: BLE001 # invariant 2
             self.cancel(error)
-
-    def _run_job(self) -> None:
-        if self._queue is not self._context.transfers.cpu_queue and self._is_held_back():
-            return
-        job, self._job = self._job, None
-        assert job is not None, "the job leaves its queue when the call ends"
-        if self._wanted_bytes:
-            self._reserved_bytes += self._wanted_bytes
-            self._context.transfers.reserve(self._wanted_bytes)
-        self.run(job)
 
     def _tell_writable(self) -> None:
         if self.on_writable is not None:
@@ -434,13 +417,11 @@ class RpcCall(Call):
     def _end(self, code: int) -> None:
         """Count the call, and free all that it waits for."""
         self.is_ended = True
-        ended_calls, transfers = self.route.ended_calls, self._context.transfers
+        ended_calls = self.route.ended_calls
         ended_calls[code] = ended_calls.get(code, 0) + 1
         self.on_message = self.on_half_close = self.on_writable = self.on_cancel = None
         if self._abandonable is not None:
             self._abandonable.cancel()
         if self._job is not None:
+            self._job.close()
             self._job = None
-            transfers.discard(self._run_job)
-        if self._reserved_bytes:
-            transfers.reserve(-self._reserved_bytes)

@@ -20,7 +20,7 @@ import asyncio
 from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.aio.listener import Listener, reset
+from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
 from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.errors import printable
@@ -30,8 +30,9 @@ from sharedlogkv_replica.grpc_server.http2 import Headers, Http2
 from sharedlogkv_replica.grpc_server.output import Http2Output
 from sharedlogkv_replica.grpc_server.status import CANCELLED, UNIMPLEMENTED, StatusError
 from sharedlogkv_replica.grpc_server.stream import Http2Stream, Intake
-from sharedlogkv_replica.ports.state import PortState, ServedConnection
-from sharedlogkv_replica.ports.transfers import UNCOUNTED_BYTES
+from sharedlogkv_replica.ports.connection import ServedConnection
+from sharedlogkv_replica.ports.state import PortState
+from sharedlogkv_replica.ports.transfers import Room
 from sharedlogkv_replica.service.session import Session
 
 MAX_CALLS: Final = 10_000
@@ -48,8 +49,8 @@ _NO_METHOD: Final = unary("", lambda _call, _request: None)  # of the calls that
 
 
 @final
-class GrpcConnection:
-    """Protocol object of one connection, from its preface on. It implements `Http2Listener` and `ServedConnection`.
+class GrpcConnection(ServedConnection):
+    """Protocol object of one connection, from its preface on. It implements `Http2Listener`.
 
     Args:
         server: limits, clock and counters.
@@ -61,12 +62,11 @@ class GrpcConnection:
     def __init__(
         self, server: PortState, context: CallContext, connections: Listener[ServedConnection], session: Session
     ) -> None:
+        super().__init__(server)
         self._server = server
         self._context = context
         self._methods = context.methods
         self._metadata_names = context.api.metadata_names
-        self._transfers = server.transfers
-        self._budget = server.transfers.budget
         self._connections = connections
         self._session = session
         self._transport = session.transport
@@ -80,8 +80,7 @@ class GrpcConnection:
         self._unparsed = b""
         self._parsed_bytes = 0  # of `_unparsed`
         self._unanswered_bytes = 0  # input since the output was paused
-        self._is_read_paused = self._is_holder = False
-        self._held_bytes = 0  # as counted in the budget
+        self._is_read_paused = False
         self._handlers_bytes = 0  # memory that waiting calls keep in use, at the last sweep
         self._control_frames = 0
 
@@ -89,7 +88,6 @@ class GrpcConnection:
         self._heard_at = self._unread_since = self._began_at = server.clock.now
         self._taken_bytes = 0  # `Http2Output.taken_bytes` at the last sweep
         self._went_away_at: float | None = None
-        self._shed_at: float | None = None
         self._closed_at: float | None = None
         connections.add(self)
 
@@ -97,11 +95,11 @@ class GrpcConnection:
 
     def data_received(self, data: bytes) -> None:
         """Answer what can be answered now."""
-        self._server.counters.received_bytes += len(data)
+        self._counters.received_bytes += len(data)
         if self._budget.transfer_bytes:
             self._transfers.end_overdraft()
         if self._closed_at is None:
-            self._heard_at, self._is_pinged = self._server.clock.now, False
+            self._heard_at, self._is_pinged = self._clock.now, False
             self._unparsed += data
             self._parse()
 
@@ -113,7 +111,7 @@ class GrpcConnection:
         """Free everything. Reads in progress are cancelled. Writes are not, because the client asked for them."""
         self._connections.discard(self)
         self._context.guard.discard(self._session)
-        self._server.counters.open_connections -= 1
+        self._counters.open_connections -= 1
         self._drop_everything()
 
     def pause_writing(self) -> None:
@@ -262,11 +260,11 @@ class GrpcConnection:
             self._close()
             return
         if output.has_more:  # this frees memory, so it must not wait for the budget
-            transfers.cpu_queue.add(self._flush)
+            transfers.add(self._flush, Room.NONE)
         if output.may_continue:
-            transfers.backlog_queue.add(self._continue_output)
+            transfers.add(self._continue_output, Room.PIECE)
         if self._intake.may_continue:
-            transfers.cpu_queue.add(self._continue_calls)
+            transfers.add(self._continue_calls, Room.NONE)
         if self._unparsed or self._is_read_paused:
             self._pause_or_resume_reading()
         self._count_memory()
@@ -285,7 +283,7 @@ class GrpcConnection:
     def _pause_or_resume_reading(self) -> None:
         pause = bool(self._unparsed)
         if pause and self._unanswered_bytes < _UNANSWERED_BYTES:
-            self._transfers.cpu_queue.add(self._parse)
+            self._transfers.add(self._parse, Room.NONE)
         if pause != self._is_read_paused and not self._transport.is_closing():
             self._is_read_paused = pause
             if pause:
@@ -296,24 +294,12 @@ class GrpcConnection:
     # --- memory ---
 
     def _count_memory(self) -> None:
-        """Update this connection's bytes in the budget, and its registration as a `Holder`.
-
-        A `Responder` counts its own backlog. A backlog that waits for the client still makes the connection a holder.
-        """
-        held_bytes, is_holder = 0, False
-        if self._closed_at is None:
-            held_bytes = len(self._unparsed) + self._intake.held_bytes + self._output.held_bytes + self._handlers_bytes
-            held_bytes = held_bytes if held_bytes >= UNCOUNTED_BYTES else 0
-            is_holder = held_bytes > 0 or self._output.is_waiting_for_client
-        if not (is_holder or self._is_holder):
+        """Tell the budget what this connection holds. A `Responder` counts its backlog itself."""
+        if self._closed_at is not None:
+            self._set_held(0)
             return
-        self._budget.transfer_bytes += held_bytes - self._held_bytes
-        self._held_bytes, self._is_holder = held_bytes, is_holder
-        if is_holder:
-            self._transfers.add_holder(self, self._server.clock.now)
-        else:
-            self._transfers.remove_holder(self)
-        self._transfers.resume()
+        held_bytes = len(self._unparsed) + self._intake.held_bytes + self._output.held_bytes + self._handlers_bytes
+        self._set_held(held_bytes, is_waiting=self._output.is_waiting_for_client)
 
     def end_transfer(self) -> None:
         """See `Holder`. Refuse the calls that hold input. If the connection still holds memory, reset it."""
@@ -322,14 +308,14 @@ class GrpcConnection:
                 stream.refuse()
         self._count_memory()
         if self._is_holder:
-            self._server.counters.overloads += 1
+            self._counters.overloads += 1
             self._cut()
 
     # --- ending ---
 
     def _go_away(self) -> None:
         if self._went_away_at is None:
-            self._went_away_at = self._server.clock.now
+            self._went_away_at = self._clock.now
             self._http2.go_away(is_final=False)
             self._http2.ping()
             self._output.request_flush()
@@ -344,7 +330,7 @@ class GrpcConnection:
         """Forget all input and output, and cancel the calls."""
         if self._closed_at is not None:
             return
-        self._closed_at = self._server.clock.now
+        self._closed_at = self._clock.now
         self._output.close()
         self._unparsed, self._parsed_bytes = b"", 0
         while self._streams:
@@ -362,36 +348,12 @@ class GrpcConnection:
         if not self._transport.is_closing():
             self._transport.write_eof()
 
-    def _cut(self) -> None:
-        """Close the connection of a slow client, and free its memory at once, also in the kernel."""
-        reset(self._transport)
-        self._drop_everything()
-
-    def abort(self) -> None:
-        """Close the connection immediately, and drop unsent responses."""
-        self._transport.abort()
-
     def finish(self) -> None:
         """Send the client elsewhere, end the calls that may stay open for any time, and answer the others."""
         self._is_ending = True
         self._go_away()
         for stream in list(self._streams.values()):
             stream.call.stop()
-
-    @property
-    def is_refused(self) -> bool:
-        """False, because a connection is refused before its protocol is known."""
-        return False
-
-    def shed(self) -> None:
-        """End the connection to free its memory. A later call cuts it if its client is too slow."""
-        now = self._server.clock.now
-        if self._shed_at is None:
-            self._shed_at = now
-            self._server.counters.overloads += 1
-            self.finish()
-        elif now - self._shed_at > self._server.limits.hold_timeout_seconds and not self._has_unanswered_write():
-            self._cut()
 
     def _has_unanswered_write(self) -> bool:
         return any(stream.call.is_working for stream in self._streams.values())
@@ -403,7 +365,7 @@ class GrpcConnection:
 
         The coarse clock may have been late by a sweep when a wait began. No timeout may take effect early.
         """
-        limits, now = self._server.limits, self._server.clock.now
+        limits, now = self._limits, self._clock.now
         late = now - limits.sweep_seconds
         if self._closed_at is not None:
             timeout_seconds = limits.stall_timeout_seconds if self._output.is_paused else limits.linger_seconds
@@ -422,7 +384,7 @@ class GrpcConnection:
         if overdue_seconds > limits.linger_seconds or has_no_preface:
             self.abort()
         elif self._is_client_gone(now):
-            self._server.counters.slow_client_aborts += 1
+            self._counters.slow_client_aborts += 1
             self._cut()
 
     def _sweep_calls(self, now: float) -> None:
@@ -438,7 +400,7 @@ class GrpcConnection:
 
     def _is_client_gone(self, now: float) -> bool:
         """Return whether the client has stopped reading, or has not answered a PING after a long silence."""
-        limits, output = self._server.limits, self._output
+        limits, output = self._limits, self._output
         if not output.is_stalled or output.taken_bytes != self._taken_bytes:
             self._taken_bytes, self._unread_since = output.taken_bytes, now
         if output.is_paused:

@@ -25,7 +25,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final, cast
 
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.aio.listener import Listener, reset
+from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES, Shortage
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.header_cache import HeaderCache
@@ -42,8 +42,9 @@ from sharedlogkv_replica.http_server.output import Output
 from sharedlogkv_replica.http_server.parser import BODY, CHUNK_BYTES, CLOSED, HEAD, IDLE, RequestParser
 from sharedlogkv_replica.http_server.problems import problem, report_error
 from sharedlogkv_replica.http_server.server_state import ServerState
-from sharedlogkv_replica.ports.state import ServedConnection
-from sharedlogkv_replica.ports.transfers import UNCOUNTED_BYTES
+from sharedlogkv_replica.ports.connection import ServedConnection
+from sharedlogkv_replica.ports.deferred_job import DeferredJob
+from sharedlogkv_replica.ports.transfers import Room
 from sharedlogkv_replica.service.session import Session
 
 MIN_CONNECTIONS: Final = 256
@@ -94,7 +95,7 @@ def _is_unanswered_write(request: Request) -> bool:
     return isinstance(answer, PendingResponse) and not answer.abandonable
 
 
-class HttpConnection(asyncio.Protocol):
+class HttpConnection(ServedConnection):
     """Protocol object of one accepted connection.
 
     Args:
@@ -103,14 +104,9 @@ class HttpConnection(asyncio.Protocol):
     """
 
     def __init__(self, server: ServerState, connections: Listener[ServedConnection]) -> None:
+        super().__init__(server)
         self._server = server
-        self._clock = server.clock
-        self._counters = server.counters
-        self._transfers = server.transfers
-        self._budget = server.transfers.budget
         self._connections = connections
-        self._is_refused = False  # too many connections are open
-        self._transport: asyncio.Transport
         self._guard = server.handler.guard
         self._session: Session
         self._header_cache = HeaderCache(server.handler, target_limit_bytes=server.limits.target_bytes)
@@ -121,12 +117,8 @@ class HttpConnection(asyncio.Protocol):
         self._unparsed = b""  # input held back from the parser
         self._output: Output
         self._stream: Stream | None = None  # of the only request in progress
+        self._job: DeferredJob | None = None  # of the first request in progress; see `may_begin`
         self._is_ending = False  # no request may wait for long
-
-        self._held_bytes = 0  # as counted in the budget, without the backlog of the output
-        self._reserved_bytes = 0  # for the only request in progress
-        self._deferred_at: float | None = None  # when this request first got a deferred answer
-        self._shed_at: float | None = None
 
         self._read_paused = False
         self._read_paused_at = 0.0
@@ -145,12 +137,12 @@ class HttpConnection(asyncio.Protocol):
         counters = self._counters
         counters.accepted_connections += 1
         is_short = self._budget.shortage is not Shortage.NONE and counters.open_connections >= MIN_CONNECTIONS
-        has_room = counters.open_connections < self._server.limits.connections and not is_short
+        has_room = counters.open_connections < self._limits.connections and not is_short
         if has_room or self._guard.evict_unauthenticated():
             self._guard.add(self._session)
             counters.open_connections += 1
             return
-        self._is_refused = True
+        self.is_refused = True
         counters.refused_connections += 1
         if len(self._connections) - counters.open_connections > (MIN_CONNECTIONS // 4 if is_short else _MAX_REFUSED):
             self.abort()
@@ -192,7 +184,7 @@ class HttpConnection(asyncio.Protocol):
         if self._stream is None:
             self._end_long_waits()
         else:  # a client that stops may have thousands of watches
-            self._transfers.cpu_queue.add(self._end_long_waits)
+            self._transfers.add(self._end_long_waits, Room.NONE)
         if self._output.has_backlog and not has_requests:
             self._close()
             return True
@@ -202,7 +194,7 @@ class HttpConnection(asyncio.Protocol):
         """Free everything. Reads in progress are cancelled. Writes are not, because the client asked for them."""
         self._connections.discard(self)
         self._guard.discard(self._session)
-        if not self._is_refused:
+        if not self.is_refused:
             self._counters.open_connections -= 1
         self._drop_everything()
 
@@ -236,8 +228,7 @@ class HttpConnection(asyncio.Protocol):
     # --- from the input to the handler ---
 
     def _resume_later(self) -> None:
-        transfers = self._transfers
-        (transfers.backlog_queue if self._output.has_backlog else transfers.cpu_queue).add(self._resume)
+        self._transfers.add(self._resume, Room.PIECE if self._output.has_backlog else Room.NONE)
 
     def _resume(self) -> None:
         self._write_backlog()
@@ -282,7 +273,7 @@ class HttpConnection(asyncio.Protocol):
 
     def _is_full(self) -> bool:
         """Return whether so many requests wait that no further ones should be parsed."""
-        limits = self._server.limits
+        limits = self._limits
         return len(self._waiting) >= limits.pipelined_requests or _size_bytes(self._waiting) > limits.pipelined_bytes
 
     def _pause_or_resume_reading(self) -> None:
@@ -332,19 +323,17 @@ class HttpConnection(asyncio.Protocol):
             request.body = b""  # the write queue counts what the write still needs
             answer.future.add_done_callback(self._continue)
         elif isinstance(answer, Deferred):
-            transfers = self._transfers
-            queue = transfers.reservation_queue if answer.reserved_bytes else transfers.memory_queue
-            (queue if answer.needs_room else transfers.cpu_queue).add(self._make_deferred)
-            if self._deferred_at is None:
-                self._deferred_at = self._clock.now
+            if self._job is None:
+                self._job = DeferredJob(self._transfers, self._clock.now)
+            self._job.add(
+                functools.partial(self._make_deferred, request, answer),
+                needs_room=answer.needs_room,
+                may_refuse=answer.may_refuse,
+                reserved_bytes=answer.reserved_bytes,
+            )
             self._count_memory()
 
-    def _make_deferred(self) -> None:
-        """Make the deferred answer. Only the first request in progress can be deferred; see `may_begin`."""
-        request = next(iter(self._in_progress.values()))
-        deferred = request.answer
-        assert isinstance(deferred, Deferred), "the job leaves its queue with the answer"
-        self._reserve(self._reserved_bytes + deferred.reserved_bytes)
+    def _make_deferred(self, request: Request, deferred: Deferred) -> None:
         try:
             answer = deferred.make()
         except Exception as error:  # noqa: BLE001 # as in `_ask_handler`
@@ -384,9 +373,8 @@ class HttpConnection(asyncio.Protocol):
     def _respond(self, request: Request, answer: Response | bytes) -> None:
         """Append a response to the unsent ones. If it is the connection's last one, end the connection."""
         output = self._output
-        if self._deferred_at is not None:
-            self._deferred_at = None
-            self._reserve(0)
+        if self._job is not None:
+            self._close_job()
         if isinstance(answer, bytes):
             output.add(answer)
         else:
@@ -439,7 +427,7 @@ class HttpConnection(asyncio.Protocol):
         if stream is None or output.is_blocked:
             return
         if not self._transfers.has_room_for_stream():
-            self._transfers.stream_queue.add(self._send_stream_part)
+            self._transfers.add(self._send_stream_part, Room.STREAM)
             return
         try:
             parts = stream.read()
@@ -478,31 +466,23 @@ class HttpConnection(asyncio.Protocol):
 
     def _count_memory(self) -> None:
         """Tell the budget what this connection holds. The output counts its backlog itself."""
-        output, transfers = self._output, self._transfers
+        output = self._output
         deferred = [request for request in self._in_progress.values() if isinstance(request.answer, Deferred)]
         held_bytes = len(self._unparsed) + self._parser.held_bytes + _size_bytes(self._waiting + deferred)
         held_bytes += output.buffered_bytes
         if output.is_paused and self._stream is not None:
             held_bytes += self._stream.held_bytes
-        if held_bytes < UNCOUNTED_BYTES or self._transport.is_closing():
-            held_bytes = 0
-        self._budget.transfer_bytes += held_bytes - self._held_bytes
-        self._held_bytes = held_bytes
-        if held_bytes:
-            transfers.add_holder(self, self._clock.now)
-        else:
-            transfers.remove_holder(self)
-        transfers.resume()
+        self._set_held(0 if self._transport.is_closing() else held_bytes)
 
     def _lacks_room_for_body(self) -> bool:
         """Return whether other connections leave no room for the incomplete body."""
         others_bytes = self._budget.transfer_bytes - self._held_bytes
         return others_bytes >= self._budget.transfer_limit_bytes and self._parser.body_bytes >= LARGE_BYTES
 
-    def _reserve(self, size_bytes: int) -> None:
-        if size_bytes != self._reserved_bytes:
-            self._transfers.reserve(size_bytes - self._reserved_bytes)
-            self._reserved_bytes = size_bytes
+    def _close_job(self) -> None:
+        if self._job is not None:
+            self._job.close()
+            self._job = None
 
     def end_transfer(self) -> None:
         """See `Holder`. A client that does not read, or waits for a write, can't be told the reason."""
@@ -518,11 +498,11 @@ class HttpConnection(asyncio.Protocol):
 
     def _refuse_deferred(self) -> bool:
         """Answer 503 if the first request is deferred and has had no effect yet. Return False otherwise."""
-        request = next(iter(self._in_progress.values()), None)
-        if request is None or not isinstance(request.answer, Deferred) or not request.answer.may_refuse:
+        if self._job is None or not self._job.may_refuse:
             return False
         self._counters.overloads += 1
-        self._transfers.discard(self._make_deferred)
+        self._close_job()
+        request = next(iter(self._in_progress.values()))
         detail = "too many lists, large values and past reads wait; retry later, or on another replica"
         self._set_answer(request, problem("overloaded", detail if self._budget.has_room() else _NO_MEMORY))
         self._respond_in_order()
@@ -558,9 +538,7 @@ class HttpConnection(asyncio.Protocol):
         self._waiting.clear()
         self._in_progress.clear()
         self._unparsed = b""
-        self._transfers.discard(self._make_deferred)
-        self._deferred_at = None
-        self._reserve(0)
+        self._close_job()
 
     def _drop_everything(self) -> None:
         """Forget all input and output. Reads in progress are cancelled."""
@@ -575,6 +553,7 @@ class HttpConnection(asyncio.Protocol):
         self._transfers.discard(self._send_stream_part)
         self._transfers.discard(self._end_long_waits)
         self._count_memory()
+        self._transfers.resume()
 
     def _end(self) -> None:
         """Send the last response and the end of the stream, then drop further input until the client closes.
@@ -590,15 +569,6 @@ class HttpConnection(asyncio.Protocol):
         self._parser.close()
         self._output.end(closes=True)
 
-    def _cut(self) -> None:
-        """Close the connection of a slow client, and free its memory at once, also in the kernel."""
-        reset(self._transport)
-        self._drop_everything()
-
-    def abort(self) -> None:
-        """Close the connection immediately, and drop unsent responses."""
-        self._transport.abort()
-
     def finish(self) -> None:
         """Answer the requests received so far, then end the connection. The server is draining.
 
@@ -608,30 +578,17 @@ class HttpConnection(asyncio.Protocol):
             self._close()
         self._end_long_waits()
 
-    @property
-    def is_refused(self) -> bool:
-        """True if the connection only waits until its client has read the refusal."""
-        return self._is_refused
-
-    def shed(self) -> None:
-        """End the connection to free its memory. A later call cuts it if its client is too slow."""
-        if self._shed_at is None:
-            self._shed_at = self._clock.now
-            self._counters.overloads += 1
-            self.finish()
-            return
-        is_slow = self._clock.now - self._shed_at > self._server.limits.hold_timeout_seconds
-        if is_slow and not any(_is_unanswered_write(request) for request in self._in_progress.values()):
-            self._cut()
+    def _has_unanswered_write(self) -> bool:
+        return any(_is_unanswered_write(request) for request in self._in_progress.values())
 
     def sweep(self) -> None:
         """End the connection if its client exceeded a timeout; called every `Limits.sweep_seconds`."""
-        now, parser, limits = self._clock.now, self._parser, self._server.limits
+        now, parser, limits = self._clock.now, self._parser, self._limits
         unauthenticated_seconds = self._guard.unauthenticated_seconds(self._session)
         if unauthenticated_seconds > limits.authentication_timeout_seconds + limits.sweep_seconds:
             self.abort()
             return
-        if self._deferred_at is not None and now - self._deferred_at > limits.queue_timeout_seconds:
+        if self._job is not None and self._job.is_overdue(now, limits):
             self._refuse_deferred()
         if self._stream is not None and self._output.is_paused:
             self._count_memory()  # the history may have dropped events that the stream still holds

@@ -15,7 +15,7 @@ from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.http_server.connection import MIN_CONNECTIONS, HttpConnection
 from sharedlogkv_replica.http_server.server_state import ServerState
-from sharedlogkv_replica.ports.state import ServedConnection
+from sharedlogkv_replica.ports.connection import ServedConnection
 
 _SWEEP_CONNECTIONS = 500  # connections checked in one turn of the loop, about a microsecond each
 _SHED_CONNECTIONS = 128  # connections that end at the same time in a shortage; with TLS, they free about 4 MiB

@@ -4,21 +4,39 @@
 
 | | |
 |---|---|
-| a `Deferred` answer, such as a page of a list | waits; 503 after `Limits.queue_timeout_seconds` |
+| a `DeferredJob`, such as a page of a list | waits; 503 after `Limits.queue_timeout_seconds` |
 | the next events of a watch | wait if the limit is exceeded by 4 MiB |
 | the next piece of a large response | waits if the limit is exceeded by 6 MiB |
 | a large request body | 503 |
 | a client that has not read, or not completed its input, for `Limits.hold_timeout_seconds` | is ended |
 """
 
+import enum
 from collections import OrderedDict
-from typing import Final, Protocol, final
+from typing import Protocol, final
 
 from sharedlogkv_replica.aio.long_work import Job, WorkQueue
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget
 
-UNCOUNTED_BYTES: Final = 4096
-"""A connection that holds less has no transfer. Most requests arrive and leave without touching the budget."""
+
+class Room(enum.Enum):
+    """The room in the memory budget that a job waits for, beside its share of the event loop.
+
+    Each kind has its own threshold, and so its own queue. In one queue, a waiting list would block the watches.
+
+    Attributes:
+        NONE: the job needs no memory, or frees some.
+        PIECE: room for the next pieces of a large response.
+        STREAM: room for the next messages of a stream (`Transfers.has_room_for_stream`).
+        TRANSFER: room for a new transfer.
+        RESERVATION: room for a call of `Transfers.reserve`.
+    """
+
+    NONE = enum.auto()
+    PIECE = enum.auto()
+    STREAM = enum.auto()
+    TRANSFER = enum.auto()
+    RESERVATION = enum.auto()
 
 
 class Holder(Protocol):
@@ -34,33 +52,32 @@ class Transfers:
 
     Attributes:
         budget: counts their memory.
-        cpu_queue: jobs that only wait for their share of the event loop.
-        memory_queue: jobs that also wait for room in the budget.
-        stream_queue: jobs that also wait for `has_room_for_stream`.
-        backlog_queue: jobs that send the next pieces of a large response.
-        reservation_queue: jobs that also wait until they may call `reserve`.
     """
 
     def __init__(self, budget: MemoryBudget | None = None) -> None:
         self.budget = MemoryBudget() if budget is None else budget
-        self.cpu_queue = WorkQueue()
-        self.memory_queue = WorkQueue(self.budget.has_room)
-        self.stream_queue = WorkQueue(self.has_room_for_stream)
-        self.backlog_queue = WorkQueue(self._has_room_for_piece)
-        self.reservation_queue = WorkQueue(self._may_reserve)
+        self._queues = {
+            Room.NONE: WorkQueue(),
+            Room.PIECE: WorkQueue(self._has_room_for_piece),
+            Room.STREAM: WorkQueue(self.has_room_for_stream),
+            Room.TRANSFER: WorkQueue(self.budget.has_room),
+            Room.RESERVATION: WorkQueue(self._may_reserve),
+        }
         self._holders: OrderedDict[Holder, float] = OrderedDict()  # with the start of their transfers, the oldest first
         self._reserved_bytes = 0
 
+    def add(self, job: Job, room: Room) -> None:
+        """Run `job` as long work, once the budget has this room. A job that already waits for it keeps its place."""
+        self._queues[room].add(job)
+
     def resume(self) -> None:
         """Continue the waiting jobs, because the budget may have room again."""
-        self.backlog_queue.resume()
-        self.stream_queue.resume()
-        self.memory_queue.resume()
-        self.reservation_queue.resume()
+        for queue in self._queues.values():
+            queue.resume()
 
     def discard(self, job: Job) -> None:
         """Remove `job` from all queues."""
-        for queue in (self.cpu_queue, self.memory_queue, self.stream_queue, self.backlog_queue, self.reservation_queue):
+        for queue in self._queues.values():
             queue.discard(job)
 
     def has_room_for_stream(self) -> bool:
@@ -78,7 +95,7 @@ class Transfers:
         Reservations only hold back other reservations. Otherwise a failover would hold back lists and watches.
         """
         self._reserved_bytes += size_bytes
-        self.reservation_queue.resume()
+        self._queues[Room.RESERVATION].resume()
 
     def _may_reserve(self) -> bool:
         return self.budget.transfer_bytes + self._reserved_bytes < self.budget.transfer_limit_bytes

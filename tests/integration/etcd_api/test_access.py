@@ -7,10 +7,12 @@ import pytest
 import pytest_asyncio
 
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
+from sharedlogkv_replica.ports.transfers import Room
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 from tests.support.replica.access import Issuer, bearer, build_policy, build_user, token_of
 from tests.support.replica.etcd import ALL_KEYS, CLIENTS, connect, delete, get, put, refused, serving_etcd, txn
+from tests.support.replica.transfers import count_jobs
 
 pytestmark = pytest.mark.asyncio
 
@@ -135,7 +137,7 @@ async def test_a_call_that_has_waited_for_memory_follows_the_new_rules(store, me
     await shop.call("Put", key=b"shop/large", value=bytes(100_000))
     limit_bytes, transfers.budget.transfer_limit_bytes = transfers.budget.transfer_limit_bytes, 0
     waiting = asyncio.ensure_future(refused(shop.call(method, **fields)))
-    await eventually(lambda: len(transfers.memory_queue) + len(transfers.reservation_queue) == 1)
+    await eventually(lambda: count_jobs(transfers, Room.TRANSFER) + count_jobs(transfers, Room.RESERVATION) == 1)
     store.set_policy(build_policy(build_user("shop", "read", "write", prefix="blog/")))
     transfers.budget.transfer_limit_bytes = limit_bytes
     transfers.resume()
@@ -214,7 +216,7 @@ async def test_a_write_of_the_http_api_that_has_waited_for_memory_follows_the_ne
     limit_bytes, transfers.budget.transfer_limit_bytes = transfers.budget.transfer_limit_bytes, 0
     body = b'{"then": [{"get": "shop/large"}, {"delete": "shop/a"}]}'
     waiting = asyncio.ensure_future(store.ask("POST", "/v1/txn", body=body, authorization=shop))
-    await eventually(lambda: len(transfers.reservation_queue) == 1)
+    await eventually(lambda: count_jobs(transfers, Room.RESERVATION) == 1)
     store.set_policy(build_policy(build_user("shop", "read", "write", prefix="blog/")))
     transfers.budget.transfer_limit_bytes = limit_bytes
     transfers.resume()

@@ -11,7 +11,8 @@ from tests.support.eventually import eventually
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.etcd import connect, put, serving_etcd
 from tests.support.replica.http import request
-from tests.support.replica.scripted_grpc import MIB, has_long_work
+from tests.support.replica.scripted_grpc import MIB
+from tests.support.replica.transfers import has_long_work
 from tests.support.replica.transport import RecordingTransport
 
 pytestmark = pytest.mark.asyncio

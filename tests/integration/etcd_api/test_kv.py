@@ -5,9 +5,11 @@ import asyncio
 import pytest
 
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
+from sharedlogkv_replica.ports.transfers import Room
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 from tests.support.replica.etcd import ALL_KEYS, connect, delete, fill, get, put, refused, serving_etcd, txn
+from tests.support.replica.transfers import count_jobs
 
 pytestmark = pytest.mark.asyncio
 
@@ -153,9 +155,9 @@ async def test_large_ranges_wait_until_there_is_room_for_their_items():
         readings = asyncio.gather(*(client.call("Range", **ALL_KEYS, keys_only=True) for _ in range(4)))
         most_waiting = 0
         while not readings.done():
-            most_waiting = max(most_waiting, len(transfers.reservation_queue))
+            most_waiting = max(most_waiting, count_jobs(transfers, Room.RESERVATION))
             assert transfers.budget.has_room()  # otherwise clients are cut off that read for more than a second
-            assert len(transfers.cpu_queue) <= 2  # one read, and its connection
+            assert count_jobs(transfers, Room.NONE) <= 2  # one read, and its connection
             await asyncio.sleep(0)
         assert most_waiting > 0
         assert [len(each.kvs) for each in readings.result()] == [len(keys)] * 4

@@ -19,6 +19,7 @@ from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.ports.transfers import Transfers
 from tests.support.replica.access import open_guard
+from tests.support.replica.transfers import has_long_work
 from tests.support.replica.transport import RecordingTransport
 
 MIB = 1 << 20
@@ -132,12 +133,6 @@ class ScriptedPort:
         for connection in self.connections:
             connection.sweep()
         self.port._gateway.sweep()
-
-
-def has_long_work(transfers):
-    """Return whether a job may run. How many turns of the loop it needs depends on the speed of the machine."""
-    names = ("cpu_queue", "memory_queue", "stream_queue", "backlog_queue", "reservation_queue")
-    return any(len(queue) and queue._may_run() for queue in (getattr(transfers, name) for name in names))
 
 
 def frame(message, flag=0):

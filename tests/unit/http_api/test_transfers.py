@@ -12,11 +12,12 @@ from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
-from sharedlogkv_replica.ports.transfers import Transfers
+from sharedlogkv_replica.ports.transfers import Room, Transfers
 from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.eventually import eventually
 from tests.support.replica.http import request
 from tests.support.replica.scripted_connection import LATER, NOW, ScriptedHandler, bodies, turn
+from tests.support.replica.transfers import count_jobs
 from tests.support.replica.transport import RecordingTransport
 from tests.support.traced_memory import tracing_memory
 
@@ -170,7 +171,7 @@ async def test_input_in_tiny_parts_is_counted_with_the_memory_that_it_takes(data
     client = port.send(b"")
     with tracing_memory():
         client.connection.data_received(data)
-        await eventually(lambda: not port.transfers.cpu_queue)
+        await eventually(lambda: not count_jobs(port.transfers, Room.NONE))
         allocated_bytes, _ = tracemalloc.get_traced_memory()
     assert allocated_bytes < 2 * port.budget.transfer_bytes
 
@@ -228,7 +229,7 @@ async def test_the_streams_of_a_client_that_stops_end_as_long_work() -> None:
     clients = [port.send(STREAM) for _ in range(3)]
     assert all(client.connection.eof_received() for client in clients)
     clients[0].transport.close()
-    assert len(port.transfers.cpu_queue) == 2
+    assert count_jobs(port.transfers, Room.NONE) == 2
     await eventually(lambda: all(stream.is_closed for stream in port.handler.streams))
     assert all(client.transport.closed for client in clients)
 

@@ -25,6 +25,7 @@ from sharedlogkv_replica.grpc_server.call import STALLED_SECONDS, CallContext, M
 from sharedlogkv_replica.grpc_server.framing import check_size
 from sharedlogkv_replica.grpc_server.status import CANCELLED, OK, StatusError
 from sharedlogkv_replica.http_server.messages import Answer, PendingResponse, Request, Response
+from sharedlogkv_replica.ports.transfers import Room
 
 _STREAM_HEADERS: Final = JSON_HEADERS + b"X-Accel-Buffering: no\r\n"  # nginx would hold the lines back
 _MESSAGES_AT_ONCE: Final = 32
@@ -140,7 +141,7 @@ class GatewayCall:
     def resume_input(self) -> None:
         """See `Carrier`."""
         if self._input is not None:
-            self._transfers.cpu_queue.add(self._deliver)
+            self._transfers.add(self._deliver, Room.NONE)
 
     def _add_message(self, size_bytes: int, parts: Iterator[bytes], held_bytes: int) -> None:
         pieces = render_response(self._response_type, size_bytes, parts)
@@ -155,7 +156,7 @@ class GatewayCall:
             asyncio.get_running_loop().call_soon(self._on_done, self)
             self._on_done = None
         elif self._on_ready is not None:
-            self._transfers.cpu_queue.add(self._offer)
+            self._transfers.add(self._offer, Room.NONE)
 
     # --- FutureLike ---
 
@@ -221,8 +222,8 @@ class GatewayCall:
             self.call.cancel(StatusError(CANCELLED, "context canceled"))
         self.call.carrier = None
         self._output.clear()
-        self._transfers.cpu_queue.discard(self._offer)
-        self._transfers.cpu_queue.discard(self._deliver)
+        self._transfers.discard(self._offer)
+        self._transfers.discard(self._deliver)
         self._transfers.reserve(-self._reserved_bytes)
         self._reserved_bytes = 0
 

@@ -1,0 +1,91 @@
+"""The part of a connection that is the same for all protocols: its account in the memory budget, and its end."""
+
+import asyncio
+from abc import abstractmethod
+from typing import Final
+
+from sharedlogkv_replica.aio.listener import reset
+from sharedlogkv_replica.ports.state import PortState
+
+UNCOUNTED_BYTES: Final = 4096
+"""A connection that holds less has no transfer. Most requests arrive and leave without touching the budget."""
+
+
+class ServedConnection(asyncio.Protocol):
+    """Base class of the connections of a port. It is compiled, so its subclasses must be compiled too (setup.py).
+
+    A subclass sets `_transport`, and calls `_set_held` whenever its input or its output has changed.
+
+    Attributes:
+        is_refused: True if the connection only waits until its client has read the refusal.
+    """
+
+    def __init__(self, port: PortState) -> None:
+        self.is_refused = False
+        self._limits = port.limits
+        self._clock = port.clock
+        self._counters = port.counters
+        self._transfers = port.transfers
+        self._budget = port.transfers.budget
+        self._transport: asyncio.Transport
+        self._held_bytes = 0  # as counted in the budget
+        self._is_holder = False
+        self._shed_at: float | None = None
+
+    @abstractmethod
+    def sweep(self) -> None:
+        """End the connection if its client exceeded a timeout; called every `Limits.sweep_seconds`."""
+
+    @abstractmethod
+    def finish(self) -> None:
+        """Answer the requests received so far, then end the connection."""
+
+    @abstractmethod
+    def end_transfer(self) -> None:
+        """See `Holder`."""
+
+    @abstractmethod
+    def _has_unanswered_write(self) -> bool:
+        """Return whether a request may have had an effect, and its response is not made yet."""
+
+    @abstractmethod
+    def _drop_everything(self) -> None:
+        """Forget all input and output, and cancel the reads in progress."""
+
+    def abort(self) -> None:
+        """Close the connection immediately, and drop unsent responses."""
+        self._transport.abort()
+
+    def shed(self) -> None:
+        """End the connection to free its memory. A later call cuts it if its client is too slow."""
+        now = self._clock.now
+        if self._shed_at is None:
+            self._shed_at = now
+            self._counters.overloads += 1
+            self.finish()
+        elif now - self._shed_at > self._limits.hold_timeout_seconds and not self._has_unanswered_write():
+            self._cut()
+
+    def _cut(self) -> None:
+        """Close the connection of a slow client, and free its memory at once, also in the kernel."""
+        reset(self._transport)
+        self._drop_everything()
+
+    def _set_held(self, size_bytes: int, *, is_waiting: bool = False) -> None:
+        """Update this connection's bytes in the budget, and its registration as a `Holder`.
+
+        Args:
+            size_bytes: memory of its input and its output. A backlog counts itself, with `MemoryBudget.hold`.
+            is_waiting: True if a backlog waits for the client. This makes a holder even of a connection without bytes.
+        """
+        held_bytes = size_bytes if size_bytes >= UNCOUNTED_BYTES else 0
+        is_holder = held_bytes > 0 or is_waiting
+        if not (is_holder or self._is_holder):
+            return
+        self._budget.transfer_bytes += held_bytes - self._held_bytes
+        self._held_bytes, self._is_holder = held_bytes, is_holder
+        if is_holder:
+            self._transfers.add_holder(self, self._clock.now)
+        else:
+            self._transfers.remove_holder(self)
+        self._transfers.resume()
