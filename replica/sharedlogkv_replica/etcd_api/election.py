@@ -136,10 +136,9 @@ class _Observer:
         leader, self._leader_key = take_item(result.steps[0]), None
         if leader is not None:
             self._send(leader, result.revision)
-        admit = functools.partial(self._service.guard.admit_again, call)
         try:
             self._watcher = self._service.watches.open_whole(
-                call, (self._first.key, self._first.end), after=result.revision, with_previous=False, admit=admit
+                call, (self._first.key, self._first.end), after=result.revision, with_previous=False
             )
         except HistoryGone:
             self._read_again()

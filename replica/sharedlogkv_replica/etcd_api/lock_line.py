@@ -193,11 +193,10 @@ class Waiter:
         if previous is None:
             self._on_first(place, result.revision)
             return
-        admit = functools.partial(self._service.guard.admit_again, call)
         try:
             for key in (previous[0], place.key):
                 watcher = self._service.watches.open_whole(
-                    call, (key, key_end(key)), after=result.revision, with_previous=False, admit=admit
+                    call, (key, key_end(key)), after=result.revision, with_previous=False
                 )
                 self._watchers.append(watcher)
                 watcher.start(functools.partial(call.run, functools.partial(self._notice, place, watcher)))

@@ -152,7 +152,6 @@ class _Stream:
         self._service = handlers.service
         self._headers = handlers.headers
         self._call = call
-        self._admit = functools.partial(handlers.service.guard.admit_again, call)
         self._watches: dict[int, _StreamWatch] = {}
         self._compacted_ids: list[int] = []  # as in etcd, they stay in use until the client cancels them
         self._next_id = 0
@@ -206,9 +205,7 @@ class _Stream:
                 self._refuse(problem)
                 return
             after = Revision(start - 1) if start else revision
-            watcher = service.watches.open_whole(
-                call, key_range, after=after, with_previous=request.prev_kv, admit=self._admit
-            )
+            watcher = service.watches.open_whole(call, key_range, after=after, with_previous=request.prev_kv)
         except (AccessDenied, Overloaded) as error:
             self._refuse(_describe_reason(error))
         except HistoryGone as gone:

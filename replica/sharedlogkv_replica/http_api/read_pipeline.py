@@ -10,24 +10,17 @@ from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api import read_options
 from sharedlogkv_replica.http_api.fast_get import SHED
-from sharedlogkv_replica.http_server.handler import Handler
 from sharedlogkv_replica.http_server.messages import Answer, Deferred, PendingResponse, Request
 from sharedlogkv_replica.service.service import Service
 
 
 @final
 class ReadPipeline:
-    """Decides when a read is rendered. A route returns the result of `admit`.
+    """Decides when a read is rendered. A route returns the result of `admit`."""
 
-    Args:
-        service: the service of the replica.
-        handler: checks the permission again after each wait.
-    """
-
-    def __init__(self, service: Service, handler: Handler) -> None:
+    def __init__(self, service: Service) -> None:
         self._state = service.state
         self._reads = service.reads
-        self._handler = handler
 
     def admit(
         self,
@@ -61,7 +54,6 @@ class ReadPipeline:
         return PendingResponse(wait, functools.partial(self._finish_read, render), abandonable=True)
 
     def _finish_read(self, render: Callable[[], Answer], request: Request, pending: PendingResponse) -> Answer:
-        self._handler.authorize(request)  # the policy may no longer allow the origin or the endpoint
         self._reads.finish(request, pending.future, began_at=pending.began_at)
         return render()
 
@@ -71,6 +63,5 @@ class ReadPipeline:
 
     def render_deferred(self, request: Request, render: Callable[[], Answer]) -> Answer:
         """Return the answer of `render` for a read that has waited. Its caller is checked again first."""
-        self._handler.authorize(request)  # as in `_finish_read`
         self._reads.confirm(request)
         return render()

@@ -12,7 +12,6 @@ from sharedlogkv_replica.http_api.items import JSON_TYPE
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_api.values import FRESHNESS
-from sharedlogkv_replica.http_server.handler import Handler
 from sharedlogkv_replica.http_server.messages import Answer, Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.http_server.problems import refuse_fields
 from sharedlogkv_replica.http_server.urls import parse_query
@@ -31,16 +30,14 @@ class ReadEndpoints:
     Args:
         service: the service of the replica.
         pipeline: decides when a read is rendered.
-        handler: checks the permission again after a long poll, and during a watch.
     """
 
-    def __init__(self, service: Service, pipeline: ReadPipeline, handler: Handler) -> None:
+    def __init__(self, service: Service, pipeline: ReadPipeline) -> None:
         self._state = service.state
         self._reads = service.reads
         self._watches = service.watches
-        self._watch = watch.WatchEndpoint(service.watches, service.state, handler)
+        self._watch = watch.WatchEndpoint(service.watches, service.state)
         self._pipeline = pipeline
-        self._handler = handler
 
     def route_value(self, request: Request, query: bytes, key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/kv/{key}`."""
@@ -120,7 +117,6 @@ class ReadEndpoints:
             return values.is_known_version(request, self._reads.get(request, key).found)
 
         def finish(*_: object) -> Answer:
-            self._handler.authorize(request)  # the policy may have changed during the wait
             self._reads.confirm(request)
             if self._reads.get(request, key).found is None:
                 return values.render_missing(is_unchanged=is_unchanged(), state=state_headers(self._state))

@@ -72,8 +72,8 @@ class DataHandler:
         self._state = service.state
         self._fast_get = FastGet(service, counters)
         self._openapi = importlib.resources.files("sharedlogkv_replica").joinpath("openapi.yaml").read_bytes()
-        pipeline = ReadPipeline(service, self)
-        reads = ReadEndpoints(service, pipeline, self)
+        pipeline = ReadPipeline(service)
+        reads = ReadEndpoints(service, pipeline)
         tree = key_tree.KeyTreeEndpoint(service, pipeline)
         description = self_description.SelfDescriptionEndpoints(service)
         writes = WriteEndpoints(service)

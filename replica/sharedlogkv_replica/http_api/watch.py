@@ -12,7 +12,6 @@
 watch ends.
 """
 
-import functools
 from collections.abc import Callable
 from typing import Final
 
@@ -26,7 +25,6 @@ from sharedlogkv_replica.http_api.listing import filter_header
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_api.watch_lines import Piece, PieceCache, encode_notice, frame
 from sharedlogkv_replica.http_api.watch_options import WatchOptions
-from sharedlogkv_replica.http_server.handler import Handler
 from sharedlogkv_replica.http_server.messages import NO_STORE, Request, Response
 from sharedlogkv_replica.http_server.problems import report_error
 from sharedlogkv_replica.service.state import StoreState
@@ -45,17 +43,15 @@ class WatchEndpoint:
     Args:
         watches: opens the watches.
         state: the state of the store, for the header of the response.
-        handler: checks the permission of an open watch again.
 
     Attributes:
         pieces: the encoded events that the watches share.
     """
 
-    def __init__(self, watches: WatchService, state: StoreState, handler: Handler) -> None:
+    def __init__(self, watches: WatchService, state: StoreState) -> None:
         self.watches = watches
         self.pieces = PieceCache(watches.history)
         self._state = state
-        self._handler = handler
 
     def respond(self, request: Request, options: WatchOptions) -> Response:
         """Return the response whose body is the watch. It raises the errors of `WatchService.open`."""
@@ -65,7 +61,6 @@ class WatchEndpoint:
             after=options.after,
             with_previous=options.with_previous,
             needs_whole_range=options.key is not None,
-            admit=functools.partial(self._handler.authorize, request),
         )
         content_type = _EVENT_STREAM_TYPE if options.is_event_stream else JSON_LINES_TYPE
         headers = state_headers(self._state) + filter_header(request.require_caller(), options.key_range)

@@ -25,7 +25,7 @@ class Handler(Protocol):
         ...
 
     def authorize(self, request: Request) -> None:
-        """Check that the caller may send `request` now. This needs no body, and `route` makes the same check.
+        """Check that the caller may send `request`, before its body is read. `route` makes the same check.
 
         Raises:
             ReplicaError: the request is refused.

@@ -22,6 +22,7 @@ from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, Request
 from sharedlogkv_replica.http_server.problems import RequestRefused
 from sharedlogkv_replica.http_server.urls import percent_decode, split_target
+from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.permissions import Permission, Scope, require_permission, require_read_for_condition
 
@@ -63,6 +64,7 @@ class Router:
         self._has_pages = has_pages
         self.endpoints = endpoints
         self._guard = guard
+        self._check = self._check_again  # bound once for all requests
         self._key_paths = [each.path.removesuffix(_KEY).encode() for each in endpoints if each.path.endswith(_KEY)]
         self._id_paths = {each.path.partition(_ID)[0].encode() for each in endpoints if _ID in each.path}
         self._by_path: dict[bytes, dict[bytes, Endpoint]] = {}
@@ -81,6 +83,10 @@ class Router:
     def authorize(self, request: Request) -> None:
         """See `Handler.authorize`."""
         self._admit(request, check_rate=False)
+
+    def _check_again(self, call: Call) -> None:
+        assert isinstance(call, Request), "the router has admitted it"
+        self.authorize(call)
 
     def _run_command(self, request: Request, query: bytes, answer: Callable[[], Answer]) -> Answer:
         self._guard.audit.record_command(request, query=query)
@@ -107,6 +113,7 @@ class Router:
                 if has_condition and endpoint.permission.scope is Scope.KEY:
                     require_read_for_condition(caller, key)
                 request.caller = caller
+                request.check = self._check
         except AccessDenied as denial:
             guard.audit.record_refusal(request, denial, key=key)
             raise

@@ -1,5 +1,7 @@
 """A call: one request of any protocol, as access control sees it."""
 
+from collections.abc import Callable
+
 from sharedlogkv_replica.core.access.authorization import Caller
 from sharedlogkv_replica.service.session import Session
 
@@ -14,9 +16,11 @@ class Call:
         session: the client's connection; None until the header of the request is complete.
         caller: the sender; None until it is admitted.
         is_counted: whether the call was counted towards its caller's rate.
+        check: the protocol's checks of the call's head, for `Guard.admit_again`. It sets `caller`, or logs and raises
+            `AccessDenied`. None if the protocol checks only the credentials.
     """
 
-    __slots__ = ("authorization", "caller", "endpoint", "is_counted", "method", "session")
+    __slots__ = ("authorization", "caller", "check", "endpoint", "is_counted", "method", "session")
 
     def __init__(self, method: bytes = b"") -> None:
         self.method = method
@@ -25,6 +29,7 @@ class Call:
         self.session: Session | None = None
         self.caller: Caller | None = None
         self.is_counted = False
+        self.check: Callable[[Call], None] | None = None
 
     def require_caller(self) -> Caller:
         """Return the caller of a call that needs credentials."""

@@ -136,13 +136,17 @@ class Guard:
             raise
 
     def admit_again(self, call: Call) -> None:
-        """Give a call that has waited the present rules of its caller.
+        """Give a call that has waited the present rules of its caller. After a new policy, repeat `Call.check`.
 
         Raises:
-            AccessDenied: the credentials are no longer valid.
+            AccessDenied: the credentials, the origin or the endpoint are no longer allowed.
         """
-        if not self.is_still_admitted(call):
+        if self.is_still_admitted(call):
+            return
+        if call.check is None:
             self.admit_and_log(call, check_rate=False)
+        else:
+            call.check(call)
 
     def admit_message(self, call: Call) -> None:
         """Admit a further request on the stream of `call`. Raises `AccessDenied` like `admit`."""
@@ -158,7 +162,10 @@ class Guard:
             raise
 
     def is_still_admitted(self, call: Call) -> bool:
-        """Return whether the caller of an open request certainly still has the same rules and valid credentials."""
+        """Return whether the policy is certainly the one that admitted `call`, and the credentials are still valid.
+
+        No two policies share a `Caller`, so the caller's identity tells the policy.
+        """
         return call.caller is (self.unlimited_caller or self._find_cached(self._credentials_of(call)))
 
     def may_read_at_once(self, call: Call, key: bytes) -> bool:

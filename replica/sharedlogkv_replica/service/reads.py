@@ -141,7 +141,7 @@ class Reads:
         """Check a read again after time has passed.
 
         Raises:
-            AccessDenied: the credentials are no longer valid.
+            AccessDenied: see `Guard.admit_again`.
             NotReady: the map was dropped.
         """
         self._guard.admit_again(call)

@@ -67,14 +67,7 @@ class WatchService:
         return self._replica.state.staleness_ms()
 
     def open(
-        self,
-        call: Call,
-        key_range: KeyRange,
-        *,
-        after: Start,
-        with_previous: bool,
-        needs_whole_range: bool,
-        admit: Callable[[], None],
+        self, call: Call, key_range: KeyRange, *, after: Start, with_previous: bool, needs_whole_range: bool
     ) -> "Watcher":
         """Open a watch of the keys in `key_range` that the caller may read. The protocol must start and close it.
 
@@ -84,7 +77,6 @@ class WatchService:
             after: the start, which may be in the future.
             with_previous: True if each event needs the value that it has replaced.
             needs_whole_range: True to refuse a caller that may read only a part of the range.
-            admit: admits the call again, and sets its caller. It raises `AccessDenied` if this is not possible.
 
         Raises:
             AccessDenied: the caller may not read the whole range, and has to.
@@ -97,11 +89,9 @@ class WatchService:
         ranges = _readable_ranges(call.require_caller(), key_range)
         revision = self._find_start(after, with_previous=with_previous)
         watch = self.watches.open(ranges, after=revision, with_previous=with_previous, on_ready=_do_nothing)
-        return Watcher(self, watch, call, key_range, admit)
+        return Watcher(self, watch, call, key_range)
 
-    def open_whole(
-        self, call: Call, key_range: KeyRange, *, after: Revision, with_previous: bool, admit: Callable[[], None]
-    ) -> "Watcher":
+    def open_whole(self, call: Call, key_range: KeyRange, *, after: Revision, with_previous: bool) -> "Watcher":
         """Like `open`, by the rules of etcd's API.
 
         The caller must be allowed to read the whole range, and `Compact` limits the start. A connection can have any
@@ -119,7 +109,7 @@ class WatchService:
         if after < oldest and self._is_unchanged_key(key_range, since=after):
             after = history.revision
         watch = self.watches.open((key_range,), after=after, with_previous=with_previous, on_ready=_do_nothing)
-        watcher = Watcher(self, watch, call, key_range, admit)
+        watcher = Watcher(self, watch, call, key_range)
         watcher.reserved_bytes = size_bytes
         self.reserved_bytes += size_bytes
         return watcher
@@ -186,9 +176,7 @@ class Watcher:
         reserved_bytes: its part of `WatchService.reserved_bytes`.
     """
 
-    def __init__(
-        self, service: WatchService, watch: Watch, call: Call, key_range: KeyRange, admit: Callable[[], None]
-    ) -> None:
+    def __init__(self, service: WatchService, watch: Watch, call: Call, key_range: KeyRange) -> None:
         self.feed: Final[Feed] = watch.feed
         self.unsent = _NO_CHANGES
         self.reserved_bytes = 0
@@ -196,7 +184,6 @@ class Watcher:
         self._watch = watch
         self._call = call
         self._key_range = key_range
-        self._admit = admit
         self._checked_caller = call.require_caller()
         self._is_progress_due = False
         self._timer: asyncio.TimerHandle | None = None
@@ -256,8 +243,7 @@ class Watcher:
     def take(self) -> list[Changes]:
         """Like `read`, for a protocol that sends the changes at once. They do not become `unsent`."""
         service = self._service
-        if not service.guard.is_still_admitted(self._call):
-            self._admit()
+        service.guard.admit_again(self._call)
         if self._call.caller is not self._checked_caller:
             self._check_ranges()
         if self.unsent:

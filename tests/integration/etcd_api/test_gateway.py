@@ -111,6 +111,17 @@ async def test_only_pages_of_listed_origins_are_served():
         assert reply.header("access-control-allow-origin") == ORIGIN
 
 
+async def test_the_watch_of_a_page_ends_when_its_origin_is_removed():
+    async with serving_etcd(policy=build_policy(open=True, corsOrigins=[ORIGIN])) as service:
+        page = await service.connect(port=service.etcd.port)
+        await page.send(request("POST", "/v3/watch", body=WATCH, origin=ORIGIN))
+        await page.reader.readuntil(b'"created":true')
+        service.set_policy(build_policy(open=True))
+        assert (await ask(service, "POST", "/v3/kv/put", KEY)).status == 200
+        rest = await page.reader.readuntil(b"\r\n0\r\n\r\n")
+        assert (b'"error"' in rest, b'"events"' in rest) == (True, False)
+
+
 @pytest.mark.parametrize("is_ready", [False, True])
 async def test_probes_need_no_credentials(is_ready):
     async with serving_etcd(ready=is_ready, policy=build_policy(build_user("shop", "read"))) as service:

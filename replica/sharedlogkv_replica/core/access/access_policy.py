@@ -69,6 +69,8 @@ _ADMIN_PORT_LIMITS: Final = CallerLimits(connections=32)
 class AccessPolicy:
     """Access to one port. The defaults allow nothing.
 
+    Each policy of a port has its own `Caller` objects. By them, a request that has waited notices a new policy.
+
     Attributes:
         anonymous: the caller of all requests if the port is open; None if requests need credentials.
         by_token_hash: callers by the SHA-256 digest of a token.
@@ -97,7 +99,8 @@ class AccessPolicy:
         return replace(self, anonymous=None, limits=limits, cors_origins=frozenset())
 
 
-ANONYMOUS: Final = Caller("", [(Action.READ, b""), (Action.WRITE, b""), (Action.MONITOR, b"")])
+_ANONYMOUS_RULES: Final = ((Action.READ, b""), (Action.WRITE, b""), (Action.MONITOR, b""))
+ANONYMOUS: Final = Caller("", _ANONYMOUS_RULES)
 
 OPEN_POLICY: Final = AccessPolicy(anonymous=ANONYMOUS)
 """Policy of all ports of a replica without an access file."""
@@ -132,7 +135,7 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
     users = [(user, _build_caller(user)) for user in reversed(file.users)]
     issuer = file.service_account_issuer or _Issuer("", ())
     return AccessPolicy(
-        anonymous=ANONYMOUS if file.open else None,
+        anonymous=Caller(ANONYMOUS.name, _ANONYMOUS_RULES) if file.open else None,
         by_token_hash={bytes.fromhex(digest): caller for user, caller in users for digest in user.token_hashes},
         by_common_name={name: caller for user, caller in users for name in user.common_names},
         by_subject={

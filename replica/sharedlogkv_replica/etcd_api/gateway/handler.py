@@ -19,6 +19,7 @@ from sharedlogkv_replica.grpc_server.status import NOT_FOUND, UNIMPLEMENTED, Sta
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, Request
 from sharedlogkv_replica.http_server.urls import split_target
+from sharedlogkv_replica.service.call import Call
 
 _SERVICES: Final = {
     "etcdserverpb.KV": {
@@ -150,9 +151,8 @@ class Gateway:
             RequestRefused: origin, path or method are not valid.
         """
         try:
-            cors.check_origin(self.guard.policy, request)
+            self._check_origin(request)
         except AccessDenied as denial:
-            self.guard.audit.record_refusal(request, denial, key=b"")
             raise self._refuse(denial) from denial
         path, query = split_target(request.target)
         if path not in self._routes and path not in PROBE_PATHS:
@@ -170,6 +170,17 @@ class Gateway:
             raise self._refuse(StatusError(UNIMPLEMENTED, f"this store has no {path.decode()}"))
         return route
 
+    def _check_origin(self, request: Request) -> None:
+        try:
+            cors.check_origin(self.guard.policy, request)
+        except AccessDenied as denial:
+            self.guard.audit.record_refusal(request, denial, key=b"")
+            raise
+
+    def _check_again(self, request: Request, call: Call) -> None:
+        self._check_origin(request)
+        self.guard.admit_and_log(call, check_rate=False)
+
     def _refuse(self, error: ReplicaError, *, is_stream: bool = False) -> GatewayRefused:
         return GatewayRefused(build_error_response(*self._context.describe_error(error), is_stream=is_stream))
 
@@ -183,6 +194,7 @@ class Gateway:
     def _begin(self, request: Request, route: _Route) -> Answer:
         carrier, headers = self._build_carrier(request, route), request.headers
         call = carrier.call
+        call.check = functools.partial(self._check_again, request)
         call.metadata = {name: headers[field] for field, name in self._metadata_names.items() if field in headers}
         if _TIMEOUT_FIELD in headers:
             try:
