@@ -1,7 +1,7 @@
 """The step of a pass that applies a store's children, except for its Secrets."""
 
 from collections.abc import Awaitable, Callable, Sequence
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 from typing import Final, Protocol
@@ -36,7 +36,7 @@ from sharedlogkv_operator.core.children.manifests import (
     parse_bootstrap_servers,
 )
 from sharedlogkv_operator.core.children.scaling import add_initial_replicas, autoscaler_owns_replicas, count_replicas
-from sharedlogkv_operator.core.children.upgrade import add_upgrade_labels, has_current_generation, is_upgrade
+from sharedlogkv_operator.core.children.upgrade import add_upgrade_labels, has_current_generation
 from sharedlogkv_operator.core.children.write_mode import Workload, choose_write_mode, parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
@@ -45,15 +45,19 @@ from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
 from sharedlogkv_operator.core.model.kafka_login import parse_applied_kafka_spec
 from sharedlogkv_operator.core.model.resource import Identity, Resource, Spec, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
-from sharedlogkv_operator.core.topic.topic_check import ROLLOUT_HELD, TopicCheck, judge_topic, must_hold_rollout
+from sharedlogkv_operator.core.topic.topic_check import (
+    ROLLOUT_HELD,
+    WAITING_FOR_TURN,
+    RolloutDecision,
+    TopicCheck,
+    decide_rollout,
+    judge_topic,
+)
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.rollout_pause import RolloutPause
 from sharedlogkv_operator.reconcile.schedule import SOON_SECONDS
 from sharedlogkv_operator.reconcile.upgrade import UpgradeGate
 
-WAITING_FOR_TURN: Final = Finding(
-    Reason.UPGRADE_PENDING, "the replicas serve, and wait for their turn in the operator's upgrade"
-)
 KINDS: Final = ("NetworkPolicy", "Deployment", "Service", "PodDisruptionBudget")
 """These children change together or not at all. The CronJob changes alone, so its faults stop no care of the store."""
 
@@ -73,6 +77,14 @@ class ReadChildren(Protocol):
     def __call__(self, *, fresh: bool) -> Awaitable[Sequence[Child]]:
         """Return the children. Without `fresh`, they may come from the cache."""
         ...
+
+
+@dataclass(frozen=True, slots=True)
+class _Group:
+    """Children that are checked and written together. A pass writes a group's changes, and a dry run lists them."""
+
+    read: ReadChildren
+    needs_write: Callable[[Child], bool]
 
 
 class Children:
@@ -97,10 +109,9 @@ class Children:
             return outcome
         resource = replace(resource, binding=outcome.binding)
         finding = await _catch_failure(self._adopt(resource, self._kinds))
-        if outcome.is_beginning_lost and await self._pause.has_replicas(resource):
+        if await self._pause.is_needed(resource):
             not_paused = await _catch_failure(self._pause.pause(resource))
-            ban = build_eviction_ban(resource)
-            not_banned = await _catch_failure(self._apply_alone(resource, "PodDisruptionBudget", ban))
+            not_banned = await _catch_failure(self._write_outdated(resource, self._select_eviction_ban(resource)))
             finding = outcome.problem or finding or not_paused or not_banned
         else:
             check = judge_topic(outcome.topic, outcome.first_offset)
@@ -117,32 +128,48 @@ class Children:
         return replace(outcome, problem=finding or not_updated)
 
     async def plan(self, resource: Resource, *, topic_id: str, check: TopicCheck) -> list[str]:
-        """Return a line for each pending change, or for the conflict that forbids all changes. See `_apply`."""
+        """Return a line for each change that `reconcile` would make, or for the conflict that forbids the changes.
+
+        An upgrade that waits for its turn is listed too, because users read the plan to preview an upgrade.
+        """
+        identity = resource.identity
         if orphans := await self._find_orphans(resource, self._kinds, fresh=False):
-            return [f"adopt {kind} {resource.identity.name}" for kind in orphans]
-        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=check is TopicCheck.TOPIC_UNSEEN)
-        cached, kinds, lines = await read(fresh=False), {*KINDS, "PodMonitor"}, []
-        if resource.binding and resource.binding.beginning_lost and await self._pause.has_replicas(resource):
-            kinds, lines = {"NetworkPolicy"}, ["hold back rollouts: the topic has lost its oldest records"]
-        elif must_hold_rollout(resource, _find_deployment(cached), check):
-            kinds, lines = kinds - {"Deployment"}, [ROLLOUT_HELD.message]
+            return [f"adopt {kind} {identity.name}" for kind in orphans]
+        if await self._pause.is_needed(resource):
+            return await self._plan_pause(resource)
+        read, cached, decision = await self._decide_rollout(resource, topic_id=topic_id, check=check)
+        may_roll = decision is not RolloutDecision.AFTER_CHECK
 
-        def needs_write(child: Child) -> bool:
-            is_due = child.kind in kinds and is_outdated(resource.identity, child)
-            return is_due and not self._altered.is_current(resource.identity, child)
+        def is_shown(child: Child) -> bool:  # The mere record of a new generation is no change for the user.
+            return _needs_write(resource, child, may_roll=may_roll) and is_outdated(identity, child)
 
-        if any(map(needs_write, cached)):
-            changes = await self._plan_changes(resource.identity, await read(fresh=True), needs_write)
-            if isinstance(changes, Finding):
-                return [changes.message]
-            lines += [change.description for change in changes]
-        return lines if kinds == {"NetworkPolicy"} else lines + await self._plan_cron_job(resource)
+        changes = await self._find_changes(identity, _Group(read, is_shown), cached)
+        if isinstance(changes, Finding):
+            return [changes.message]
+        lines = [] if may_roll else [ROLLOUT_HELD.message]
+        if decision is RolloutDecision.IN_TURN and not await self._upgrades.would_grant_turn(identity):
+            lines.append(WAITING_FOR_TURN.message)
+        lines += _describe_changes(changes) + await self._plan_cron_job(resource)
+        if may_roll and await self._pause.would_resume(resource):
+            lines.append(f"resume Deployment {identity.name}")
+        return lines
+
+    async def _plan_pause(self, resource: Resource) -> list[str]:
+        """Return the lines for a store with replicas that must stay."""
+        lines = ["hold back rollouts: the topic has lost its oldest records"]
+        if await self._pause.would_pause(resource):
+            lines.append(f"pause Deployment {resource.identity.name}")
+        for group in filter(None, [self._select_eviction_ban(resource), await self._select_network_policy(resource)]):
+            lines += _describe_changes(await self._find_changes(resource.identity, group))
+        return lines
 
     async def _reconcile_cron_job(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Apply or delete the CronJob, and add a failure to the outcome as a problem of the backups alone."""
         wanted = self._build_cron_job(resource)
         finding = await _catch_failure(self._adopt(resource, ["CronJob"]))
-        finding = finding or await _catch_failure(self._apply_alone(resource, "CronJob", wanted))
+        finding = finding or await _catch_failure(
+            self._write_outdated(resource, self._select(resource, "CronJob", wanted))
+        )
         if finding is None:
             return outcome
         if wanted is not None:
@@ -154,18 +181,13 @@ class Children:
 
     async def _plan_cron_job(self, resource: Resource) -> list[str]:
         """Return a line for the pending change of the CronJob, or for its problem."""
-        identity = resource.identity
-        read = partial(self._read_child, resource, "CronJob", self._build_cron_job(resource))
+        group = self._select(resource, "CronJob", self._build_cron_job(resource))
         try:
             if await self._find_orphans(resource, ["CronJob"], fresh=False):
-                return [f"adopt CronJob {identity.name}"]
-            cached = await read(fresh=False)
-            if not is_outdated(identity, cached) or self._altered.is_current(identity, cached):
-                return []
-            changes = await self._plan_changes(identity, [await read(fresh=True)], partial(is_outdated, identity))
+                return [f"adopt CronJob {resource.identity.name}"]
+            return _describe_changes(await self._find_changes(resource.identity, group))
         except KubeRefused as error:
             return [str(error)]
-        return [changes.message] if isinstance(changes, Finding) else [change.description for change in changes]
 
     async def _adopt(self, resource: Resource, kinds: Sequence[str]) -> None:
         """Make the store the owner of its restored children. This changes no pod."""
@@ -183,20 +205,35 @@ class Children:
         return {each.kind: each.live for each in children if each.live and may_adopt(each.kind, each.live, resource)}
 
     async def _update_network_policy(self, resource: Resource) -> Finding | None:
-        """Apply only an existing NetworkPolicy. A problem with another child must not delay a revocation."""
+        group = await self._select_network_policy(resource)
+        return None if group is None else await self._write_outdated(resource, group)
+
+    async def _select_network_policy(self, resource: Resource) -> _Group | None:
+        """Return only an existing NetworkPolicy. A problem with another child must not delay a revocation."""
         identity, wanted = resource.identity, await self._build_network_policy(resource)
         if wanted is None or await self._kube.get_child("NetworkPolicy", identity.namespace, identity.name) is None:
             return None
-        return await self._apply_alone(resource, "NetworkPolicy", wanted)
+        return self._select(resource, "NetworkPolicy", wanted)
 
-    async def _apply_alone(self, resource: Resource, kind: str, wanted: Manifest | None) -> Finding | None:
-        """Write one child if it is outdated, whatever the state of the others."""
-        identity = resource.identity
+    def _select_eviction_ban(self, resource: Resource) -> _Group:
+        return self._select(resource, "PodDisruptionBudget", build_eviction_ban(resource))
+
+    def _select(self, resource: Resource, kind: str, wanted: Manifest | None) -> _Group:
+        """Return a group of one child, which is written whatever the state of the others."""
 
         async def read(*, fresh: bool) -> list[Child]:
             return [await self._read_child(resource, kind, wanted, fresh=fresh)]
 
-        return await self._write_outdated(resource, await read(fresh=False), read, partial(is_outdated, identity))
+        return _Group(read, partial(is_outdated, resource.identity))
+
+    async def _decide_rollout(
+        self, resource: Resource, *, topic_id: str, check: TopicCheck
+    ) -> tuple[ReadChildren, Sequence[Child], RolloutDecision]:
+        """Return the reader of the children that change together, their cached state, and the decision on it."""
+        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=check is TopicCheck.TOPIC_UNSEEN)
+        cached = await read(fresh=False)
+        deployment = next(child for child in cached if child.kind == "Deployment")
+        return read, cached, decide_rollout(resource, deployment, check)
 
     async def _apply(self, resource: Resource, *, topic_id: str, check: TopicCheck) -> Finding | None:
         """Write the outdated children. Return None, or a conflict, `ROLLOUT_HELD` or `WAITING_FOR_TURN`.
@@ -204,41 +241,49 @@ class Children:
         Raises:
             KubeUnavailable, KubeRefused: a request failed. Some children may have been written.
         """
-        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=check is TopicCheck.TOPIC_UNSEEN)
-        cached = await read(fresh=False)
+        read, cached, decision = await self._decide_rollout(resource, topic_id=topic_id, check=check)
 
         async def write(*, may_roll: bool) -> Finding | None:
-            needs_write = partial(_needs_write, resource, may_roll=may_roll)
-            return await self._write_outdated(resource, cached, read, needs_write)
+            group = _Group(read, partial(_needs_write, resource, may_roll=may_roll))
+            return await self._write_outdated(resource, group, cached)
 
-        deployment = _find_deployment(cached)
-        if must_hold_rollout(resource, deployment, check):
-            return await write(may_roll=False) or ROLLOUT_HELD
-        if deployment.wanted and deployment.live and is_upgrade(resource, deployment.wanted, deployment.live):
-            async with self._upgrades.request_turn(resource.identity) as has_turn:
-                return await write(may_roll=has_turn) or (None if has_turn else WAITING_FOR_TURN)
-        return await write(may_roll=True)
+        match decision:
+            case RolloutDecision.NOW:
+                return await write(may_roll=True)
+            case RolloutDecision.AFTER_CHECK:
+                return await write(may_roll=False) or ROLLOUT_HELD
+            case RolloutDecision.IN_TURN:
+                async with self._upgrades.request_turn(resource.identity) as has_turn:
+                    return await write(may_roll=has_turn) or (None if has_turn else WAITING_FOR_TURN)
 
-    async def _write_outdated(
-        self, resource: Resource, cached: Sequence[Child], read: ReadChildren, needs_write: Callable[[Child], bool]
-    ) -> Finding | None:
+    async def _write_outdated(self, resource: Resource, group: _Group, cached: Sequence[Child] = ()) -> Finding | None:
         """Write the children that need it. Return the conflict that prevents this, if there is one."""
-        identity = resource.identity
-
-        def is_due(child: Child) -> bool:
-            return needs_write(child) and not self._altered.is_current(identity, child)
-
-        if not any(map(is_due, cached)):
-            return None
-        # The cache lacks foreign objects and recent changes, so no write may depend on it.
-        children = {child.kind: child for child in await read(fresh=True)}
-        changes = await self._plan_changes(identity, list(children.values()), is_due)
+        changes = await self._find_changes(resource.identity, group, cached)
         if isinstance(changes, Finding):
             return changes
-        for change in changes:
-            written = replace(children[change.kind], live=await self._write(resource, change))
-            self._altered.record(identity, written, is_altered=needs_write(written))
+        for child, change in changes:
+            written = replace(child, live=await self._write(resource, change))
+            self._altered.record(resource.identity, written, is_altered=group.needs_write(written))
         return None
+
+    async def _find_changes(
+        self, identity: Identity, group: _Group, cached: Sequence[Child] = ()
+    ) -> Sequence[tuple[Child, Change]] | Finding:
+        """Check all changes before the first write, so that a conflict or an invalid child changes nothing.
+
+        `cached` has the group's children if the caller has read them.
+        """
+
+        def is_due(child: Child) -> bool:
+            return group.needs_write(child) and not self._altered.is_current(identity, child)
+
+        if not any(map(is_due, cached or await group.read(fresh=False))):
+            return []
+        # The cache lacks foreign objects and recent changes, so no write may depend on it.
+        children = await group.read(fresh=True)
+        if (foreign := find_foreign_child(identity, children)) is not None:
+            return describe_conflict(foreign)
+        return [(child, await self._dry_run(child)) for child in children if is_due(child)]
 
     async def _choose_spec(self, resource: Resource, deployment: JsonObject | None, *, keeps_brokers: bool) -> Spec:
         """Return the spec with the write mode, replica count and brokers that the Deployment should have now.
@@ -315,14 +360,6 @@ class Children:
         is_suspended = are_backups_suspended(resource.spec, parse_restore_status(resource.status))
         return build_cron_job(resource, backup, default_image=self._config.replica_image, is_suspended=is_suspended)
 
-    async def _plan_changes(
-        self, identity: Identity, children: Sequence[Child], needs_write: Callable[[Child], bool]
-    ) -> Sequence[Change] | Finding:
-        """Check all changes before the first write, so that a conflict or an invalid child changes nothing."""
-        if (foreign := find_foreign_child(identity, children)) is not None:
-            return describe_conflict(foreign)
-        return [await self._dry_run(child) for child in children if needs_write(child)]
-
     async def _dry_run(self, child: Child) -> Change:
         if child.wanted is None:
             return Change(child.kind, None, child.live, f"delete {child.kind}")
@@ -362,8 +399,8 @@ async def name_owner(kube: KubeClient, identity: Identity) -> str:
     return constants.name_owner(await kube.get_cluster_name(), identity.namespace, identity.name)
 
 
-def _find_deployment(children: Sequence[Child]) -> Child:
-    return next(child for child in children if child.kind == "Deployment")
+def _describe_changes(changes: Sequence[tuple[Child, Change]] | Finding) -> list[str]:
+    return [changes.message] if isinstance(changes, Finding) else [change.description for _, change in changes]
 
 
 def _needs_write(resource: Resource, child: Child, *, may_roll: bool) -> bool:

@@ -20,23 +20,33 @@ class RolloutPause:
         """Create the step. All stores share it."""
         self._kube = kube
 
-    async def has_replicas(self, resource: Resource) -> bool:
-        """Return False only if the store certainly has no Deployment that runs replicas."""
+    async def is_needed(self, resource: Resource) -> bool:
+        """Return True if the topic has lost its oldest records, unless the store certainly runs no replicas."""
+        if resource.binding is None or not resource.binding.beginning_lost:
+            return False
         try:
             deployment = await self._read(resource, fresh=True)
         except (KubeUnavailable, KubeRefused):
             return True
         return deployment is not None and read_replicas(deployment) != 0 and view_deployment(deployment).replicas > 0
 
+    async def would_pause(self, resource: Resource) -> bool:
+        """Return True if the store's Deployment is not paused yet."""
+        live = await self._read(resource, fresh=True)
+        return live is not None and is_owned(live, resource.identity) and not get_object(live, "spec").get("paused")
+
     async def pause(self, resource: Resource) -> None:
         """Pause the Deployment, unless it is paused."""
-        deployment = await self._read(resource, fresh=True)
-        if deployment and is_owned(deployment, resource.identity) and not get_object(deployment, "spec").get("paused"):
+        if await self.would_pause(resource):
             await self._patch(resource, {"metadata": {"labels": {PAUSE_LABEL: "true"}}, "spec": {"paused": True}})
+
+    async def would_resume(self, resource: Resource) -> bool:
+        """Return True if `pause` has paused the Deployment."""
+        return PAUSE_LABEL in get_object(await self._read(resource, fresh=False) or {}, "metadata", "labels")
 
     async def resume(self, resource: Resource) -> None:
         """Resume the Deployment if `pause` has paused it."""
-        if PAUSE_LABEL in get_object(await self._read(resource, fresh=False) or {}, "metadata", "labels"):
+        if await self.would_resume(resource):
             await self._patch(resource, {"metadata": {"labels": {PAUSE_LABEL: None}}, "spec": {"paused": None}})
 
     async def _read(self, resource: Resource, *, fresh: bool) -> JsonObject | None:

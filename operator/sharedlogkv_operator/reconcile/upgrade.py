@@ -28,17 +28,22 @@ class UpgradeGate:
     async def request_turn(self, identity: Identity) -> AsyncIterator[bool]:
         """Yield True if the store may upgrade now. It must then apply its Deployment inside the context."""
         async with self._lock:
-            self._latest = self._latest or await self._find_latest() or identity
-            # A store does not wait for itself, so that a rollback repairs its stuck upgrade at once.
-            if self._latest.key == identity.key or not await self._is_blocked_by(self._latest):
+            if await self._may_start(identity):
                 self._latest = identity
                 yield True
                 return
         yield False
 
-    async def _is_blocked_by(self, store: Identity) -> bool:
-        return blocks_next_upgrade(
-            await self._get_deployment(store),
+    async def would_grant_turn(self, identity: Identity) -> bool:
+        """Return the answer that `request_turn` would give now, without taking the turn."""
+        async with self._lock:
+            return await self._may_start(identity)
+
+    async def _may_start(self, identity: Identity) -> bool:
+        self._latest = self._latest or await self._find_latest() or identity
+        # A store does not wait for itself, so that a rollback repairs its stuck upgrade at once.
+        return self._latest.key == identity.key or not blocks_next_upgrade(
+            await self._get_deployment(self._latest),
             now=self._now(),
             pause_seconds=self._config.upgrade_pause_seconds,
             timeout_seconds=self._config.upgrade_timeout_seconds,

@@ -133,6 +133,14 @@ async def test_a_store_with_nothing_to_change_has_an_empty_plan() -> None:
     assert world.condition("Ready").status is ConditionStatus.TRUE
 
 
+async def test_the_plan_omits_that_the_deployment_records_each_generation() -> None:
+    world = await serving()
+    world.annotate({PLAN: "true"})
+    world.kube.change_spec("demo", "store", networkPolicy={"enabled": False})
+    await world.reconcile()
+    assert world.status["plan"] == ["delete NetworkPolicy"]
+
+
 async def test_the_content_of_the_secret_is_in_no_plan() -> None:
     world = await serving(spec={"writeMode": "Leader"})
     world.kube.secrets["demo", "store-replica"]["metadata"]["labels"] = {}

@@ -303,7 +303,40 @@ async def test_the_plan_lists_a_rollout_only_if_the_pass_starts_it(is_recorded, 
     world.kafka.first_offsets["id-1"] = first_offset
     world.annotate({"sharedlog.dev/plan": "true"})
     await world.reconcile()
-    (line,) = world.status["plan"]
+    plan = " ".join(world.status["plan"])
     world.annotate({"sharedlog.dev/plan": "false"})
     await world.reconcile()
-    assert ("image:2" in line) == ("image:2" in str(world.deployment)) == (first_offset == 0)
+    assert ("image:2" in plan) == ("image:2" in str(world.deployment)) == (first_offset == 0)
+
+
+async def read_plan(world):
+    """Return the plan without the details of its changes, and then carry it out."""
+    world.annotate({"sharedlog.dev/plan": "true"})
+    await world.reconcile()
+    plan = [line.partition(":")[0] for line in world.status["plan"]]
+    world.annotate({"sharedlog.dev/plan": "false"})
+    await world.reconcile()
+    return plan
+
+
+async def test_the_plan_lists_the_pause_and_the_eviction_ban_and_later_their_end():
+    world = await lose_beginning(replicas=1, **MAY_LOSE)
+    held = "hold back rollouts"
+    assert await read_plan(world) == [held, "pause Deployment store", "create PodDisruptionBudget store"]
+    assert (world.deployment["spec"]["paused"], read_budget(world)) == (True, 0)
+    assert await read_plan(world) == [held]
+    world.annotate({ACCEPT: "id-1@40"})
+    assert await read_plan(world) == [
+        "change Deployment store",
+        "delete PodDisruptionBudget",
+        "resume Deployment store",
+    ]
+    assert ("paused" in world.deployment["spec"], read_budget(world)) == (False, None)
+
+
+async def test_the_plan_lists_no_deletion_of_the_network_policy_while_the_pass_holds_it_back():
+    world = await lose_beginning()
+    await world.reconcile()
+    world.kube.change_spec("demo", "store", networkPolicy={"enabled": False})
+    assert await read_plan(world) == ["hold back rollouts"]
+    assert ("NetworkPolicy", "demo", "store") in world.kube.children

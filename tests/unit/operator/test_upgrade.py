@@ -7,6 +7,7 @@ import pytest_asyncio
 
 from sharedlogkv_operator.core.errors import KafkaUnavailable, KubeRefused
 from sharedlogkv_operator.core.model.conditions import ConditionStatus
+from sharedlogkv_operator.core.topic.topic_check import WAITING_FOR_TURN
 from tests.support.operator.fakes import never
 from tests.support.operator.world import Manifest, World, failing, set_interference, settled
 
@@ -149,3 +150,13 @@ async def test_a_waiting_deployment_that_was_scaled_by_hand_is_repaired(world: W
     get_deployment(world, "store")["spec"]["replicas"] = 0
     await reconcile(world)
     assert get_deployment(world, "store")["spec"]["replicas"] == 3
+
+
+async def test_the_plan_shows_an_upgrade_and_its_wait_and_takes_no_turn(world: World) -> None:
+    world.annotate({"sharedlog.dev/plan": "true"})
+    await world.reconcile()
+    (change,) = world.status["plan"]
+    assert "image:2" in change
+    assert await reconcile(world) == ["first"]
+    assert world.status["plan"] == [WAITING_FOR_TURN.message, change]
+    assert await reconcile(world) == ["first"]

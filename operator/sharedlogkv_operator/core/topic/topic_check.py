@@ -1,17 +1,20 @@
-"""Decides whether a rollout must wait, because the pass could not check the topic.
+"""Decides whether a rollout may start, or must wait for a check of the topic or for its turn in an upgrade.
 
 New replicas can't start without the topic. And if the topic has lost its oldest records, the running replicas have the
 only copy of some keys; see `core.topic.first_offset`.
 
-So an upgrade waits. A change of the spec is the user's decision, and may be the remedy. It waits only if it replaces
-ready replicas, and either stops them first or the first offset was never recorded. A suspension never waits.
+So an upgrade waits for the check. A change of the spec is the user's decision, and may be the remedy. It waits only if
+it replaces ready replicas, and either stops them first or the first offset was never recorded. A suspension never
+waits.
 """
 
 from enum import Enum, auto
 from typing import Final
 
 from sharedlogkv_operator.core.children.diff import Child
+from sharedlogkv_operator.core.children.manifests import Manifest
 from sharedlogkv_operator.core.children.upgrade import has_other_template, is_upgrade
+from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.pods import view_deployment
 from sharedlogkv_operator.core.model.resource import Resource
@@ -21,6 +24,9 @@ ROLLOUT_HELD: Final = Finding(
     Reason.UPGRADE_PENDING,
     "the Deployment is not updated until Kafka shows the operator the topic and its first offset; check "
     "spec.kafka and the leader of the topic's partition",
+)
+WAITING_FOR_TURN: Final = Finding(
+    Reason.UPGRADE_PENDING, "the replicas serve, and wait for their turn in the operator's upgrade"
 )
 
 
@@ -32,6 +38,14 @@ class TopicCheck(Enum):
     TOPIC_UNSEEN = auto()  # the brokers or the login may be wrong, so a Deployment keeps its own
 
 
+class RolloutDecision(Enum):
+    """The time at which an existing Deployment may change. The other children follow the spec in any case."""
+
+    NOW = auto()
+    IN_TURN = auto()  # an upgrade; until the store's turn, the pass reports `WAITING_FOR_TURN`
+    AFTER_CHECK = auto()  # the pass reports `ROLLOUT_HELD`
+
+
 def judge_topic(topic: Finding | None, first_offset: int | None) -> TopicCheck:
     """Return the result of the check. `first_offset` is the offset that this pass has read."""
     if topic is None or topic.reason not in TOPIC_USABLE:
@@ -39,13 +53,19 @@ def judge_topic(topic: Finding | None, first_offset: int | None) -> TopicCheck:
     return TopicCheck.OFFSET_UNREAD if first_offset is None else TopicCheck.PASSED
 
 
-def must_hold_rollout(resource: Resource, deployment: Child, check: TopicCheck) -> bool:
-    """Return True if the Deployment must stay as it is."""
+def decide_rollout(resource: Resource, deployment: Child, check: TopicCheck) -> RolloutDecision:
+    """Return the time at which the Deployment may change. A pass and its dry run both follow this decision."""
     wanted, live = deployment.wanted, deployment.live
-    if check is TopicCheck.PASSED or wanted is None or live is None or resource.spec.suspend:
-        return False
+    if wanted is None or live is None:
+        return RolloutDecision.NOW
+    is_unchecked = check is not TopicCheck.PASSED and not resource.spec.suspend
     if is_upgrade(resource, wanted, live):
-        return True
+        return RolloutDecision.AFTER_CHECK if is_unchecked else RolloutDecision.IN_TURN
+    is_held = is_unchecked and _endangers_ready_replicas(resource, wanted, live)
+    return RolloutDecision.AFTER_CHECK if is_held else RolloutDecision.NOW
+
+
+def _endangers_ready_replicas(resource: Resource, wanted: Manifest, live: JsonObject) -> bool:
     progress = view_deployment(live)
     if progress.ready == 0:
         return False
