@@ -38,9 +38,9 @@ from sharedlogkv_operator.core.children.scaling import (
 )
 from sharedlogkv_operator.core.errors import KubeRefused, OperatorError, ReplicaUnreachable
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.model.conditions import Event
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.leader import find_leader
+from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.pods import DELETION_COST, PodView, view_pods
 from sharedlogkv_operator.core.model.resource import Resource, parse_resource
 from sharedlogkv_operator.logs import log

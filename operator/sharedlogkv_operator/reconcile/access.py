@@ -20,7 +20,8 @@ from sharedlogkv_operator.core.children.diff import Child, find_foreign_child
 from sharedlogkv_operator.core.children.manifests import build_selector_text
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.model.conditions import Finding, Outcome
+from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.pods import SECRETS_VERSION, choose_secrets_version, view_pods
 from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole
 from sharedlogkv_operator.core.reasons import Reason

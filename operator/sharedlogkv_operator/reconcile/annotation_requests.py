@@ -10,8 +10,8 @@ from datetime import datetime, timedelta
 from typing import ClassVar
 
 from sharedlogkv_operator.clients.replicas import ReplicaClient
-from sharedlogkv_operator.core.model.conditions import Event, Outcome, Replicas
 from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.outcome import Event, Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
 from sharedlogkv_operator.reconcile.schedule import ANNOTATION_RETRY_SECONDS

@@ -16,7 +16,7 @@ from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, parse_backup_status
-from sharedlogkv_operator.core.model.conditions import Outcome
+from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import Identity, Resource
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.jobs import observe_job

@@ -41,8 +41,9 @@ from sharedlogkv_operator.core.children.write_mode import Workload, choose_write
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.backup_status import parse_restore_status
-from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.kafka_login import parse_applied_kafka_spec
+from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Identity, Resource, Spec, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic_check import (

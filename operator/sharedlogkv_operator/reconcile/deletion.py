@@ -23,8 +23,9 @@ from sharedlogkv_operator.core.errors import (
     ReplicaUnreachable,
 )
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
-from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_operator.core.model.resource import Identity, Resource, TopicBinding
 from sharedlogkv_operator.core.reasons import Reason

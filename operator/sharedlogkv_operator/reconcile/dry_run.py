@@ -7,7 +7,8 @@ from dataclasses import replace
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding, Outcome
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
+from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.topic import CreateTopic, RefuseTopic, TopicDecision, UseTopic

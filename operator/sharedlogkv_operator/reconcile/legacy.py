@@ -28,8 +28,9 @@ from sharedlogkv_operator.core.children.manifests import COMPONENT_LABEL
 from sharedlogkv_operator.core.children.scaling import read_replicas
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
-from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Event, Finding, Outcome
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.pods import view_deployment
 from sharedlogkv_operator.core.model.resource import Consistency, Identity, Resource, ScalingMode
 from sharedlogkv_operator.core.reasons import Reason

@@ -25,7 +25,7 @@ from sharedlogkv_operator.core.errors import (
     KubeUnavailable,
     ReplicaUnreachable,
 )
-from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Outcome, Replicas
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE
 from sharedlogkv_operator.core.model.log_progress import (
     LogReport,
     Progress,
@@ -36,6 +36,7 @@ from sharedlogkv_operator.core.model.log_progress import (
     parse_progress,
     recall_progress,
 )
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, WriteMode
 from sharedlogkv_operator.core.topic.lost_revisions import (
     add_pending_skip,

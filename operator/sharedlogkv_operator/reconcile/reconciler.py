@@ -27,7 +27,8 @@ from sharedlogkv_operator.core.errors import (
 )
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.backup_status import parse_backup_status
-from sharedlogkv_operator.core.model.conditions import Finding, Outcome, parse_conditions
+from sharedlogkv_operator.core.model.conditions import Finding, parse_conditions
+from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import (
     PartialResource,
     Resource,

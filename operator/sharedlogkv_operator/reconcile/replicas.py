@@ -19,8 +19,9 @@ from sharedlogkv_operator.core.children.manifests import (
 from sharedlogkv_operator.core.children.scaling import count_replicas
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
-from sharedlogkv_operator.core.model.conditions import Finding, Outcome, Replicas
+from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.leader import Leader, find_deletion_costs, find_leader
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.pods import (
     DELETION_COST,
     PodView,

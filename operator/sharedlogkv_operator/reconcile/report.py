@@ -17,8 +17,9 @@ from sharedlogkv_operator.core.children.scaling import (
     parse_scaling,
 )
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
-from sharedlogkv_operator.core.model.conditions import Condition, Event, Finding, Outcome, parse_conditions
+from sharedlogkv_operator.core.model.conditions import Condition, Finding, parse_conditions
 from sharedlogkv_operator.core.model.events import build_event, derive_events, move_to_lease
+from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Identity, PartialResource, Resource, ScalingMode
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.health import derive_conditions

@@ -4,7 +4,8 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_operator.core.model.backup_status import Backup
-from sharedlogkv_operator.core.model.conditions import Condition, Outcome
+from sharedlogkv_operator.core.model.conditions import Condition
+from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.reasons import Reason
 
 SOON_SECONDS: Final = 5.0

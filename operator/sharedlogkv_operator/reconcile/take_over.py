@@ -9,8 +9,8 @@ from datetime import timedelta
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
-from sharedlogkv_operator.core.model.conditions import Event, Replicas
 from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.outcome import Event, Replicas
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
 from sharedlogkv_operator.reconcile.annotation_requests import AnnotationRequest
 

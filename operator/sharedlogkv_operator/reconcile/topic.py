@@ -24,8 +24,9 @@ from sharedlogkv_operator.core.errors import (
     ReplicaUnreachable,
     TopicClaimed,
 )
-from sharedlogkv_operator.core.model.conditions import Event, Finding, Outcome
+from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, TopicOrigin, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.first_offset import check_first_offset

@@ -20,8 +20,8 @@ from sharedlogkv_operator.core.children.manifests import (
 from sharedlogkv_operator.core.children.scaling import autoscaler_owns_replicas, read_replicas
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.model.conditions import Event
 from sharedlogkv_operator.core.model.events import build_event
+from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Resource, ScalingMode, SecretRole, parse_resource
 from tests.support.operator.world import START
 

@@ -1,6 +1,7 @@
 """Parts of the outcome of a pass, for tests of conditions and status."""
 
-from sharedlogkv_operator.core.model.conditions import Finding, Replicas
+from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import DeploymentView
 from sharedlogkv_operator.core.model.resource import TopicBinding, TopicOrigin, WriteMode
 from sharedlogkv_operator.core.reasons import Reason

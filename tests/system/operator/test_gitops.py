@@ -6,8 +6,9 @@ from typing import Any
 
 import pytest
 
-from sharedlogkv_operator.core.model.conditions import Finding, Outcome
+from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS, ReplicaWarning
 from sharedlogkv_operator.core.model.resource import WriteMode, parse_resource
 from sharedlogkv_operator.core.reasons import STALLED, Reason

@@ -2,8 +2,9 @@
 
 from datetime import UTC, datetime
 
-from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Event
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus
 from sharedlogkv_operator.core.model.events import build_event, derive_events
+from sharedlogkv_operator.core.model.outcome import Event
 from tests.support.operator.objects import build_resource
 
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)

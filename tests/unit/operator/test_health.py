@@ -5,15 +5,9 @@ from datetime import UTC, datetime
 
 import pytest
 
-from sharedlogkv_operator.core.model.conditions import (
-    Condition,
-    ConditionStatus,
-    Finding,
-    Outcome,
-    Replicas,
-    parse_conditions,
-)
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Finding, parse_conditions
 from sharedlogkv_operator.core.model.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import WriteMode
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner
 from sharedlogkv_operator.core.reasons import STALLED, Reason

@@ -7,13 +7,9 @@ from pathlib import Path
 import pytest
 import yaml
 
-from sharedlogkv_operator.core.model.conditions import (
-    ConditionStatus,
-    Finding,
-    Outcome,
-    parse_conditions,
-)
+from sharedlogkv_operator.core.model.conditions import ConditionStatus, Finding, parse_conditions
 from sharedlogkv_operator.core.model.leader import Leader, Leadership
+from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_progressing_status, build_status

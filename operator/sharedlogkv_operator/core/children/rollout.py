@@ -7,7 +7,8 @@ or a failure leaves missing. A replica that reads the topic makes progress, howe
 from datetime import datetime, timedelta
 from typing import Final
 
-from sharedlogkv_operator.core.model.conditions import Finding, Replicas
+from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.outcome import Replicas
 from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.reasons import Reason
 

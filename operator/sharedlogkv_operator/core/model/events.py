@@ -8,7 +8,8 @@ from typing import Final
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.json_fields import get_object
-from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Event, format_time
+from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, format_time
+from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Identity
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.text import shorten

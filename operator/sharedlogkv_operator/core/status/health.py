@@ -22,10 +22,9 @@ from sharedlogkv_operator.core.model.conditions import (
     Condition,
     ConditionStatus,
     Finding,
-    Outcome,
-    Replicas,
     parse_conditions,
 )
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.replica_warnings import LOG_WARNINGS
 from sharedlogkv_operator.core.model.resource import AccessMode, PartialResource, Resource, WriteMode
 from sharedlogkv_operator.core.reasons import STALLED, Reason

@@ -15,11 +15,10 @@ from sharedlogkv_operator.core.model.conditions import (
     Condition,
     ConditionStatus,
     Finding,
-    Outcome,
-    Replicas,
     format_time,
     list_raw_conditions,
 )
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.resource import PartialResource, Resource
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.text import shorten
