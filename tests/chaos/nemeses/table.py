@@ -25,7 +25,8 @@ class Nemesis:
         act: breaks and repairs. Raises `NoEffect` if there was no effect. Returns the evidence of an effect that the
             clients don't notice. After None, the run requires that clients or the election were disturbed.
         write_modes: the write modes in which the nemesis works, and in which all promises hold.
-        in_short_run: whether it is quick enough for every test run.
+        in_short_run: whether every test run has it. That run has one kill and one cut of a replica, and the quick
+            nemeses that need real brokers or real clocks.
         is_last: whether it must come after all others, because it stops the compaction of the topic.
         needs_present_release: whether it needs a promise or a timing that earlier releases do not have.
     """
@@ -39,21 +40,21 @@ class Nemesis:
 
 
 _TABLE: Final = (
-    Nemesis("kill-leader", processes.kill_leader),
-    Nemesis("pause-leader", processes.pause_leader),
+    Nemesis("kill-leader", processes.kill_leader, in_short_run=False),
+    Nemesis("pause-leader", processes.pause_leader, in_short_run=False),
     Nemesis("kill-before-acknowledgement", processes.kill_before_acknowledgement, WRITERS),
     Nemesis("race", processes.race, LEADER, in_short_run=False, needs_present_release=True),
-    Nemesis("roll", processes.roll),
+    Nemesis("roll", processes.roll, in_short_run=False),
     Nemesis("start-slow-replica", starts.start_slow_replica, in_short_run=False),
     Nemesis("cut-from-partition-leader", starts.cut_from_partition_leader),
     Nemesis("damage-record", starts.damage_record),
     Nemesis("cut-leader-from-brokers", network.cut_leader_from_brokers),
     Nemesis("drop-requests-to-brokers", network.drop_requests_to_brokers, in_short_run=False),
-    Nemesis("drop-answers-of-brokers", network.drop_answers_of_brokers),
+    Nemesis("drop-answers-of-brokers", network.drop_answers_of_brokers, in_short_run=False),
     Nemesis("cut-off-leader", network.cut_off_leader, LEADER, in_short_run=False),
     Nemesis("cut-leader-from-peers", network.cut_leader_from_peers, LEADER, in_short_run=False),
     Nemesis("drop-requests-to-leader", network.drop_requests_to_leader, LEADER, in_short_run=False),
-    Nemesis("drop-answers-of-leader", network.drop_answers_of_leader, LEADER),
+    Nemesis("drop-answers-of-leader", network.drop_answers_of_leader, LEADER, in_short_run=False),
     Nemesis("cut-follower-from-brokers", network.cut_follower_from_brokers, in_short_run=False),
     Nemesis("kill-partition-leader", brokers.kill_partition_leader),
     Nemesis("pause-partition-leader", brokers.pause_partition_leader, in_short_run=False),
