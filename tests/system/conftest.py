@@ -1,7 +1,6 @@
 """Fixtures of the tests against a real Kafka and a real API server; there need be no nodes."""
 
 import gc
-import json
 import uuid
 from collections.abc import Generator, Iterator
 
@@ -22,8 +21,17 @@ def cluster(environment: Environment) -> Cluster:
     return cluster
 
 
+@pytest.fixture(scope="session")
+def _frozen_modules() -> Iterator[None]:
+    """Keep the imported modules out of the collections, which would otherwise take longer than most tests."""
+    gc.collect()
+    gc.freeze()
+    yield
+    gc.unfreeze()
+
+
 @pytest.fixture(autouse=True)
-def _collect_garbage() -> Iterator[None]:
+def _collect_garbage(_frozen_modules: None) -> Iterator[None]:
     """Let the warning about an unclosed socket fail the test that left it open, and not a later one."""
     yield
     gc.collect()
@@ -33,11 +41,9 @@ def _collect_garbage() -> Iterator[None]:
 def namespace(cluster: Cluster) -> Iterator[str]:
     """A namespace of the test's own, which takes none but restricted pods; removed afterwards."""
     name = f"slkv-integration-{uuid.uuid4().hex[:8]}"
-    labels = {"pod-security.kubernetes.io/enforce": "restricted"}
-    manifest = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
-    cluster.kubectl("create", "--filename", "-", stdin=json.dumps(manifest))
+    cluster.create_namespace(name)
     yield name
-    cluster.kubectl("delete", "namespace", name, "--wait=false")
+    cluster.request("DELETE", f"/api/v1/namespaces/{name}")
 
 
 @pytest.hookimpl(wrapper=True)

@@ -7,7 +7,11 @@ import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
+from functools import cached_property
 from typing import Any
+
+from kubernetes.client import ApiClient
+from kubernetes.config import new_client_from_config
 
 from tests.support.credentials import ANONYMOUS, Credentials
 from tests.support.replica.client import ReplicaClient
@@ -44,6 +48,27 @@ class Cluster:
         """Run kubectl and return its output; CommandFailed when it fails."""
         where = () if namespace is None else ("--namespace", namespace)
         return run("kubectl", *where, *words, stdin=stdin, environ=self._environ, timeout_seconds=seconds)
+
+    def request(self, method: str, path: str, body: Manifest | None = None) -> Manifest:
+        """Return the API server's answer to a request that must succeed.
+
+        Use this in loops: each start of kubectl takes a tenth of a second of CPU time.
+        """
+        headers = {"Accept": "application/json", "Content-Type": "application/json"}
+        words = self._api.param_serialize(method, path, header_params=headers, body=body, auth_settings=["BearerToken"])
+        response = self._api.call_api(*words, _request_timeout=60)
+        answer: Manifest = json.loads(response.read())
+        assert response.status < 300, f"{method} {path}: {response.status} {answer.get('message')}"
+        return answer
+
+    @cached_property
+    def _api(self) -> ApiClient:
+        return new_client_from_config(self.environment.kubeconfig, persist_config=False)
+
+    def create_namespace(self, name: str) -> None:
+        """Create a namespace that admits only restricted pods."""
+        labels = {"pod-security.kubernetes.io/enforce": "restricted"}
+        self.request("POST", "/api/v1/namespaces", {"metadata": {"name": name, "labels": labels}})
 
     def helm(self, *words: str, seconds: float = 180) -> str:
         """Run helm and return its output; CommandFailed when it fails."""

@@ -1,7 +1,6 @@
 """One `SharedLogKV` resource on a cluster, as a system test handles it."""
 
 import base64
-import json
 import random
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
@@ -11,12 +10,13 @@ from typing import Any
 import yaml
 
 from tests.support.cluster.kubectl import DATA_PORT, Cluster, Manifest, Pod, condition_of, parse_pod
+from tests.support.cluster.kubernetes import RESOURCES
 from tests.support.credentials import ANONYMOUS, Credentials
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 from tools.project import REPOSITORY
 
-EVERY_SECONDS = 0.5  # each poll starts kubectl
+EVERY_SECONDS = 0.2
 OPEN_AND_PLAIN: Manifest = {"access": {"mode": "Open"}, "tls": {"mode": "Disabled"}}
 """The fields of the spec for a data port without authentication and TLS."""
 
@@ -53,7 +53,7 @@ class Store:
 
     def get(self) -> Manifest:
         """Return the resource."""
-        return self.cluster.get("slkv", self.name, namespace=self.namespace)
+        return self.cluster.request("GET", f"{RESOURCES.format(namespace=self.namespace)}/{self.name}")
 
     def delete(self) -> None:
         """Delete the resource and wait until it and its children are gone."""
@@ -81,8 +81,9 @@ class Store:
     def pods(self) -> list[Pod]:
         """Return the replicas' pods sorted by name, including terminating pods."""
         selector = f"app.kubernetes.io/component=replica,sharedlog.dev/store={self.name}"
-        words = ("get", "pods", "--selector", selector, "--output", "json")
-        found = json.loads(self.cluster.kubectl(*words, namespace=self.namespace))["items"]
+        found = self.cluster.request("GET", f"/api/v1/namespaces/{self.namespace}/pods?labelSelector={selector}")[
+            "items"
+        ]
         return sorted((parse_pod(pod) for pod in found), key=lambda pod: pod.name)
 
     def await_pods(self, count: int, *, timeout_seconds: float = 120) -> list[Pod]:
@@ -99,7 +100,7 @@ class Store:
 
     def credentials(self, port: int = DATA_PORT) -> Credentials:
         """Return the admin's current credentials. They are empty for the data port of an `OPEN_AND_PLAIN` store."""
-        secret = self.cluster.get("secret", f"{self.name}-admin", namespace=self.namespace)
+        secret = self.cluster.request("GET", f"/api/v1/namespaces/{self.namespace}/secrets/{self.name}-admin")
         if port == DATA_PORT and base64.b64decode(secret["data"]["SLKV_URL"]).startswith(b"http:"):
             return ANONYMOUS
         return Credentials.from_admin_secret(secret)

@@ -1,7 +1,5 @@
 """The Helm release of the operator, and the rollouts that follow its changes."""
 
-import json
-
 from tests.support.cluster.kubectl import parse_pod
 from tests.support.waiting import wait_until
 
@@ -19,12 +17,12 @@ def await_image(store, image, *, replicas):
     """Wait until the store has only ready pods of this image, and is Ready. Return the pods' manifests."""
 
     def rolled_out():
-        words = ("get", "pods", f"--selector=app.kubernetes.io/instance={store.name}", "--output=json")
-        pods = json.loads(store.cluster.kubectl(*words, namespace=NAMESPACE))["items"]
+        path = f"/api/v1/namespaces/{NAMESPACE}/pods?labelSelector=app.kubernetes.io/instance={store.name}"
+        pods = store.cluster.request("GET", path)["items"]
         found = [(pod["spec"]["containers"][0]["image"], parse_pod(pod).is_ready) for pod in pods]
         assert found == [(image, True)] * replicas
         return pods
 
-    pods = wait_until(rolled_out, what=f"{replicas} replicas of {image}", timeout_seconds=180, every_seconds=1)
+    pods = wait_until(rolled_out, what=f"{replicas} replicas of {image}", timeout_seconds=180, every_seconds=0.25)
     store.await_ready()
     return pods
