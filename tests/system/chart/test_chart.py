@@ -14,6 +14,7 @@ from sharedlogkv_operator.config import parse_config
 from sharedlogkv_operator.core.children.manifests import PodMonitorSettings
 from sharedlogkv_operator.manager.watch import WATCHED_KINDS
 from tests.support.cluster.kubectl import Cluster, Manifest
+from tests.system.chart.rendering import render_chart
 from tools.commands import CommandFailed
 from tools.project import CHART, REPOSITORY, VERSION
 
@@ -21,20 +22,9 @@ CRD = "sharedlogkvs.sharedlog.dev"
 DIGEST = "sha256:" + "0123456789abcdef" * 4
 
 
-def render(cluster: Cluster, **values: Any) -> list[Manifest]:
+def render(**values: Any) -> list[Manifest]:
     """Return the manifests for these values. `__` stands for a dot: `metrics__service__enabled=True`."""
-    return [m for m in yaml.safe_load_all(template(cluster, **values)) if m]
-
-
-def template(cluster: Cluster, **values: Any) -> str:
-    """Return the text that `helm template` prints."""
-    settings = [
-        word
-        for name, value in values.items()
-        for word in ("--set-json", f"{name.replace('__', '.')}={json.dumps(value)}")
-    ]
-    words = ("template", "shop", str(CHART), "--namespace", "ops", "--kube-version", "1.34.0", *settings)
-    return cluster.helm(*words)
+    return render_chart("shop", "ops", {name.replace("__", "."): value for name, value in values.items()})
 
 
 def one(manifests: list[Manifest], kind: str, name: str | None = None) -> Manifest:
@@ -59,8 +49,8 @@ def test_the_chart_passes_helm_lint(cluster: Cluster) -> None:
     assert "0 chart(s) failed" in cluster.helm("lint", "--strict", str(CHART))
 
 
-def test_the_default_is_two_cluster_wide_operators_with_leader_election(cluster: Cluster) -> None:
-    manifests = render(cluster)
+def test_the_default_is_two_cluster_wide_operators_with_leader_election() -> None:
+    manifests = render()
     assert sorted(m["kind"] for m in manifests) == [
         "ClusterRole",
         "ClusterRole",
@@ -82,8 +72,8 @@ def test_the_default_is_two_cluster_wide_operators_with_leader_election(cluster:
     assert variables(manifests)["SLKV_OPERATOR_NAMESPACES"] == ""
 
 
-def test_the_pod_is_restricted(cluster: Cluster) -> None:
-    manifests = render(cluster)
+def test_the_pod_is_restricted() -> None:
+    manifests = render()
     pod = one(manifests, "Deployment")["spec"]["template"]["spec"]
     assert pod["securityContext"]["runAsNonRoot"] is True
     assert pod["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
@@ -93,13 +83,13 @@ def test_the_pod_is_restricted(cluster: Cluster) -> None:
     assert security["readOnlyRootFilesystem"] is True
 
 
-def test_service_links_are_disabled(cluster: Cluster) -> None:
-    pod = one(render(cluster), "Deployment")["spec"]["template"]["spec"]
+def test_service_links_are_disabled() -> None:
+    pod = one(render(), "Deployment")["spec"]["template"]["spec"]
     assert pod["enableServiceLinks"] is False
 
 
-def test_the_selector_matches_the_pod_and_does_not_change_with_the_version(cluster: Cluster) -> None:
-    deployment = one(render(cluster, podLabels={"team": "kv"}), "Deployment")["spec"]
+def test_the_selector_matches_the_pod_and_does_not_change_with_the_version() -> None:
+    deployment = one(render(podLabels={"team": "kv"}), "Deployment")["spec"]
     labels = deployment["template"]["metadata"]["labels"]
     selector = deployment["selector"]["matchLabels"]
     assert selector == {"app.kubernetes.io/name": "sharedlogkv-operator", "app.kubernetes.io/instance": "shop"}
@@ -107,17 +97,17 @@ def test_the_selector_matches_the_pod_and_does_not_change_with_the_version(clust
     assert labels["team"] == "kv"
 
 
-def test_pod_labels_cannot_override_the_labels_of_the_chart(cluster: Cluster) -> None:
-    own = one(render(cluster), "Deployment")["spec"]["template"]["metadata"]["labels"]
+def test_pod_labels_cannot_override_the_labels_of_the_chart() -> None:
+    own = one(render(), "Deployment")["spec"]["template"]["metadata"]["labels"]
     for label in own:
-        with pytest.raises(CommandFailed, match="podLabels"):
-            render(cluster, podLabels={label: "mine"})
-    pod = one(render(cluster, podLabels={"team": "kv"}), "Deployment")["spec"]["template"]["metadata"]
+        with pytest.raises(CommandFailed, match=label):
+            render(podLabels={label: "mine"})
+    pod = one(render(podLabels={"team": "kv"}), "Deployment")["spec"]["template"]["metadata"]
     assert pod["labels"] == {**own, "team": "kv"}
 
 
-def test_with_namespaces_the_operator_has_rights_there_and_nowhere_else(cluster: Cluster) -> None:
-    manifests = render(cluster, clusterName="prod", watchNamespaces=["a", "b"], rbac__aggregateRoles=False)
+def test_with_namespaces_the_operator_has_rights_there_and_nowhere_else() -> None:
+    manifests = render(clusterName="prod", watchNamespaces=["a", "b"], rbac__aggregateRoles=False)
     assert not [m for m in manifests if m["kind"] in ("ClusterRole", "ClusterRoleBinding")]
     assert [m["metadata"]["namespace"] for m in manifests if m["kind"] == "Role"] == ["a", "b", "ops"]
     bindings = [m for m in manifests if m["kind"] == "RoleBinding"]
@@ -133,16 +123,16 @@ def test_with_namespaces_the_operator_has_rights_there_and_nowhere_else(cluster:
     assert variables(manifests)["SLKV_OPERATOR_CLUSTER_NAME"] == "prod"
 
 
-def test_permissions_that_outlive_namespaces_cover_only_stores(cluster: Cluster) -> None:
-    manifests = render(cluster, watchNamespaces=["a"], rbac__outliveNamespaces=True, rbac__aggregateRoles=False)
+def test_permissions_that_outlive_namespaces_cover_only_stores() -> None:
+    manifests = render(watchNamespaces=["a"], rbac__outliveNamespaces=True, rbac__aggregateRoles=False)
     role, binding = one(manifests, "ClusterRole"), one(manifests, "ClusterRoleBinding")
     granted = {resource: rule["verbs"] for rule in role["rules"] for resource in rule["resources"]}
     assert granted == {"sharedlogkvs": ["get", "list", "watch", "patch"], "sharedlogkvs/status": ["patch"]}
     assert {group for rule in role["rules"] for group in rule["apiGroups"]} == {"sharedlog.dev"}
     assert binding["roleRef"]["name"] == role["metadata"]["name"]
     assert binding["subjects"][0]["name"] == one(manifests, "ServiceAccount")["metadata"]["name"]
-    wide = render(cluster, rbac__outliveNamespaces=True)
-    assert wide == render(cluster), "an operator for the whole cluster has these rights anyway"
+    wide = render(rbac__outliveNamespaces=True)
+    assert wide == render(), "an operator for the whole cluster has these rights anyway"
 
 
 @pytest.mark.parametrize("setting", ["workers=8", "metrics.prometheusRule.enabled=true", "networkPolicy.enabled=false"])
@@ -159,16 +149,16 @@ def test_the_reused_values_of_the_first_chart_render_like_the_present_defaults(c
     assert old == new
 
 
-def test_roles_and_cluster_role_hold_the_same_rules(cluster: Cluster) -> None:
-    wide = one(render(cluster), "ClusterRole", "shop-sharedlogkv")["rules"]
-    narrow = one(render(cluster, watchNamespaces=["a"]), "Role", "shop-sharedlogkv")["rules"]
+def test_roles_and_cluster_role_hold_the_same_rules() -> None:
+    wide = one(render(), "ClusterRole", "shop-sharedlogkv")["rules"]
+    narrow = one(render(watchNamespaces=["a"]), "Role", "shop-sharedlogkv")["rules"]
     assert wide == narrow
 
 
-def test_the_rules_have_no_wildcards_and_no_excess_verbs(cluster: Cluster) -> None:
+def test_the_rules_have_no_wildcards_and_no_excess_verbs() -> None:
     granted = {
         (group, resource): set(rule["verbs"])
-        for manifest in render(cluster)
+        for manifest in render()
         if manifest["kind"] == "ClusterRole"
         for rule in manifest["rules"]
         for group in rule["apiGroups"]
@@ -182,16 +172,16 @@ def test_the_rules_have_no_wildcards_and_no_excess_verbs(cluster: Cluster) -> No
     assert "delete" not in granted["", "services"] | granted["", "pods"]
 
 
-def test_the_crd_is_the_source_with_labels_and_the_keeping_annotation(cluster: Cluster) -> None:
+def test_the_crd_is_the_source_with_labels_and_the_keeping_annotation() -> None:
     source = yaml.safe_load((REPOSITORY / f"crds/{CRD}.yaml").read_text())
-    kept = one(render(cluster), "CustomResourceDefinition")
+    kept = one(render(), "CustomResourceDefinition")
     assert kept["spec"] == source["spec"]
     assert kept["metadata"]["name"] == source["metadata"]["name"]
     assert kept["metadata"]["annotations"]["helm.sh/resource-policy"] == "keep"
-    loose = one(render(cluster, crds__keep=False), "CustomResourceDefinition")
+    loose = one(render(crds__keep=False), "CustomResourceDefinition")
     assert loose["spec"] == source["spec"]
     assert "helm.sh/resource-policy" not in loose["metadata"].get("annotations", {})
-    assert not [m for m in render(cluster, crds__enabled=False) if m["kind"] == "CustomResourceDefinition"]
+    assert not [m for m in render(crds__enabled=False) if m["kind"] == "CustomResourceDefinition"]
 
 
 @pytest.mark.parametrize(
@@ -203,23 +193,20 @@ def test_the_crd_is_the_source_with_labels_and_the_keeping_annotation(cluster: C
     ],
     ids=["version", "tag", "digest"],
 )
-def test_the_image_uses_the_app_version_the_tag_or_the_digest(
-    cluster: Cluster, image: dict[str, str], reference: str
-) -> None:
-    manifests = render(cluster, image=image)
+def test_the_image_uses_the_app_version_the_tag_or_the_digest(image: dict[str, str], reference: str) -> None:
+    manifests = render(image=image)
     assert container(manifests)["image"] == reference
     assert variables(manifests)["SLKV_OPERATOR_REPLICA_IMAGE"] == reference
 
 
-def test_replicas_may_have_another_image(cluster: Cluster) -> None:
-    assert variables(render(cluster, replicaImage="r/replica:2"))["SLKV_OPERATOR_REPLICA_IMAGE"] == "r/replica:2"
+def test_replicas_may_have_another_image() -> None:
+    assert variables(render(replicaImage="r/replica:2"))["SLKV_OPERATOR_REPLICA_IMAGE"] == "r/replica:2"
 
 
-def test_every_pod_setting_reaches_the_pod(cluster: Cluster) -> None:
+def test_every_pod_setting_reaches_the_pod() -> None:
     tolerations = [{"key": "spot", "operator": "Exists", "effect": "NoSchedule"}]
     affinity: dict[str, Any] = {"nodeAffinity": {"preferredDuringSchedulingIgnoredDuringExecution": []}}
     manifests = render(
-        cluster,
         nodeSelector={"disk": "none"},
         tolerations=tolerations,
         affinity=affinity,
@@ -247,8 +234,8 @@ def test_every_pod_setting_reaches_the_pod(cluster: Cluster) -> None:
     assert (shown["SLKV_OPERATOR_WORKERS"], shown["SLKV_OPERATOR_RESYNC_SECONDS"]) == ("3", "60")
 
 
-def test_replicas_of_the_operator_are_spread_and_drained_one_at_a_time(cluster: Cluster) -> None:
-    manifests = render(cluster)
+def test_replicas_of_the_operator_are_spread_and_drained_one_at_a_time() -> None:
+    manifests = render()
     deployment = one(manifests, "Deployment")["spec"]
     selector = deployment["selector"]
     assert one(manifests, "PodDisruptionBudget")["spec"]["selector"] == selector
@@ -257,40 +244,40 @@ def test_replicas_of_the_operator_are_spread_and_drained_one_at_a_time(cluster: 
     assert spread["labelSelector"] == selector
 
 
-def test_a_single_operator_has_no_budget_that_could_block_a_drain(cluster: Cluster) -> None:
-    assert not [m for m in render(cluster, replicas=1) if m["kind"] == "PodDisruptionBudget"]
-    disabled = render(cluster, podDisruptionBudget__enabled=False)
+def test_a_single_operator_has_no_budget_that_could_block_a_drain() -> None:
+    assert not [m for m in render(replicas=1) if m["kind"] == "PodDisruptionBudget"]
+    disabled = render(podDisruptionBudget__enabled=False)
     assert not [m for m in disabled if m["kind"] == "PodDisruptionBudget"]
 
 
-def test_custom_spread_constraints_replace_the_default(cluster: Cluster) -> None:
+def test_custom_spread_constraints_replace_the_default() -> None:
     hard = {"maxSkew": 1, "topologyKey": "zone", "whenUnsatisfiable": "DoNotSchedule"}
     other = {**hard, "labelSelector": {"matchLabels": {"a": "b"}}}
-    deployment = one(render(cluster, topologySpreadConstraints=[hard, other]), "Deployment")["spec"]
+    deployment = one(render(topologySpreadConstraints=[hard, other]), "Deployment")["spec"]
     first, second = deployment["template"]["spec"]["topologySpreadConstraints"]
     assert first == {**hard, "labelSelector": deployment["selector"]}
     assert second == other
-    none = one(render(cluster, topologySpreadConstraints=[]), "Deployment")["spec"]["template"]["spec"]
+    none = one(render(topologySpreadConstraints=[]), "Deployment")["spec"]["template"]["spec"]
     assert "topologySpreadConstraints" not in none
 
 
-def test_an_existing_service_account_is_used_and_bound(cluster: Cluster) -> None:
-    manifests = render(cluster, serviceAccount={"create": False, "name": "mine"})
+def test_an_existing_service_account_is_used_and_bound() -> None:
+    manifests = render(serviceAccount={"create": False, "name": "mine"})
     assert not [m for m in manifests if m["kind"] == "ServiceAccount"]
     assert one(manifests, "Deployment")["spec"]["template"]["spec"]["serviceAccountName"] == "mine"
     assert one(manifests, "ClusterRoleBinding")["subjects"][0]["name"] == "mine"
 
 
-def test_the_metrics_service_reaches_the_operator_s_port(cluster: Cluster) -> None:
-    manifests = render(cluster, metrics__service__enabled=True, httpPort=9999)
+def test_the_metrics_service_reaches_the_operator_s_port() -> None:
+    manifests = render(metrics__service__enabled=True, httpPort=9999)
     service = one(manifests, "Service")["spec"]
     assert service["selector"] == one(manifests, "Deployment")["spec"]["selector"]["matchLabels"]
     assert service["ports"] == [{"name": "http", "port": 9999, "targetPort": "http"}]
 
 
-def test_pod_monitors_reach_the_operator_and_the_replicas_it_serves(cluster: Cluster) -> None:
+def test_pod_monitors_reach_the_operator_and_the_replicas_it_serves() -> None:
     enabled = {"metrics__podMonitor__enabled": True, "metrics__podMonitor__labels": {"release": "prometheus"}}
-    manifests = render(cluster, **enabled, watchNamespaces=["a"])
+    manifests = render(**enabled, watchNamespaces=["a"])
     operator = one(manifests, "PodMonitor", "shop-sharedlogkv")
     assert operator["spec"]["podMetricsEndpoints"][0]["port"] == "http"
     assert parse_config([], variables(manifests)).pod_monitor == PodMonitorSettings("30s", {"release": "prometheus"})
@@ -298,11 +285,11 @@ def test_pod_monitors_reach_the_operator_and_the_replicas_it_serves(cluster: Clu
     assert operator["metadata"]["labels"]["release"] == "prometheus"
 
 
-def test_a_value_that_the_chart_does_not_know_is_refused_by_name(cluster: Cluster) -> None:
+def test_a_value_that_the_chart_does_not_know_is_refused_by_name() -> None:
     with pytest.raises(CommandFailed, match="nosuchvalue"):
-        template(cluster, nosuchvalue=True)
+        render(nosuchvalue=True)
     with pytest.raises(CommandFailed, match=r"chatty|logLevel"):
-        template(cluster, logLevel="chatty")
+        render(logLevel="chatty")
 
 
 @pytest.fixture
@@ -360,7 +347,7 @@ def test_an_upgrade_brings_the_crd_up_to_date_and_an_uninstall_keeps_it(
 
 
 def test_the_api_server_accepts_the_rendered_crd(cluster: Cluster) -> None:
-    crd = one(render(cluster), "CustomResourceDefinition")
+    crd = one(render(), "CustomResourceDefinition")
     words = ("apply", "--server-side", "--force-conflicts", "--dry-run=server", "--filename", "-")
     assert CRD in cluster.kubectl(*words, stdin=json.dumps(crd))
 
@@ -375,8 +362,8 @@ def test_the_api_server_accepts_each_example(cluster: Cluster, namespace: str, e
     assert "created (server dry run)" in cluster.kubectl(*words, namespace=namespace)
 
 
-def test_stores_are_aggregated_into_the_view_edit_and_admin_roles(cluster: Cluster) -> None:
-    manifests = render(cluster)
+def test_stores_are_aggregated_into_the_view_edit_and_admin_roles() -> None:
+    manifests = render()
     view, edit, admin = (
         one(manifests, "ClusterRole", f"shop-sharedlogkv-{role}") for role in ("view", "edit", "admin")
     )

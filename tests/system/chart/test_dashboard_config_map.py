@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 import yaml
 
+from tests.system.chart.rendering import parse_manifests
 from tools.commands import run
 from tools.project import CHART
 
@@ -16,7 +17,7 @@ def render_config_maps(folder: Path, dashboard: dict[str, Any], chart: Path = CH
     values = folder / "given.yaml"
     values.write_text(yaml.safe_dump({"metrics": {"grafanaDashboard": dashboard}} if dashboard else {}))
     text = run("helm", "template", "shop", str(chart), "--namespace=ops", "--kube-version=1.34.0", f"--values={values}")
-    return [manifest for manifest in yaml.safe_load_all(text) if manifest and manifest["kind"] == "ConfigMap"]
+    return [manifest for manifest in parse_manifests(text) if manifest["kind"] == "ConfigMap"]
 
 
 def test_the_dashboard_is_off_by_default(tmp_path: Path) -> None:

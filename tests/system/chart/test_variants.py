@@ -1,14 +1,13 @@
 """Every chart value changes the manifests, and a real API server accepts the result."""
 
-from pathlib import Path
+import json
 from typing import Any
 
 import pytest
-import yaml
 
-from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubectl import Cluster, Manifest
+from tests.system.chart.rendering import render_chart
 from tools.generate.chart_values import VALUES, leaves
-from tools.project import CHART
 
 # For each path: a value that differs from the default, and the other values that it needs to take effect.
 VARIANTS: dict[str, tuple[Any, dict[str, Any]]] = {
@@ -66,24 +65,20 @@ VARIANTS: dict[str, tuple[Any, dict[str, Any]]] = {
 }
 
 
-def nest(values: dict[str, Any]) -> dict[str, Any]:
-    """Convert dotted paths to the nested form of a values file."""
-    nested: dict[str, Any] = {}
-    for path, value in values.items():
-        *parents, name = path.split(".")
-        inner = nested
-        for parent in parents:
-            inner = inner.setdefault(parent, {})
-        inner[name] = value
-    return nested
+def render(values: dict[str, Any]) -> list[Manifest]:
+    return render_chart("variant", "default", values)
 
 
-def render(cluster: Cluster, folder: Path, values: dict[str, Any]) -> list[dict[str, Any]]:
-    """Return the manifests for these values in the namespace `default`."""
-    file = folder / "values.yaml"
-    file.write_text(yaml.safe_dump(nest(values)))
-    words = ("template", "variant", str(CHART), "--namespace", "default", "--kube-version", "1.34.0")
-    return [m for m in yaml.safe_load_all(cluster.helm(*words, "--values", str(file))) if m]
+def assert_accepted(cluster: Cluster, manifests: list[Manifest]) -> None:
+    known = [m for m in manifests if m["kind"] not in ("PodMonitor", "PrometheusRule", "CustomResourceDefinition")]
+    if known:
+        words = ("apply", "--dry-run=server", "--validate=strict", "--filename", "-")
+        taken = cluster.kubectl(*words, stdin="\n".join(map(json.dumps, known)))
+        assert taken.count("server dry run") == len(known)
+
+
+def test_the_api_server_accepts_the_defaults(cluster: Cluster) -> None:
+    assert_accepted(cluster, render({}))
 
 
 def test_there_is_a_variant_of_every_value() -> None:
@@ -91,11 +86,9 @@ def test_there_is_a_variant_of_every_value() -> None:
 
 
 @pytest.mark.parametrize("path", VARIANTS)
-def test_a_value_has_an_effect_that_the_api_server_accepts(cluster: Cluster, path: str, tmp_path: Path) -> None:
+def test_a_value_has_an_effect_that_the_api_server_accepts(cluster: Cluster, path: str) -> None:
     value, needs = VARIANTS[path]
-    manifests = render(cluster, tmp_path, {**needs, path: value})
-    assert manifests != render(cluster, tmp_path, needs)
-    known = [m for m in manifests if m["kind"] not in ("PodMonitor", "PrometheusRule", "CustomResourceDefinition")]
-    words = ("apply", "--dry-run=server", "--validate=strict", "--filename", "-")
-    taken = cluster.kubectl(*words, stdin=yaml.safe_dump_all(known))
-    assert taken.count("server dry run") == len(known)
+    manifests = render({**needs, path: value})
+    assert manifests != render(needs)
+    defaults = render({})
+    assert_accepted(cluster, [manifest for manifest in manifests if manifest not in defaults])
