@@ -68,7 +68,9 @@ async def leads(operator: Running) -> bool:
     return "slkv_operator_leader 1.0" in (await operator.get("/metrics"))[1] and await operator.is_ready()
 
 
-async def test_one_of_two_operators_is_active(pair: tuple[Running, Running], stores: Stores, api: KubeApi) -> None:
+async def test_one_of_two_operators_is_active_until_it_is_frozen_for_longer_than_its_lease(
+    pair: tuple[Running, Running], stores: Stores, api: KubeApi
+) -> None:
     leader, other = pair
     await stores.create("one")
     await stores.until_reported("one")
@@ -79,6 +81,14 @@ async def test_one_of_two_operators_is_active(pair: tuple[Running, Running], sto
     holder = next(line["identity"] for line in leader.lines if line["message"] == "leading")
     assert lease["spec"]["holderIdentity"] == holder
 
+    leader.process.send_signal(signal.SIGSTOP)
+    await until(lambda: leads(other), what="a new leader", timeout_seconds=30, every_seconds=0.25)
+    await stores.create("two")
+    assert await leader.stop(signal.SIGCONT) == 1
+    assert any("Lease" in str(line) for line in leader.lines if line["level"] == "ERROR")
+    await stores.until_reported("two")
+    assert await leads(other)
+
 
 @pytest.mark.exclusive
 async def test_a_stopped_operator_hands_over_at_once(pair: tuple[Running, Running], stores: Stores) -> None:
@@ -87,23 +97,6 @@ async def test_a_stopped_operator_hands_over_at_once(pair: tuple[Running, Runnin
     await until(lambda: leads(other), what="a new leader", timeout_seconds=12)
     await stores.create("one")
     await stores.until_reported("one")
-
-
-async def test_the_standby_takes_over_when_the_lease_expires(pair: tuple[Running, Running], stores: Stores) -> None:
-    leader, other = pair
-    assert await leader.stop(signal.SIGKILL) == -signal.SIGKILL
-    await until(lambda: leads(other), what="a new leader", timeout_seconds=30)
-    await stores.create("one")
-    await stores.until_reported("one")
-
-
-async def test_an_operator_that_was_frozen_for_longer_than_its_lease_ends(pair: tuple[Running, Running]) -> None:
-    leader, other = pair
-    leader.process.send_signal(signal.SIGSTOP)
-    await until(lambda: leads(other), what="a new leader", timeout_seconds=30)
-    assert await leader.stop(signal.SIGCONT) == 1
-    assert any("Lease" in str(line) for line in leader.lines if line["level"] == "ERROR")
-    assert await leads(other)
 
 
 @pytest_asyncio.fixture
