@@ -93,6 +93,8 @@ _JOINING = [*_WITH_REVISIONS, *EARLY_STATES]
 
 each_release = for_each(RELEASES)
 each_release_with_revisions = for_each(_WITH_REVISIONS, slow=RELEASES[:-1])
-each_release_without_revisions = for_each([release for release in RELEASES if not release.has_revisions])
+each_release_without_revisions = for_each(
+    [release for release in RELEASES if not release.has_revisions], slow=RELEASES[:-1]
+)
 each_release_that_joins_a_store = for_each(_JOINING, slow=EARLY_STATES)
 each_release_without_etcd_api = for_each([each for each in _JOINING if not each.has_etcd_api], slow=EARLY_STATES)
