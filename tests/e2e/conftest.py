@@ -1,9 +1,9 @@
 """Fixtures for tests of the real image on a real cluster. A failed test shows the relevant objects and logs."""
 
-import json
 import os
 import uuid
 from collections.abc import Callable, Generator, Iterator
+from contextlib import contextmanager
 
 import pytest
 from confluent_kafka.admin import AdminClient
@@ -33,6 +33,7 @@ def operator(cluster: Cluster) -> Iterator[None]:
     words = ("--namespace", OPERATOR_NAMESPACE, "--create-namespace", "--take-ownership", "--wait", "--timeout=3m")
     # In a testbed, tests reach the admin port directly. Elsewhere they use port-forward, which no policy limits.
     monitoring = ("--set", f"networkPolicy.monitoring[0].ipBlock.cidr={CLIENT_IP}/32")
+    was_installed = cluster.exists("deployment", RELEASE, namespace=OPERATOR_NAMESPACE)
     cluster.helm(
         "upgrade",
         "--install",
@@ -43,7 +44,7 @@ def operator(cluster: Cluster) -> Iterator[None]:
         *image_settings(cluster.environment.image),
         seconds=200,
     )
-    if cluster.environment.testbed:
+    if was_installed and cluster.environment.testbed:
         # A reused testbed still runs the previous build, which has the same image name.
         cluster.kubectl("rollout", "restart", f"deployment/{RELEASE}", namespace=OPERATOR_NAMESPACE)
         cluster.kubectl("rollout", "status", f"deployment/{RELEASE}", namespace=OPERATOR_NAMESPACE, seconds=120)
@@ -75,13 +76,11 @@ def kafka(environment: Environment) -> AdminClient:
     return AdminClient({"bootstrap.servers": environment.kafka})
 
 
-@pytest.fixture
-def namespace(cluster: Cluster, kafka: AdminClient, recorder: SessionRecorder | None) -> Iterator[str]:
-    """A new namespace that enforces restricted pod security. It is deleted afterwards, with its topics."""
+@contextmanager
+def new_namespace(cluster: Cluster, kafka: AdminClient, recorder: SessionRecorder | None) -> Iterator[str]:
+    """Yield a new namespace that enforces restricted pod security. Delete it afterwards, with its topics."""
     name = f"slkv-e2e-{uuid.uuid4().hex[:8]}"
-    labels = {"pod-security.kubernetes.io/enforce": "restricted"}
-    manifest = {"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}}
-    cluster.kubectl("create", "--filename", "-", stdin=json.dumps(manifest))
+    cluster.create_namespace(name)
     if recorder:
         recorder.namespaces.add(name)
     yield name
@@ -93,6 +92,13 @@ def namespace(cluster: Cluster, kafka: AdminClient, recorder: SessionRecorder | 
     if topics:
         for deleted in kafka.delete_topics(topics, operation_timeout=10).values():
             deleted.result(timeout=20)
+
+
+@pytest.fixture
+def namespace(cluster: Cluster, kafka: AdminClient, recorder: SessionRecorder | None) -> Iterator[str]:
+    """A namespace of the test's own."""
+    with new_namespace(cluster, kafka, recorder) as name:
+        yield name
 
 
 @pytest.fixture
@@ -111,6 +117,16 @@ def store(make_store: Callable[[str], Store]) -> Store:
     return store
 
 
+@pytest.fixture(scope="module")
+def shared_store(cluster: Cluster, kafka: AdminClient, recorder: SessionRecorder | None) -> Iterator[Store]:
+    """Like `store`, but for all tests of a module. Each test uses its own keys, and leaves three replicas."""
+    with new_namespace(cluster, kafka, recorder) as name:
+        store = Store(cluster, name, "settings", len(kafka.list_topics(timeout=10).brokers))
+        store.apply(replicas=3)
+        store.await_ready()
+        yield store
+
+
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """Move the tests with the marker `last` to the end."""
     items.sort(key=lambda item: item.get_closest_marker("last") is not None)
@@ -124,7 +140,7 @@ def pytest_runtest_makereport(
     report = yield
     found = getattr(item, "funcargs", {})
     if report.failed and "cluster" in found:
-        where = found.get("namespace", "default")
+        where = found["shared_store"].namespace if "shared_store" in found else found.get("namespace", "default")
         report.sections += sections(
             found["cluster"].environment, namespace=where, operator_namespace=OPERATOR_NAMESPACE
         )

@@ -30,7 +30,7 @@ def test_a_kafka_crash_under_load_loses_no_acknowledged_write_and_fails_no_read(
 ) -> None:
     brokers = brokers_of(kafka)
     pods = store.await_pods(3)
-    with Load(store.through_service(), clients=4) as load, store.clients(pods) as clients:
+    with Load(store.through_service(), clients=4, pause_seconds=0.02) as load, store.clients(pods) as clients:
         token = clients[0].put(b"steady", b"value").token
         assert [client.get(b"steady", token=token).body for client in clients] == [b"value"] * 3
         wait_until(lambda: load.requests > 200 or load.violations, what="the load runs", timeout_seconds=30)

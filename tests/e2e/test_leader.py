@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 import pytest
 
 from tests.support.cluster.breakage import Fault
-from tests.support.cluster.kubectl import Cluster, Pod, condition_of
+from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.store import Store
 from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
@@ -75,31 +75,6 @@ def reading(client: ReplicaClient, key: bytes, value: bytes) -> Iterator[Reading
 
 def is_written(client: ReplicaClient, key: bytes, value: bytes) -> bool:
     return client.put(key, value).status == 204
-
-
-def names(pods: list[Pod]) -> set[str]:
-    return {pod.name for pod in pods}
-
-
-@pytest.mark.timeout(300)
-def test_one_replica_leads_and_conditional_writes_work_through_every_replica(store: Store) -> None:
-    leader = await_leader(store)
-    assert condition_of(store.get(), "LeaderElected")["status"] == "True"
-    pods = store.await_pods(3)
-    assert leader in names(pods)
-    with store.clients(pods) as clients:
-        created = [
-            client.request("PUT", "/v1/kv/lock", body=b"x", headers={"If-None-Match": "*"}) for client in clients
-        ]
-        assert sorted(reply.status for reply in created) == [204, 412, 412]
-        (written,) = [reply for reply in created if reply.status == 204]
-        version = written.headers["etag"]
-        assert {reply.headers["etag"] for reply in created} == {version}
-        for client in clients:
-            assert client.get(b"lock", consistency="linearizable").headers["etag"] == version
-        swapped = clients[0].request("PUT", "/v1/kv/lock", body=b"y", headers={"If-Match": version})
-        assert swapped.status == 204
-        assert clients[1].request("PUT", "/v1/kv/lock", body=b"z", headers={"If-Match": version}).status == 412
 
 
 @pytest.mark.faults

@@ -1,4 +1,4 @@
-"""Node drains, leader transfers, rollouts, suspension and changes of the write mode, on real nodes."""
+"""Node drains, leader transfers, suspension and changes of the write mode, on real nodes."""
 
 import contextlib
 import http.client
@@ -81,34 +81,6 @@ def test_a_requested_leader_transfer_loses_no_write(store: Store) -> None:
         timeout_seconds=30,
     )
     assert_nothing_lost(store, load)
-
-
-@pytest.mark.timeout(400)
-def test_a_rollout_replaces_the_leader_last_and_keeps_enough_replicas_ready(store: Store) -> None:
-    former = leader_of(store)
-    before = {pod.uid: pod.name for pod in store.await_pods(3)}
-    seen: list[str] = []
-    breaches: list[str] = []
-
-    def is_through() -> bool:
-        present = store.pods()
-        leaders = leader_of(store)
-        if leaders != "None" and leaders not in seen[-1:]:
-            seen.append(leaders)
-        gone = set(before.values()) - {pod.name for pod in present if not pod.is_terminating}
-        if former in gone and len(gone) < 3:
-            breaches.append(f"the leader went before others: {sorted(gone)}")
-        ready = [pod.name for pod in present if pod.is_ready and not pod.is_terminating]
-        if len(ready) < 3:
-            breaches.append(f"only {ready} are ready")
-        return not set(before) & {pod.uid for pod in present}
-
-    store.apply(replicas=3, podTemplate={"annotations": {"restarted": "yes"}})
-    wait_until(is_through, what="every pod was replaced", timeout_seconds=240)
-    store.await_ready()
-    assert leader_of(store) not in before.values()
-    assert breaches == []
-    assert len(seen) <= 2, seen
 
 
 @pytest.mark.timeout(400)

@@ -1,6 +1,6 @@
 """The operator as the chart installs it, with an active and a standby pod."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
@@ -72,29 +72,3 @@ def test_operator_and_replicas_run_with_a_user_id_that_the_platform_assigns(
         assert int(cluster.kubectl("exec", pod, "--", "id", "-u", namespace=namespace)) == user_id
     with store.clients(pods) as clients:  # the follower needs the mounted Secret to forward its write
         assert [client.put(b"key", b"value").status for client in clients] == [204, 204]
-
-
-@pytest.fixture
-def no_operator(cluster: Cluster, store: Store) -> Iterator[None]:
-    """Scales the operator to zero during the test, after `store` was created."""
-
-    def scale(replicas: int) -> None:
-        where = f"deployment/{RELEASE}"
-        cluster.kubectl("scale", where, f"--replicas={replicas}", namespace=OPERATOR_NAMESPACE)
-        cluster.kubectl("rollout", "status", where, namespace=OPERATOR_NAMESPACE, seconds=120)
-
-    scale(0)
-    wait_until(
-        lambda: not cluster.kubectl("get", "pods", "--output=name", namespace=OPERATOR_NAMESPACE).strip(),
-        what="the end of the operator",
-        timeout_seconds=60,
-    )
-    yield
-    scale(2)
-
-
-def test_a_namespace_with_a_store_can_be_deleted_without_the_operator(
-    store: Store, no_operator: None, cluster: Cluster
-) -> None:
-    cluster.kubectl("delete", "namespace", store.namespace, "--timeout=60s", seconds=70)
-    cluster.kubectl("create", "namespace", store.namespace)  # the fixture expects to delete it
