@@ -115,14 +115,17 @@ def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_c
         ((b"b", b"c"), (b"c", b"d")),
     ]
     for order in itertools.permutations(all_ranges):
-        index = Feeds(History())
+        history = History()
+        index = Feeds(history)
         opened = {ranges: index.open(ranges) for ranges in all_ranges}
         for ranges in order:
             assert index.open(ranges) is opened[ranges]
             index.close(opened.pop(ranges))
             for key in (b"0", b"a", b"b", b"c", b"d", b"e"):
                 expected = {feed for feed in opened.values() if contains(feed.ranges, key)}
-                assert index.add([(key, b"1", b"", None)]) == expected
+                events = [(key, b"1", b"", None)]
+                history.add(events, 1)
+                assert index.add(events) == expected
         assert (index._index._root, len(index._index)) == (None, 0)
 
 
@@ -145,9 +148,10 @@ def test_each_of_many_random_feeds_gets_exactly_its_events_in_order() -> None:
 
 
 def test_a_closed_feed_keeps_no_events() -> None:
-    index = Feeds(History())
+    made = RecordedStore()
+    index = made.feeds
     feed = index.open(((b"", None),))
-    index.add([(b"a", b"1", b"value", None)])
+    made.commit({b"a": b"value"})
     assert len(feed.numbers) == 1
     index.close(feed)
     assert len(feed.numbers) == len(feed.revisions) == 0

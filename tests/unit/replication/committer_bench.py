@@ -79,7 +79,7 @@ class RecordingCallbacks:
 
 
 class CommitterBench:
-    """A committer, and a map that follows its log."""
+    """A committer, and a map that follows its log. The tasks `committing` and `following` run them."""
 
     def __init__(
         self,
@@ -110,6 +110,8 @@ class CommitterBench:
             self.callbacks.end_term = self.committer.end_term
         self._timeout_seconds = timeout_seconds
         self._completions = CompletionQueue()
+        self.following = asyncio.create_task(self.follower.run())
+        self.committing = asyncio.create_task(self.committer.run())
 
     def write(self, transaction: Transaction) -> PendingWrite:
         """Submit a write to the committer."""
@@ -160,7 +162,7 @@ async def bench(
         needs_term=needs_term,
         limits=limits,
     )
-    tasks = [asyncio.create_task(made.follower.run()), asyncio.create_task(made.committer.run())]
+    tasks = [made.following, made.committing]
     try:
         await eventually(lambda: made.follower.state.readiness.ready)
         yield made

@@ -305,9 +305,12 @@ class EventList:
             self._open = Chunk(chunk.end)
         self._open.extend(events[at:] if at else events, seals=False)
         self.end = self._open.end
+        size = self._chunk_events
+        assert len(self._sealed) == self.end // size - self.first // size, "an event's number tells its chunk"
 
     def drop_before(self, number: int) -> None:
         """Drop the events before `number`, which must be between `first` and `end`."""
+        assert self.first <= number <= self.end, "only existing events are dropped"
         count = number // self._chunk_events - self.first // self._chunk_events
         self._sealed_bytes -= sum([chunk.size_bytes for chunk in self._sealed[:count]])
         del self._sealed[:count]

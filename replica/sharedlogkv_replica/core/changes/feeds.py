@@ -202,6 +202,7 @@ class Feeds:
         self._last_read = None
         if not self._feeds or not events:
             return set()
+        assert len(events) <= len(self._history.events), "the history gets the events first"
         batch = SortedBatch(events, self._history.events.end - len(events))
         found = self._index.find_runs(batch.keys)
         max_events = min(2 * FEED_EVENTS, COPIED_EVENTS // max(len(found), 1))

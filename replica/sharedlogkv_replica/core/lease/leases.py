@@ -108,6 +108,12 @@ class Leases:
             self.deletion_bytes.pop(lease_id)
             self.orphans.pop(lease_id, None)
 
+    def assert_counts(self, key_count: int) -> None:
+        """Assert that the containers and counters agree with each other, and with the number of the map's keys."""
+        assert 0 <= self.checkpoint_count <= len(self.granted), "only granted leases have checkpoints"
+        assert len(self.keys) == len(self.deletion_bytes), "each lease with keys has a size"
+        assert len(self.orphans) <= len(self.keys) <= key_count, "orphans have keys, and a key has at most one lease"
+
     def scan(self, after: LeaseId) -> Iterator[tuple[LeaseId, Lease]]:
         """Yield the leases with an id above `after`, in order. The map must not change meanwhile."""
         for key in self._index.scan(lease_key(after) + b"\x00", None):

@@ -139,6 +139,9 @@ class Store:
         self.data_bytes += grown
         self.skipped_records += skipped
         self.records_without_rev += uncounted
+        key_count = len(self)
+        assert self.data_bytes >= key_count > 0 or self.data_bytes == key_count == 0, "the size fits the keys"
+        leases.assert_counts(key_count)
         return reserved
 
     def begin_load(self) -> None:

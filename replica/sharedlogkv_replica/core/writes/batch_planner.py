@@ -161,6 +161,11 @@ class BatchPlanner:
         """True if the batch has neither a record nor a request id, so that it need not be appended."""
         return not self.entries and not self._requests
 
+    @property
+    def size_bytes(self) -> int:
+        """`Store.size_bytes` after the batch, without the effect of `add_rewrite`."""
+        return self._draft.size_bytes
+
     def add(self, transaction: Transaction) -> WriteResult | None:
         """Plan the next transaction, and return its result. Return None if it must wait for the next batch.
 
@@ -253,11 +258,25 @@ class BatchPlanner:
 
     def batch_header(self, term: Term, *, batch: int, standbys: tuple[str, ...] = ()) -> BatchHeader:
         """Return the header of this batch."""
+        self._assert_dense_revisions()
         requests = tuple(self._requests.values())
         epoch = self._timers.checkpoint_epoch if self._timers is not None and self._has_checkpoints else 0
         return BatchHeader(
             term, batch, len(self.entries), self.revision, requests, standbys, self._rewrites_below, epoch
         )
+
+    def _assert_dense_revisions(self) -> None:
+        """Assert that the records continue the map's revision, and end at the batch's.
+
+        A skip of revisions begins with a control record, which has no revision. Restored keys keep their revisions.
+        """
+        assert self.revision >= self._map_revision, "a leader never lowers the revision"
+        if not self.entries:
+            assert self.revision == self._map_revision, "a new revision has a record"
+        elif self._restore is None or self._restore.is_finished:
+            first, last = self.entries[0].rev, self.entries[-1].rev
+            assert first is None or revision_of(first) == self._map_revision + 1, "a batch takes the next revision"
+            assert last is None or revision_of(last) == self.revision, "a batch ends at the revision of its header"
 
     def _repeat(self, request: RequestId) -> WriteResult:
         """Return the result of a request whose id is already in this batch."""

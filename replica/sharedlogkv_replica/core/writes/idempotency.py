@@ -121,6 +121,7 @@ class IdempotencyWindow:
             _, _, group, self._forgotten = seconds.popleft()
             self._begin = group.to_bytes(_ID_AT, "big")
             self._unswept = BUCKETS
+        assert bool(seconds) == (len(self) > 0), "each remembered request has a time to expire"
         if self._unswept:
             buckets, first = self._buckets, self._next_swept
             for at in range(first, first + _SWEEP_BUCKETS):

@@ -112,10 +112,12 @@ class BatchBuilder:
                 self._plan_rewrites(planner)
             else:
                 writes = self._queue.take_batch(planner, leader_lease_holds=self._leader_lease_holds)
+        assert is_writer or not writes, "a leader writes only in its term"
         if not writes and not planner.entries and not is_due:
             return None
         if term is not None:
             return self._build_with_header(term, planner, writes)
+        assert not writes or len(writes) == len(planner.entries), "without a leader, each write takes one offset"
         entries = planner.entries or [self.barrier_entry]
         self.barrier_entry = BARRIER
         if writes and self._state.revisions.is_numbered_by_leader:
@@ -185,4 +187,6 @@ class BatchBuilder:
         header = planner.batch_header(term, batch=self._batch_number, standbys=self.standbys)
         self.standbys = ()
         entries = [encode_control_record(header), *planner.entries]
-        return SentBatch(writes, header, self._producer_id, self._state.position, entries=entries)
+        return SentBatch(
+            writes, header, self._producer_id, self._state.position, entries=entries, store_bytes=planner.size_bytes
+        )

@@ -35,6 +35,7 @@ class SentBatch:
         producer_id: producer id with which a leader appends the batch.
         position: position of the map before the batch was sent.
         entries: the records of the batch.
+        store_bytes: `Store.size_bytes` after a leader's batch, according to its plan.
         needs_read_back: True if the batch is appended without a leader, and the next one depends on its place.
         key: term and number of the batch, by which its header in the log is recognized.
     """
@@ -47,6 +48,7 @@ class SentBatch:
         position: Position = START,
         *,
         entries: Sequence[Entry] = (),
+        store_bytes: int = 0,
         needs_read_back: bool = False,
     ) -> None:
         self.writes = writes
@@ -54,6 +56,7 @@ class SentBatch:
         self.producer_id = producer_id
         self.position = position
         self.entries = entries
+        self.store_bytes = store_bytes
         self.needs_read_back = needs_read_back
         self.key: tuple[Term, int] | None = None if header is None else (header.term, header.batch)
 
@@ -75,6 +78,9 @@ class InDoubtBatches:
 
     def __len__(self) -> int:
         return len(self._batches)
+
+    def __contains__(self, batch: SentBatch) -> bool:
+        return batch.key in self._batches
 
     def add(self, batch: SentBatch) -> None:
         """Add a batch that is about to be sent."""

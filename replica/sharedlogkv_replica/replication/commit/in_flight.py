@@ -19,7 +19,8 @@ For each batch, `committer.py` calls `begin`, then `succeed` or `fail` unless it
 import asyncio
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.control_records import BatchHeader, decode_control_record
+from sharedlogkv_replica.core.keys import is_own_record, is_reserved, is_user_key
 from sharedlogkv_replica.core.records import Offset, Position
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, RecordTooLarge, ReplicaError
@@ -72,6 +73,7 @@ class InFlightBatch:
 
     def begin(self, batch: SentBatch, *, is_leading: bool) -> None:
         """Note that `batch` is sent now. `is_leading` is True if this replica accepts writes as the leader."""
+        assert self.ended is None, "one batch is in flight at a time"
         self.ended = asyncio.get_running_loop().create_future()
         self._in_doubt.add(batch)
         self._queue.outage = self.failure
@@ -95,14 +97,26 @@ class InFlightBatch:
         seconds = clock.monotonic() - sent_at
         self._commit_delay.batch_committed(len(batch.writes), queued=len(queue), duration_seconds=seconds)
         revision_base = end - len(batch.writes) if header is None else 0  # a leader's writes have their revisions
+        is_map_as_planned = Position(first) == batch.position and batch in self._in_doubt  # not advanced, not dropped
         # Callbacks run in the next turn, after the map has applied the batch.
         self._in_doubt.batch_written(batch, revision_base)
         if header is not None:
             self._builder.committed_offset = Offset(end - 1)
             self._builder.committed_revision = header.revision
-            if state.apply_own_batch(first, batch.entries) and header.requests:
-                self._window.add(header, timestamp_ms=state.lag.applied_ms, now=clock.monotonic())
+            if state.apply_own_batch(first, batch.entries):
+                if is_map_as_planned:
+                    self._assert_planned_effect(batch, header)
+                if header.requests:
+                    self._window.add(header, timestamp_ms=state.lag.applied_ms, now=clock.monotonic())
         return Offset(end - 1)
+
+    def _assert_planned_effect(self, batch: SentBatch, header: BatchHeader) -> None:
+        """Assert that the map, which has just applied the batch, has the revision and the size of the plan."""
+        state = self._state
+        assert state.revisions.revision == header.revision or _has_unusable_record(batch), "the revision is as planned"
+        assert state.store.size_bytes == batch.store_bytes or header.rewrites_below or _has_unusable_record(batch), (
+            "the size is as planned"
+        )
 
     def fail(self, batch: SentBatch, error: ReplicaError) -> None:
         """End the writes of a batch that was not acknowledged."""
@@ -128,3 +142,16 @@ class InFlightBatch:
         self._queue.outage = None
         self._announced_end = None
         ended.set_result(None)
+
+
+def _has_unusable_record(batch: SentBatch) -> bool:
+    """Return whether the map treats a record of a leader's batch otherwise than the planner assumes.
+
+    The leader does not check the keys and lease ids of its peers. And after a forged batch header, the revision may be
+    too high for the next header.
+    """
+    header = batch.entries[0]
+    return decode_control_record(header.key, header.value) is None or not all(
+        is_own_record(entry.key, entry.value) if entry.rev is None else is_user_key(entry.key)
+        for entry in batch.entries
+    )

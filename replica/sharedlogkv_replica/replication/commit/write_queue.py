@@ -278,7 +278,14 @@ class WriteQueue:
             self._waiting_writes -= 1
             self._waiting_bytes -= pending.size_bytes
         self._has_sent_writes = bool(planned) and not self._is_paused
+        self._assert_counts(len(planned))
         return planned
+
+    def _assert_counts(self, planned_writes: int) -> None:
+        writes, held = self._waiting_writes, len(self._held)
+        assert held <= writes <= len(self._waiting) + held, "each waiting write is queued or held"
+        assert (writes == 0) == (self._waiting_bytes == 0), "only waiting writes take room"
+        assert writes + planned_writes <= len(self._unanswered), "each write is planned once, and has a deadline"
 
     def _pause(self) -> None:
         """Hold the waiting writes and all new ones until the log's pause ends."""

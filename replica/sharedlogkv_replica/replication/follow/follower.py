@@ -32,12 +32,14 @@ Compaction").
 
 import asyncio
 import contextlib
+import functools
 import logging
 import math
 from collections.abc import AsyncGenerator, Awaitable, Callable
 from typing import Final, Literal
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.health.lag import LagMeter
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
@@ -242,9 +244,12 @@ class Follower:
         self.starts += 1
         poll = asyncio.create_task(self._poll_log(), name="log-poll")
         follow = asyncio.create_task(self._follow(description), name="log-follow")
+        # `ask_end` applies held records in the task of its caller, which may be a request that survives an exception.
+        failed: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+        self.state.on_failure = functools.partial(fail, failed)
         try:
-            done, _ = await asyncio.wait({poll, follow}, return_when=asyncio.FIRST_COMPLETED)
-            failures = [task.exception() for task in (poll, follow) if task in done]
+            done, _ = await asyncio.wait({poll, follow, failed}, return_when=asyncio.FIRST_COMPLETED)
+            failures = [task.exception() for task in (poll, follow, failed) if task in done]
             for failure in failures:
                 if isinstance(failure, RUN_ERRORS):  # before the tasks are cancelled: closing a reader may take a while
                     self._reset(failure)

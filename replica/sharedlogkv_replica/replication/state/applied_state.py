@@ -4,6 +4,10 @@ The follower (`follower.py`) reads the log, and passes the records here once the
 committer passes its own batches. All other parts of the replica read the state, or wait until it has advanced.
 
 A batch is applied within one step of the event loop, so readers never see a part of it.
+
+**Assertions.** The data path checks its invariants once for each batch, and a failed check ends the replica. So a check
+must hold for every content of the log, and for every request of a client or peer. Otherwise one record would end all
+replicas at each start. For example, a forged batch header can lower the revision, so no check forbids this.
 """
 
 import logging
@@ -86,12 +90,14 @@ class AppliedState:
         foreign_records: number of records that another program has written since this replica is ready, although a
             leader counts the changes.
         load: counters of the work, for autoscaling.
+        on_failure: called with the exception if applying a batch fails. This is a bug, and must end the replica.
     """
 
     def __init__(self, ownership: OwnershipTracker, load: LoadMeter, plan: MemoryPlan, budget: MemoryBudget) -> None:
         """Create the state of an empty log that is not open yet."""
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None
+        self.on_failure: Callable[[Exception], None] = lambda _: None
         self.store = Store(plan.store_bytes)
         self.recorder = HistoryRecorder(self.store, plan, budget)
         self.revisions = RevisionTracker()
@@ -238,7 +244,25 @@ class AppliedState:
         self._on_applied(self._apply_to_map(batch))
 
     def _apply_to_map(self, batch: Batch) -> Sequence[tuple[Offset, ControlRecord]]:
-        """Apply the batch, and return its control records."""
+        """Apply the batch, and return its control records. After an exception, the map is no longer served."""
+        position, revision, history = self.position, self.revisions.revision, self.recorder.history
+        restarts = history.restarts
+        try:
+            assert batch.position >= position, "the position never falls"
+            assert not batch.records or batch.records[0][0] >= position, "no record is applied twice"
+            assert history.revision == revision, "the history is in step with the map"
+            control_records = self._advance(batch)
+            assert self.revisions.revision >= revision or history.restarts > restarts, (
+                "the revision falls only with a restart of the history"
+            )
+        except Exception as error:
+            self.has_map = False
+            self.readiness = Readiness(False, Reason.STOPPING, "a batch could not be applied, so the replica ends")
+            self.on_failure(error)
+            raise
+        return control_records
+
+    def _advance(self, batch: Batch) -> Sequence[tuple[Offset, ControlRecord]]:
         self.load.begin_batch()
         control_records: list[tuple[Offset, ControlRecord]] = []
         rest, may_merge = batch, self.has_map and not self.revisions.is_numbered_by_leader
