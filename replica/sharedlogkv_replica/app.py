@@ -187,9 +187,10 @@ class App:
         )
         admin = AdminHandler(self.replica, metrics=metrics.exposition, guard=self._admin_guard)
         # The admin port has a small budget of its own, so that probes are answered in any shortage.
-        admin_state = ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, PortCounters())
-        admin_state.transfers = Transfers(MemoryBudget(max_transfer_bytes=MIN_TRANSFER_BYTES))
-        self.admin = HttpServer(admin_state)
+        transfers = Transfers(MemoryBudget(max_transfer_bytes=MIN_TRANSFER_BYTES))
+        self.admin = HttpServer(
+            ServerState(admin, ADMIN_LIMITS, self._admin_guard.clock, PortCounters(), transfers=transfers)
+        )
         self.started = asyncio.Event()
         self._stop = asyncio.Event()
         self._stop_now = asyncio.Event()

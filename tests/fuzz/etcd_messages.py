@@ -20,7 +20,7 @@ SEEDS = [
 
 
 async def _ask(service: Service, data: bytes) -> bytes:
-    context = CallContext(service.etcd.api, service.etcd.state.transfers)
+    context = CallContext(service.etcd.api, service.etcd.state.transfers, service.etcd.state.limits)
     client = MemoryCall(context, _PATHS[data[0] % len(_PATHS) if data else 0], token=token_of("shop"))
     for message in data[1:].split(PACKET_END) if client.call.route.client_streams else [data[1:]]:
         client.send(message)

@@ -9,11 +9,8 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.http_server.header_cache import HeaderCache
 from sharedlogkv_replica.http_server.messages import Request
 from sharedlogkv_replica.http_server.parser import IDLE, RequestParser
-from sharedlogkv_replica.http_server.server_state import ServerState
-from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
-from sharedlogkv_replica.service.clock import CoarseClock
-from tests.support.replica.scripted_connection import ScriptedHandler
+from tests.support.replica.scripted_connection import ScriptedHandler, build_state
 
 LIMITS = Limits(target_bytes=8)
 PLAIN = b" HTTP/1.1\r\nHost: h\r\nContent-Length: 5\r\n"
@@ -38,7 +35,7 @@ BODIES = st.sampled_from([b"hello", b"0\r\n\r\n", b"", b"helloPUT"])
 def parse(data: bytes) -> tuple[list[Request], bool]:
     """Return the complete requests in `data`, and whether the parser is ready for the next request."""
     requests: list[Request] = []
-    parser = RequestParser(ServerState(ScriptedHandler(), LIMITS, CoarseClock(), PortCounters()), requests)
+    parser = RequestParser(build_state(ScriptedHandler(), LIMITS), requests)
     parser.feed(data)
     return requests, parser.phase == IDLE
 

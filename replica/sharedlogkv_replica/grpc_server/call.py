@@ -154,10 +154,10 @@ class CallContext:
         message_limit_bytes: the size limit of the messages of `api`.
     """
 
-    def __init__(self, api: Api, transfers: Transfers | None = None, limits: Limits | None = None) -> None:
+    def __init__(self, api: Api, transfers: Transfers, limits: Limits) -> None:
         self.api = api
-        self.transfers = transfers or Transfers()
-        self.limits = limits or Limits()
+        self.transfers = transfers
+        self.limits = limits
         self.guard = api.guard
         self.clock = api.guard.clock
         self.methods = dict(api.methods)

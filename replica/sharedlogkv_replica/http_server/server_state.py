@@ -26,8 +26,8 @@ class ServerState(PortState):
         clock: CoarseClock,
         counters: PortCounters,
         *,
-        transfers: Transfers | None = None,
+        transfers: Transfers,
     ) -> None:
-        super().__init__(limits, clock, counters, Transfers() if transfers is None else transfers)
+        super().__init__(limits, clock, counters, transfers)
         self.handler = handler
         self.restate_problem: Callable[[Response], Response] | None = None

@@ -54,8 +54,8 @@ class Transfers:
         budget: counts their memory.
     """
 
-    def __init__(self, budget: MemoryBudget | None = None) -> None:
-        self.budget = MemoryBudget() if budget is None else budget
+    def __init__(self, budget: MemoryBudget) -> None:
+        self.budget = budget
         self._queues = {
             Room.NONE: WorkQueue(),
             Room.PIECE: WorkQueue(self._has_room_for_piece),

@@ -4,6 +4,7 @@ import asyncio
 import functools
 from collections.abc import Callable
 
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.http_server.connection import HttpConnection
 from sharedlogkv_replica.http_server.messages import Answer, Deferred, PendingResponse, Request, Response
 from sharedlogkv_replica.http_server.problems import problem
@@ -11,6 +12,7 @@ from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.replica.access import open_guard
 from tests.support.replica.http import request
@@ -154,12 +156,17 @@ def _respond_later(request: Request, pending: PendingResponse) -> Response:
     return Response(200, b"", pending.future.result())
 
 
+def build_state(handler: ScriptedHandler, limits: Limits, clock: CoarseClock | None = None) -> ServerState:
+    """Return the state of a server without a replica, whose memory is never short."""
+    return ServerState(handler, limits, clock or CoarseClock(), PortCounters(), transfers=Transfers(MemoryBudget()))
+
+
 def connect(
     limits: Limits | None = None, *, clock: CoarseClock | None = None
 ) -> tuple[ScriptedHandler, HttpConnection, RecordingTransport]:
     """Return a new connection with its handler and its transport."""
     handler = ScriptedHandler()
-    server = HttpServer(ServerState(handler, limits or Limits(), clock or CoarseClock(), PortCounters()))
+    server = HttpServer(build_state(handler, limits or Limits(), clock))
     connection = server.connect()
     return handler, connection, RecordingTransport(connection)
 

@@ -4,18 +4,15 @@ import pytest
 
 from sharedlogkv_replica.http_server.messages import Request
 from sharedlogkv_replica.http_server.parser import CLOSED, IDLE, RequestParser
-from sharedlogkv_replica.http_server.server_state import ServerState
-from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
-from sharedlogkv_replica.service.clock import CoarseClock
 from tests.support.replica.http import request
-from tests.support.replica.scripted_connection import NOW, ScriptedHandler
+from tests.support.replica.scripted_connection import NOW, ScriptedHandler, build_state
 
 
 def build_parser(*, draining: bool = False) -> tuple[RequestParser, list[Request]]:
     """Return a parser with the list that it fills."""
     requests: list[Request] = []
-    server = ServerState(ScriptedHandler(), Limits(), CoarseClock(), PortCounters())
+    server = build_state(ScriptedHandler(), Limits())
     server.draining = draining
     return RequestParser(server, requests), requests
 
