@@ -5,12 +5,13 @@ the answer must not show the older one. So a client that sends the last token al
 sees an older state than before (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994).
 
 The module `linearizability` checks each key on its own. This module also checks linearizable reads across keys: their
-tokens must include every acknowledged write to any key.
+tokens must include every acknowledged write to any key, and all that any earlier answer has shown.
 """
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import accumulate
 from typing import Final
 
 from tests.chaos.history import Operation, acknowledged
@@ -37,6 +38,19 @@ class _Key:
         """Return the last known version up to `token`."""
         place = bisect_right(self.versions, token)
         return self.versions[place - 1] if place else None
+
+
+class _Timeline:
+    """Revisions, each with the time at which a client has learned of it, in ns."""
+
+    def __init__(self, revisions: Iterable[tuple[int, int]]) -> None:
+        ordered = sorted(revisions)
+        self._times = [at for at, _ in ordered]
+        self._highest = list(accumulate((revision for _, revision in ordered), max, initial=0))
+
+    def highest_before(self, at: int) -> int:
+        """Return the highest revision before a time; 0 if there is none."""
+        return self._highest[bisect_left(self._times, at)]
 
 
 def check_answers(history: Sequence[Operation]) -> list[str]:
@@ -68,9 +82,8 @@ def _check_values(history: Sequence[Operation]) -> Iterator[str]:
 
 def _check_tokens(history: Sequence[Operation]) -> Iterator[str]:
     keys = _gather(history)
-    written = sorted((op.end.at, version) for version, op in acknowledged(history) if op.end)
-    times = [at for at, _ in written]
-    highest = _running_maximum([version for _, version in written])
+    written = _Timeline((op.end.at, version) for version, op in acknowledged(history) if op.end)
+    shown = _Timeline((op.end.at, op.end.token) for op in history if op.end and op.end.token is not None)
     for op in history:
         end, invocation = op.end, op.invocation
         if end is None or end.event != "ok" or end.token is None:
@@ -85,9 +98,10 @@ def _check_tokens(history: Sequence[Operation]) -> Iterator[str]:
             "linearizable": invocation.at,
             "bounded": invocation.at - (invocation.max_lag_ms or 0) * 10**6 - CLOCK_SLACK_NS,
         }
-        place = bisect_left(times, floor_ns[invocation.level]) if invocation.level in floor_ns else 0
-        if place and end.token < highest[place - 1]:
-            yield f"{_name(op)}: its token {end.token} lacks {highest[place - 1]}, which was acknowledged before"
+        if invocation.level in floor_ns and end.token < (floor := written.highest_before(floor_ns[invocation.level])):
+            yield f"{_name(op)}: its token {end.token} lacks {floor}, which was acknowledged before"
+        elif invocation.level == "linearizable" and end.token < (floor := shown.highest_before(invocation.at)):
+            yield f"{_name(op)}: its token {end.token} lacks {floor}, which another answer has shown before"
         yield from _check_content(op, keys[invocation.key])
 
 
@@ -117,14 +131,6 @@ def _gather(history: Sequence[Operation]) -> dict[str, _Key]:
     for key in keys.values():
         key.versions = sorted(key.values)
     return keys
-
-
-def _running_maximum(numbers: Sequence[int]) -> list[int]:
-    highest, found = -1, []
-    for number in numbers:
-        highest = max(highest, number)
-        found.append(highest)
-    return found
 
 
 def _name(op: Operation) -> str:

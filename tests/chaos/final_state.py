@@ -1,6 +1,6 @@
 """Checks at the end of a run: all replicas, also a new one, have the same map, and no acknowledged write is lost."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.records import Entry
@@ -44,6 +44,15 @@ def check_maps(maps: Mapping[str, Map]) -> list[str]:
             if reference.get(key) != other.get(key)
         ]
     return found
+
+
+def check_all_logged(history: Sequence[Operation], values: Collection[str]) -> list[str]:
+    """Return each acknowledged put whose value is not among the `values` of the log, as text."""
+    return [
+        f"{op.invocation.value!r} was acknowledged as {version}, and is not in the log"
+        for version, op in acknowledged(history)
+        if op.invocation.kind == "put" and op.invocation.value not in values
+    ]
 
 
 def check_nothing_lost(history: Sequence[Operation], final: Map) -> list[str]:

@@ -9,13 +9,15 @@ An operation has one line `invoke`, and then at most one line with its outcome:
 Lines `note` contain the actions of the nemesis. Times are nanoseconds of one monotonic clock.
 """
 
+import dataclasses
 import json
-import time
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import asdict, dataclass
+from dataclasses import dataclass
 from pathlib import Path
 from types import TracebackType
 from typing import Literal, Self, TypeAlias
+
+from sharedlogkv_replica.aio import clock
 
 Kind: TypeAlias = Literal["put", "delete", "get"]
 Level: TypeAlias = Literal["eventual", "bounded", "linearizable"]
@@ -119,11 +121,16 @@ class Operation:
         return self.end.version
 
 
+def now_ns() -> int:
+    """Return the time for a history. In a simulation, it is virtual."""
+    return int(clock.monotonic() * 1e9)
+
+
 def encode(event: Event) -> str:
     """Return the line of an event, without the fields that are None."""
     kind = {Invocation: {"event": "invoke"}, Note: {"event": "note"}, End: {}}[type(event)]
-    fields: dict[str, object] = {**kind, **asdict(event)}
-    return json.dumps({name: value for name, value in fields.items() if value is not None})
+    values = ((field.name, getattr(event, field.name)) for field in dataclasses.fields(event))
+    return json.dumps(kind | {name: value for name, value in values if value is not None})
 
 
 def decode(line: str) -> Event:
@@ -229,7 +236,7 @@ class Recorder:
 
     def note(self, text: str) -> None:
         """Add an action of the nemesis."""
-        self.write(Note(at=time.monotonic_ns(), text=text))
+        self.write(Note(at=now_ns(), text=text))
 
     def flush(self) -> None:
         """Write all events to the file."""

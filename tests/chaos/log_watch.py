@@ -31,6 +31,7 @@ from sharedlogkv_replica.core.control_records import (
     decode_control_record,
 )
 from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import LogRecord
 from sharedlogkv_replica.log.base import REV_HEADER
 from tests.chaos.robustness.topic import COMPACTION_KEY, LEASE_KEY_PREFIX, TopicHistory
 from tests.support.waiting import wait_until
@@ -90,23 +91,52 @@ def _words(terms: Mapping[int, int]) -> str:
     return ", ".join(str(term) for term in sorted(terms.values()) if term != _OVER) or "None"
 
 
-class LogWatch:
-    """Reads a topic from its beginning in a thread, until the end of the `with` block.
+class LogContents:
+    """All that a log has had, also what compaction has removed since.
 
     Attributes:
         seen: the control records, in log order.
         records: number of records with a user key.
         values: all values that were written to user keys.
         history: the transactions and leases.
+    """
+
+    def __init__(self) -> None:
+        self.seen: list[Seen] = []
+        self.records = 0
+        self.values: set[str] = set()
+        self.history = TopicHistory()
+
+    def add(self, log_record: LogRecord, *, read_at: int) -> None:
+        """Add the next record."""
+        offset, key, value, rev = log_record
+        if key.startswith(LEASE_KEY_PREFIX):
+            self.history.add_lease_record(key, value, read_at=read_at)
+        elif key == COMPACTION_KEY and value:
+            self.history.add_compaction(value)
+        elif is_reserved(key):
+            record = decode_control_record(key, value)
+            if record is not None:
+                self.seen.append(Seen(offset, read_at, record))
+            if isinstance(record, BatchHeader):
+                self.history.add_batch_header(record.revision)
+        else:
+            self.records += 1
+            self.values.add((value or b"").decode())
+            text = None if value is None else value.decode()
+            self.history.add_record(offset, key.decode(), text, rev, read_at=read_at)
+
+
+class LogWatch(LogContents):
+    """Reads a topic from its beginning in a thread, until the end of the `with` block.
+
+    Attributes:
         position: the next offset to read.
         timestamp_ms: the broker's timestamp of the last record, in ms since the epoch.
     """
 
     def __init__(self, bootstrap_servers: str, topic: str) -> None:
-        self.seen: list[Seen] = []
-        self.records = 0
-        self.values: set[str] = set()
-        self.history = TopicHistory()
+        super().__init__()
         self.position = 0
         self.timestamp_ms = 0
         self._bootstrap_servers = bootstrap_servers
@@ -172,28 +202,11 @@ class LogWatch:
                     continue
                 offset = message.offset()
                 assert offset is not None
-                self._add(message, offset)
+                self._add_message(message, offset)
                 self.timestamp_ms = message.timestamp()[1]
                 self.position = offset + 1
 
-    def _add(self, message: Message, offset: int) -> None:
-        key, value, now = message.key(), message.value(), time.monotonic_ns()
-        assert not isinstance(key, str)
-        if key is None:
-            return
-        if key.startswith(LEASE_KEY_PREFIX):
-            self.history.add_lease_record(key, value, read_at=now)
-        elif key == COMPACTION_KEY and value:
-            self.history.add_compaction(value)
-        elif is_reserved(key):
-            record = decode_control_record(key, value)
-            if record is not None:
-                self.seen.append(Seen(offset, now, record))
-            if isinstance(record, BatchHeader):
-                self.history.add_batch_header(record.revision)
-        else:
-            self.records += 1
-            self.values.add((value or b"").decode())
+    def _add_message(self, message: Message, offset: int) -> None:
+        if (key := message.key()) is not None:
             rev = dict(message.headers() or []).get(REV_HEADER)
-            assert not isinstance(rev, str)
-            self.history.add_record(offset, key.decode(), None if value is None else value.decode(), rev, read_at=now)
+            self.add((offset, key, message.value(), rev), read_at=time.monotonic_ns())

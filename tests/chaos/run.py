@@ -17,8 +17,8 @@ from tests.chaos.answers import check_answers
 from tests.chaos.backups import judge_backups, take_backups
 from tests.chaos.etcd_traffic.driver import etcd_traffic
 from tests.chaos.etcd_traffic.judge import judge_etcd_traffic
-from tests.chaos.final_state import Map, check_maps, check_nothing_lost
-from tests.chaos.history import Operation, Recorder, acknowledged, operations
+from tests.chaos.final_state import Map, check_all_logged, check_maps, check_nothing_lost
+from tests.chaos.history import Operation, Recorder, operations
 from tests.chaos.linearizability import check_linearizability
 from tests.chaos.log_producer import LogProducer
 from tests.chaos.log_watch import LogWatch, check_fence
@@ -182,7 +182,10 @@ async def _run_load(
     if not options.earlier_program:  # earlier releases serve no backups
         collectors.append(partial(take_backups, scene))
     endpoints = [f"{replica.address}:{ETCD_PORT}" for replica in scene.replicas]
-    async with robustness_traffic(scene, seed=options.seed) as seen, workload, in_background(*collectors):
+    traffic = robustness_traffic(
+        scene.clients, scene.watch.history, seed=options.seed, write_mode=scene.write_mode, breaches=scene.breaches
+    )
+    async with traffic as seen, workload, in_background(*collectors):
         # Before a store's first write, each claim raises its revision. etcd's model has no such step.
         await scene.until_steady()
         async with etcd_traffic(scene.folder, endpoints) if has_etcd_port else nullcontext():
@@ -224,11 +227,7 @@ def _check_log(scene: Scene, history: Sequence[Operation], report: Report) -> No
     scene.watch.await_position(max(replica.status()["log"]["position"] for replica in scene.replicas))
     report.facts.append(f"{len(scene.watch.claims)} terms")
     report.breaches += check_fence(scene.watch.seen)
-    report.breaches += [
-        f"{op.invocation.value!r} was acknowledged as {version}, and is not in the log"
-        for version, op in acknowledged(history)
-        if op.invocation.kind == "put" and op.invocation.value not in scene.watch.values
-    ]
+    report.breaches += check_all_logged(history, scene.watch.values)
 
 
 def _check_robustness(scene: Scene, seen: Observations, report: Report, *, has_etcd_port: bool) -> None:

@@ -9,10 +9,10 @@ foreign record before the leader gives it a revision.
 
 import asyncio
 import json
-import time
 from contextlib import closing
 from typing import Final
 
+from sharedlogkv_replica.aio import clock
 from tests.chaos.final_state import Map, check_maps
 from tests.chaos.http_client import Answer, Connections, NoAnswer, NotSent
 from tests.chaos.replicas import Replica
@@ -58,10 +58,11 @@ class Samples:
 
     async def collect(self, replica: Replica, clients: SharedState) -> None:
         """Take samples of a replica until cancelled. The replica does not have to run."""
+        interval_seconds = _INTERVAL_SECONDS * clients.slowdown
         with closing(Connections()) as connections:
             while True:
                 # The tasks of all replicas wake up together, and a silent replica delays only its own task.
-                await asyncio.sleep(_INTERVAL_SECONDS - time.monotonic() % _INTERVAL_SECONDS)
+                await asyncio.sleep(interval_seconds - clock.monotonic() % interval_seconds)
                 prefix = clients.present_prefix
                 target = f"/v1/kv?prefix={prefix}&consistency=eventual"
                 try:

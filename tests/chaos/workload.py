@@ -5,12 +5,12 @@ in the history, which may take effect once.
 """
 
 import asyncio
-import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from tests.chaos.history import End, Invocation, Level, Recorder
+from sharedlogkv_replica.aio import clock
+from tests.chaos.history import End, Invocation, Recorder, now_ns
 from tests.chaos.http_client import Answer, Connections, NoAnswer, NotSent, key_target
 from tests.chaos.log_producer import LogProducer
 from tests.chaos.planned_requests import Abilities, PlannedRequest, plan_requests
@@ -38,6 +38,7 @@ class SharedState:
         unexpected_answers: descriptions of answers that no client should ever get.
         keys: all keys that were used, in order.
         generation: number of the present set of keys.
+        slowdown: factor for the pauses between the requests of all clients.
     """
 
     hosts: dict[str, str]
@@ -49,6 +50,7 @@ class SharedState:
     unexpected_answers: list[str] = field(default_factory=list)
     keys: dict[str, None] = field(default_factory=dict)
     generation: int = 0
+    slowdown: float = 1.0
 
     @property
     def present_prefix(self) -> str:
@@ -79,7 +81,7 @@ class Client:
             for planned in requests:
                 if stop.is_set():
                     break
-                await asyncio.sleep(planned.pause_seconds)
+                await asyncio.sleep(planned.pause_seconds * self._shared.slowdown)
                 if (await self.do(planned)).event == "fail":
                     await asyncio.sleep(BACK_OFF_SECONDS)
         finally:
@@ -105,7 +107,7 @@ class Client:
             end = await self._produce(invocation, self._shared.producer)
         else:
             end = await self._write(invocation, [self._shared.hosts[name] for name in names])
-        end = replace(end, at=time.monotonic_ns())
+        end = replace(end, at=now_ns())
         recorder.write(end)
         self._learn(invocation, end)
         return end
@@ -119,7 +121,7 @@ class Client:
         return Invocation(
             operation=number,
             process=self._process,
-            at=time.monotonic_ns(),
+            at=now_ns(),
             kind=planned.kind,
             key=key,
             replica=replica,
@@ -156,12 +158,12 @@ class Client:
         return _end(invocation, "ok", version=revision, token=revision)
 
     async def _write(self, invocation: Invocation, hosts: Sequence[str]) -> End:
-        deadline = time.monotonic() + REPEAT_SECONDS
+        deadline = clock.monotonic() + REPEAT_SECONDS
         attempt, doubtful = 0, False
         while True:
             end = await self._attempt(invocation, hosts[attempt % len(hosts)])
             doubtful = doubtful or end.event == "info"
-            if end.event == "ok" or invocation.request_id is None or time.monotonic() > deadline:
+            if end.event == "ok" or invocation.request_id is None or clock.monotonic() > deadline:
                 break
             attempt += 1
             await asyncio.sleep(BACK_OFF_SECONDS)
@@ -282,18 +284,31 @@ class Workload:
         self._stop.set()
         await asyncio.gather(*self._tasks)
 
+    async def is_served_by_all(self) -> bool:
+        """Write and read at each replica, with the strongest consistency. Return whether all requests were answered."""
+        try:
+            for number in range(len(self.shared.hosts)):
+                for planned in (PlannedRequest(kind="put", key=0, replica=number), self._plan_read(number)):
+                    if (await self._auditor.do(planned)).event != "ok":
+                        return False
+        finally:
+            self._auditor.close()
+        return True
+
+    def _plan_read(self, replica: int) -> PlannedRequest:
+        if self._abilities.linearizable:
+            return PlannedRequest(kind="get", key=0, replica=replica, level="linearizable")
+        return PlannedRequest(kind="get", key=0, replica=replica, level="bounded", max_lag_ms=0)
+
     async def read_all(self) -> None:
         """Read every key that was used, so that the history must explain the final state of each key.
 
         Raises:
             AssertionError: a key can't be read.
         """
-        level: Level = "linearizable" if self._abilities.linearizable else "bounded"
-        max_lag_ms = None if self._abilities.linearizable else 0
         try:
             for number, key in enumerate(self.shared.keys):
-                planned = PlannedRequest(kind="get", key=0, replica=number, level=level, max_lag_ms=max_lag_ms)
-                end = await self._auditor.do(planned, key=key)
+                end = await self._auditor.do(self._plan_read(number), key=key)
                 assert end.event == "ok", f"{key} can't be read: {end}"
         finally:
             self._auditor.close()

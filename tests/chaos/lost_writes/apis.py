@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import AsyncGenerator, Iterator
-from contextlib import contextmanager
+from contextlib import aclosing, contextmanager
 from typing import Any, Final, Protocol
 
 import grpc
@@ -134,24 +134,28 @@ class EtcdApi:
 
     async def watch(self, after: int) -> AsyncGenerator[Line, None]:
         request = pb.WatchRequest(create_request={**_ALL_KEYS, "start_revision": after + 1, "progress_notify": True})
+        async with aclosing(self._watch(request)) as responses:
+            async for response in responses:
+                if response.compact_revision:
+                    raise HistoryGone
+                assert not response.canceled, f"{self.name}: {response}"
+                for event in response.events:
+                    yield Line(event.kv.mod_revision, (_parse_change(event.kv),))
+                if not response.events and not response.created:
+                    yield Line(response.header.revision)
+        raise Unavailable
+
+    async def aclose(self) -> None:
+        await self._channel.close()
+
+    async def _watch(self, request: pb.WatchRequest) -> AsyncGenerator[pb.WatchResponse, None]:
         call = self._channel.stream_stream("/etcdserverpb.Watch/Watch")(iter([request.SerializeToString()]))
         try:
             with self._translating_errors():
                 while (message := await call.read()) is not grpc.aio.EOF:
-                    response = pb.WatchResponse.FromString(message)
-                    if response.compact_revision:
-                        raise HistoryGone
-                    assert not response.canceled, f"{self.name}: {response}"
-                    for event in response.events:
-                        yield Line(event.kv.mod_revision, (_parse_change(event.kv),))
-                    if not response.events and not response.created:
-                        yield Line(response.header.revision)
-            raise Unavailable
+                    yield pb.WatchResponse.FromString(message)
         finally:
             call.cancel()
-
-    async def aclose(self) -> None:
-        await self._channel.close()
 
     async def _call(self, method: str, request: Any, response_class: Any) -> Any:
         call = self._channel.unary_unary(f"/etcdserverpb.KV/{method}")

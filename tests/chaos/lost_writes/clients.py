@@ -9,9 +9,8 @@ from contextlib import aclosing, asynccontextmanager, suppress
 from functools import partial
 from typing import Final, TypeVar
 
-from tests.chaos.lost_writes.apis import Api, EtcdApi, HistoryGone, HttpApi, Unavailable
+from tests.chaos.lost_writes.apis import Api, HistoryGone, Unavailable
 from tests.chaos.lost_writes.observations import Cache, Change, Listing, Observations, Write
-from tests.chaos.replicas import Replica
 
 T = TypeVar("T")
 
@@ -24,18 +23,21 @@ _LINES_PER_MOVING_WATCH: Final = 10
 
 
 class Clients:
-    """All clients of a run.
+    """All clients of a run. Each of the `openers` returns a new connection to one replica, in one protocol.
+
+    `slowdown` is a factor for the pauses of the writers and listers.
 
     Attributes:
         seen: their answers.
         may_lose_writes: set it from the beginning of a loss until the brokers are down.
     """
 
-    def __init__(self, replicas: Sequence[Replica], seed: int) -> None:
+    def __init__(self, openers: Sequence[Callable[[], Api]], seed: int, *, slowdown: float = 1.0) -> None:
         self.seen = Observations()
         self.may_lose_writes = False
         self._chance = random.Random(seed)
-        self._openers = [partial(protocol, replica) for replica in replicas for protocol in (HttpApi, EtcdApi)]
+        self._openers = openers
+        self._slowdown = slowdown
         self._values = map(str, itertools.count())
         self._group = asyncio.TaskGroup()
         self._tasks: list[asyncio.Task[None]] = []
@@ -100,7 +102,7 @@ class Clients:
                     await self._write(api, recent.key, compared=recent)
                 else:
                     await self._write(api, key, is_deletion=kind > 0.9)
-            await asyncio.sleep(_PAUSE_SECONDS)
+            await asyncio.sleep(_PAUSE_SECONDS * self._slowdown)
 
     async def _write(self, api: Api, key: str, *, compared: Change | None = None, is_deletion: bool = False) -> None:
         value = None if is_deletion else next(self._values)
@@ -114,7 +116,7 @@ class Clients:
         for is_linearizable in itertools.cycle((True, False)):
             with suppress(Unavailable):
                 self.seen.listings.append(await api.list(is_linearizable=is_linearizable))
-            await asyncio.sleep(_LIST_PAUSE_SECONDS)
+            await asyncio.sleep(_LIST_PAUSE_SECONDS * self._slowdown)
 
     async def _keep_watching(self, api: Api) -> None:
         while True:

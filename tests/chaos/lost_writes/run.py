@@ -7,9 +7,11 @@ import signal
 import uuid
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack, suppress
+from functools import partial
 from typing import Final, TypeVar
 
 from sharedlogkv_replica.core.keys import is_reserved
+from tests.chaos.lost_writes.apis import EtcdApi, HttpApi
 from tests.chaos.lost_writes.checks import check_final_maps, check_no_loss_reported, check_observations, reports_loss
 from tests.chaos.lost_writes.clients import Clients
 from tests.chaos.lost_writes.nemeses import LOSS_NEMESES, LossNemesis
@@ -71,7 +73,7 @@ class _Run:
         self._replicas = replicas
         self._report = report
         self._chance = random.Random(options.seed)
-        self._clients = Clients(replicas, options.seed)
+        self._clients = Clients([partial(api, each) for each in replicas for api in (HttpApi, EtcdApi)], options.seed)
         self._seen = self._clients.seen
 
     async def carry_out(self) -> None:

@@ -3,11 +3,11 @@
 import asyncio
 import json
 import random
-import time
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
+from tests.chaos.history import now_ns
 from tests.chaos.http_client import Answer, Connections, NoAnswer, NotSent
 from tests.chaos.robustness.observations import Item
 from tests.chaos.workload import BACK_OFF_SECONDS, READ_SECONDS, REPEAT_SECONDS, WRITE_SECONDS, SharedState
@@ -55,7 +55,7 @@ class RequestSender:
         A request without a `request_id` is sent once. A `request_id` becomes the `Idempotency-Key`, and the request is
         repeated until it gets an `expected` status or `REPEAT_SECONDS` have passed.
         """
-        sent_at, is_in_doubt = time.monotonic_ns(), False
+        sent_at, is_in_doubt = now_ns(), False
         headers = {"Idempotency-Key": request_id} if request_id else {}
         seconds = READ_SECONDS if method == "GET" else WRITE_SECONDS
         while True:
@@ -70,13 +70,13 @@ class RequestSender:
                 is_in_doubt = True
             else:
                 if answer.status in expected:
-                    return Exchange(replica, sent_at, time.monotonic_ns(), answer, is_in_doubt)
+                    return Exchange(replica, sent_at, now_ns(), answer, is_in_doubt)
                 if answer.status not in (_NO_EFFECT, _UNKNOWN_OUTCOME):
                     self._shared.unexpected_answers.append(f"{method} {target} {body!r} at {replica}: {answer}")
                 is_in_doubt |= answer.status != _NO_EFFECT
             await asyncio.sleep(BACK_OFF_SECONDS)
-            if request_id is None or time.monotonic_ns() - sent_at > REPEAT_SECONDS * 1e9:
-                return Exchange(replica, sent_at, time.monotonic_ns(), None, is_in_doubt)
+            if request_id is None or now_ns() - sent_at > REPEAT_SECONDS * 1e9:
+                return Exchange(replica, sent_at, now_ns(), None, is_in_doubt)
 
 
 def parse_item(document: Mapping[str, Any]) -> Item:

@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final, Literal
 
+from tests.chaos.history import now_ns
 from tests.chaos.http_client import Answer, key_target
 from tests.chaos.robustness.api import Exchange, RequestSender, parse_item, parse_oldest_revision, parse_token
 from tests.chaos.robustness.observations import (
@@ -15,6 +16,7 @@ from tests.chaos.robustness.observations import (
     DeleteStep,
     HistoryRefusal,
     Keys,
+    LeaseOutcome,
     LeaseRequest,
     Observations,
     PutStep,
@@ -72,7 +74,7 @@ class Context:
         return max(1, newest - chance.randrange(chance.choice(_REVISIONS_BACK)))
 
 
-class _Requester:
+class Requester:
     """One client, which sends one request after the other."""
 
     def __init__(self, context: Context, number: int) -> None:
@@ -86,6 +88,9 @@ class _Requester:
         """Close the connections."""
         self._sender.close()
 
+    async def _pause(self) -> None:
+        await asyncio.sleep(self._chance.expovariate(1 / _PAUSE_SECONDS) * self._context.shared.slowdown)
+
     def _put(self, key: str, lease: str | None = None) -> PutStep:
         return PutStep(key, next(self._unique_names), lease)
 
@@ -97,24 +102,29 @@ class _Requester:
     ) -> TxnAnswer | None:
         """Send and record a transaction. Return its answer; None if there is none, or if its lease has ended (404)."""
         txn = Txn(client=self._number, sent_at=0, conditions=conditions, then=then, otherwise=otherwise)
+        sent_at = now_ns()
+        answer, is_in_doubt = await self._send_transaction(txn)
+        if answer or is_in_doubt:
+            self._context.seen.transactions.append(replace(txn, sent_at=sent_at, answer=answer))
+        return answer
+
+    async def _send_transaction(self, txn: Txn) -> tuple[TxnAnswer | None, bool]:
+        """Return the answer, and whether an attempt has an unknown outcome."""
         expected = (200, 412, 404) if any(put.lease for put in txn.puts) else (200, 412)
         exchange = await self._sender.send(
             "POST", "/v1/txn", expected=expected, body=_encode(txn), request_id=self._request_id()
         )
-        answer = _parse_answer(exchange)
-        if answer or exchange.is_in_doubt:
-            self._context.seen.transactions.append(replace(txn, sent_at=exchange.sent_at, answer=answer))
-        return answer
+        return _parse_answer(exchange), exchange.is_in_doubt
 
 
-class Transactor(_Requester):
+class Transactor(Requester):
     """Sends transactions on several keys. Their conditions expect the versions that this client saw last."""
 
     async def run(self) -> None:
         """Send transactions until the run stops."""
         versions: dict[str, int] = {}
         while not self._context.stop.is_set():
-            await asyncio.sleep(self._chance.expovariate(1 / _PAUSE_SECONDS))
+            await self._pause()
             group, chance = self._context.group, self._chance
             keys = [f"{group}{number}" for number in range(_SHARED_KEYS)]
             conditions = {key: versions.get(key, 0) for key in chance.sample(keys, chance.choice((0, 1, 1, 2)))}
@@ -141,7 +151,7 @@ class Transactor(_Requester):
         return steps
 
 
-class LeaseHolder(_Requester):
+class LeaseHolder(Requester):
     """Takes one lease after the other, attaches keys, sends keepalives, and then abandons or revokes the lease."""
 
     async def run(self) -> None:
@@ -193,7 +203,7 @@ class LeaseHolder(_Requester):
         if exchange.answer is None:
             return None
         lease = exchange.answer.headers["slkv-lease"]
-        self._record("grant", lease, ttl, exchange)
+        self._record("grant", lease, ttl, exchange.sent_at, "confirmed")
         return lease
 
     async def _keep_alive(self, lease: str, ttl: int, *, may_be_late: bool) -> bool:
@@ -202,43 +212,42 @@ class LeaseHolder(_Requester):
         for _ in range(self._chance.randint(1, 4)):
             is_late = may_be_late and self._chance.random() < 0.15
             await asyncio.sleep(ttl * (self._chance.uniform(0.97, 1.03) if is_late else self._chance.uniform(0.1, 0.4)))
-            answer = await self._send("keepalive", lease, ttl)
-            is_confirmed |= answer is not None and answer.status == 200
-            if self._context.stop.is_set() or (answer and answer.status == 404):
+            outcome = await self._send("keepalive", lease, ttl)
+            is_confirmed |= outcome == "confirmed"
+            if self._context.stop.is_set() or outcome == "not-found":
                 break
         return is_confirmed
 
-    async def _send(self, kind: Literal["keepalive", "revoke"], lease: str, ttl: int) -> Answer | None:
+    async def _send(self, kind: Literal["keepalive", "revoke"], lease: str, ttl: int) -> LeaseOutcome:
         if kind == "keepalive":
             exchange = await self._sender.send("POST", f"/v1/leases/{lease}/keepalive", expected=(200, 404))
         else:
             exchange = await self._sender.send("DELETE", f"/v1/leases/{lease}", expected=(204, 404))
-        if exchange.answer or exchange.is_in_doubt:
-            self._record(kind, lease, ttl, exchange)
-        return exchange.answer
-
-    def _record(self, kind: Literal["grant", "keepalive", "revoke"], lease: str, ttl: int, exchange: Exchange) -> None:
         answer = exchange.answer
+        outcome: LeaseOutcome = "unknown" if answer is None else "not-found" if answer.status == 404 else "confirmed"
+        if answer or exchange.is_in_doubt:
+            self._record(kind, lease, ttl, exchange.sent_at, outcome)
+        return outcome
+
+    def _record(
+        self, kind: Literal["grant", "keepalive", "revoke"], lease: str, ttl: int, sent_at: int, outcome: LeaseOutcome
+    ) -> None:
+        """Record a request that has just ended."""
         self._context.seen.lease_requests.append(
             LeaseRequest(
-                kind=kind,
-                lease=lease,
-                ttl_seconds=ttl,
-                sent_at=exchange.sent_at,
-                answered_at=exchange.ended_at,
-                outcome="unknown" if answer is None else "not-found" if answer.status == 404 else "confirmed",
+                kind=kind, lease=lease, ttl_seconds=ttl, sent_at=sent_at, answered_at=now_ns(), outcome=outcome
             )
         )
 
 
-class SnapshotReader(_Requester):
+class SnapshotReader(Requester):
     """Lists groups of keys, with each page from any replica, and reads lists and keys at past revisions."""
 
     async def run(self) -> None:
         """Read until the run stops."""
         context, chance = self._context, self._chance
         while not context.stop.is_set():
-            await asyncio.sleep(chance.expovariate(1 / _PAUSE_SECONDS))
+            await self._pause()
             keys = Keys(context.choose_busy_group(chance), is_prefix=True)
             revision = context.choose_past_revision(chance) if chance.random() < 0.5 else None
             if revision and chance.random() < 0.3:

@@ -37,8 +37,18 @@ class Judgement:
         ]
 
 
-def judge(seen: Observations, topic: TopicHistory, folder: Path, *, replicas: list[str], has_leader: bool) -> Judgement:
+def judge(
+    seen: Observations,
+    topic: TopicHistory,
+    folder: Path,
+    *,
+    replicas: list[str],
+    has_leader: bool,
+    clock_rate: float = 1.0,
+) -> Judgement:
     """Run all checks. Write the observations and the validator's files into `folder`.
+
+    `clock_rate` is an argument of `check_leases`.
 
     Raises:
         CommandFailed: the validator was not built.
@@ -49,7 +59,8 @@ def judge(seen: Observations, topic: TopicHistory, folder: Path, *, replicas: li
         folders.append(folder / validator.FOLDER_NAME / group.rstrip("."))
         validator.write_history(history, folders[-1])
     validation = validator.validate(folders)
-    breaches = [*topic.breaches, *validation.failures, *check_reads(seen, topic), *check_leases(seen, topic)]
+    breaches = [*topic.breaches, *validation.failures, *check_reads(seen, topic)]
+    breaches += check_leases(seen, topic, clock_rate=clock_rate)
 
     lines = [(watch, line) for watch in seen.watches for line in watch.lines]
     counts = {

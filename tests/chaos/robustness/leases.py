@@ -15,10 +15,13 @@ from tests.chaos.robustness.observations import Observations, group_of
 from tests.chaos.robustness.topic import TopicHistory
 
 
-def check_leases(seen: Observations, topic: TopicHistory) -> list[str]:
-    """Return each broken promise as text. The run must have given all leases the time to end."""
+def check_leases(seen: Observations, topic: TopicHistory, *, clock_rate: float = 1.0) -> list[str]:
+    """Return each broken promise as text. The run must have given all leases the time to end.
+
+    `clock_rate` is the rate of the fastest clock of a replica, compared to the clients' clock.
+    """
     return [
-        *_check_not_early(seen, topic),
+        *_check_not_early(seen, topic, clock_rate),
         *_check_keys_go_together(topic),
         *(f"lease {lease} has not ended" for lease in sorted(topic.short_leases) if lease not in topic.lease_ends),
     ]
@@ -31,7 +34,7 @@ def count_expiries(seen: Observations, topic: TopicHistory) -> int:
     return len({commit.ended_lease for commit in topic.commits} & (kept_alive - revoked))
 
 
-def _check_not_early(seen: Observations, topic: TopicHistory) -> Iterator[str]:
+def _check_not_early(seen: Observations, topic: TopicHistory, clock_rate: float) -> Iterator[str]:
     ended_at = _find_observed_ends(seen, topic)
     # In reverse order, the first revocation of a lease overwrites later ones.
     revoked_at = {r.lease: r.sent_at for r in reversed(seen.lease_requests) if r.kind == "revoke"}
@@ -40,7 +43,7 @@ def _check_not_early(seen: Observations, topic: TopicHistory) -> Iterator[str]:
         if end is None or request.kind == "revoke" or request.outcome != "confirmed":
             continue
         seconds = (end - request.sent_at) / 1e9
-        if seconds < request.ttl_seconds and revoked_at.get(request.lease, end) >= end:
+        if seconds * clock_rate < request.ttl_seconds and revoked_at.get(request.lease, end) >= end:
             yield (
                 f"lease {request.lease} ended early: {seconds:.3f} s after a confirmed {request.kind} was sent, "
                 f"with a ttl of {request.ttl_seconds} s"

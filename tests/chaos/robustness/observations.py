@@ -131,6 +131,9 @@ class Snapshot:
     items: Sequence[Item]
 
 
+LeaseOutcome: TypeAlias = Literal["confirmed", "not-found", "unknown"]
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class LeaseRequest:
     """A grant, keepalive or revocation. A grant is recorded only if it was answered. A put with `?ttl=` is a grant."""
@@ -140,7 +143,7 @@ class LeaseRequest:
     ttl_seconds: int
     sent_at: int
     answered_at: int
-    outcome: Literal["confirmed", "not-found", "unknown"] = "confirmed"
+    outcome: LeaseOutcome = "confirmed"
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,10 +3,11 @@
 import asyncio
 import json
 import random
-import time
 from collections.abc import AsyncIterator, Callable, Mapping
 from typing import Any, Final
 
+from sharedlogkv_replica.aio import clock
+from tests.chaos.history import now_ns
 from tests.chaos.http_client import NoAnswer, NotSent, Refused, stream_lines
 from tests.chaos.robustness.api import parse_item, parse_oldest_revision
 from tests.chaos.robustness.clients import Context
@@ -100,10 +101,10 @@ class Watcher:
             )
             self._context.seen.watches.append(watch)
             self.revision = after
-            await self._follow(watch, lines, until=time.monotonic() + seconds)
+            await self._follow(watch, lines, until=clock.monotonic() + seconds)
 
     async def _follow(self, watch: RecordedWatch, lines: AsyncIterator[bytes], *, until: float) -> None:
-        while time.monotonic() < until:
+        while clock.monotonic() < until:
             line = json.loads(await anext(lines))
             if problem := line.get("error"):
                 if "oldestRevision" in problem:
@@ -112,7 +113,7 @@ class Watcher:
                     self._context.shared.unexpected_answers.append(f"a watch at {watch.replica} ends with {problem}")
                 return
             events = [_parse_event(event) for event in line.get("events", ())]
-            watch.lines.append(WatchLine(time.monotonic_ns(), line["revision"], events))
+            watch.lines.append(WatchLine(now_ns(), line["revision"], events))
             self.revision, self._last_replica = line["revision"], watch.replica
 
     def _skip_gone_history(self, replica: str, revision: int, oldest_revision: int) -> None:

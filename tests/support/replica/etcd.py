@@ -117,17 +117,22 @@ class Responses:
 
 
 class _Client:
-    def __init__(self, port, context=None, metadata=None):
+    def __init__(self, port, context=None, metadata=None, host=LOOPBACK):
         self.metadata = metadata or {}
-        self._port, self._context = port, context
+        self._host, self._port, self._context = host, port, context
         self._writers, self._tasks = [], []
+
+    @property
+    def has_ended(self):
+        """True if a connection has ended."""
+        return any(task.done() for task in self._tasks)
 
     async def call(self, method, **fields):
         """Send one request with these fields, and return the first response."""
         return await (await self.open(method, METHODS[method].request(**fields))).receive()
 
     async def _connect(self):
-        reader, writer = await asyncio.open_connection(LOOPBACK, self._port, ssl=self._context, limit=1 << 26)
+        reader, writer = await asyncio.open_connection(self._host, self._port, ssl=self._context, limit=1 << 26)
         self._writers.append(writer)
         return reader, writer
 
@@ -142,12 +147,17 @@ class _Client:
         self._tasks.append(asyncio.create_task(reading))
         self._tasks[-1].add_done_callback(end_calls)
 
-    async def close(self):
+    def abort(self):
+        """End all connections, without waiting for their end."""
         for task in self._tasks:
             task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
         for writer in self._writers:
             writer.transport.abort()
+
+    async def close(self):
+        self.abort()
+        await asyncio.gather(*self._tasks, return_exceptions=True)
+        for writer in self._writers:
             with contextlib.suppress(ConnectionError):
                 await writer.wait_closed()
 
@@ -168,7 +178,7 @@ class GrpcClient(_Client):
         if not self._writers:
             await self._start()
         info, stream = METHODS[method], self._h2.get_next_available_stream_id()
-        headers = {":method": "POST", ":scheme": "http", ":path": info.path, ":authority": f"{LOOPBACK}:{self._port}"}
+        headers = {":method": "POST", ":scheme": "http", ":path": info.path, ":authority": f"{self._host}:{self._port}"}
         headers |= {"content-type": "application/grpc", "te": "trailers", **self.metadata}
         self._h2.send_headers(stream, list(headers.items()))
         messages = [each.SerializeToString() for each in requests]
