@@ -1,0 +1,89 @@
+"""`make simulate-replicas`: runs whole stores in virtual time, with faults that a seed chooses, and judges them.
+
+    python -m tests.simulation --seconds 600     random seeds for ten minutes, on all processors
+    python -m tests.simulation --seed 7          the run of one seed; its files stay in build/simulation/7/
+
+The same seed gives the same run, byte for byte, until the code changes.
+"""
+
+import argparse
+import itertools
+import os
+import random
+import shutil
+import sys
+import time
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from concurrent.futures import FIRST_COMPLETED, ProcessPoolExecutor, wait
+from pathlib import Path
+
+from tests.chaos import linearizability
+from tests.chaos.robustness import validator
+from tests.simulation.run import Outcome, simulate
+
+_RESULTS = Path("build/simulation")
+_SHOWN_BREACHES = 3
+_SHOWN_CHARACTERS = 3000
+
+
+def main() -> int:
+    """Run the command line, and return the exit status."""
+    options = _parser().parse_args()
+    if not (linearizability.PROGRAM.exists() and validator.PROGRAM.exists()):
+        sys.exit("the checkers are missing; build them with `python -m tests.chaos prepare`")
+    deadline = time.monotonic() + options.seconds
+    chance = random.SystemRandom()
+    random_seeds = (chance.randrange(1 << 32) for _ in itertools.count())
+    seeds = options.seed or itertools.takewhile(lambda _: time.monotonic() < deadline, random_seeds)
+    outcomes, counts = [], Counter[str]()
+    for outcome in _simulate_all(seeds, options.jobs, options.folder):
+        outcomes.append(outcome)
+        counts.update(outcome.counts)
+        _tell(outcome)
+        if not outcome.breaches and not options.seed:
+            shutil.rmtree(outcome.folder)
+    failed = [outcome for outcome in outcomes if outcome.breaches]
+    seconds, cpu_seconds = sum(outcome.seconds for outcome in outcomes), sum(os.times()[:4])
+    print("judged: " + ", ".join(f"{count} {kind}" for kind, count in sorted(counts.items())))
+    print(f"{len(outcomes)} seeds, {seconds:.0f} virtual s, {seconds / cpu_seconds:.1f} for each second of CPU time")
+    print("\n".join(f"FAILED: {outcome.command}" for outcome in failed) or "no breach")
+    return 1 if failed else 0
+
+
+def _simulate_all(seeds: Iterable[int], jobs: int, folder: Path) -> Iterator[Outcome]:
+    """Yield the outcomes as they come. Take the next seed only when a processor is free."""
+    seeds = iter(seeds)
+    with ProcessPoolExecutor(jobs) as pool:
+        running = set()
+        while True:
+            running |= {pool.submit(simulate, seed, folder) for seed in itertools.islice(seeds, jobs - len(running))}
+            if not running:
+                return
+            done, running = wait(running, return_when=FIRST_COMPLETED)
+            yield from (future.result() for future in done)
+
+
+def _tell(outcome: Outcome) -> None:
+    settings = outcome.settings
+    kind = f"{settings.replicas} x {settings.write_mode.value}{', lost tail' if settings.loses_tail else ''}"
+    result = f"{len(outcome.breaches)} breaches" if outcome.breaches else "ok"
+    print(f"seed {outcome.seed}: {kind}, {outcome.seconds:.0f} s, trace {outcome.trace}: {result}", flush=True)
+    for breach in outcome.breaches[:_SHOWN_BREACHES]:
+        print(f"  BREACH: {breach[:_SHOWN_CHARACTERS]}")
+    if outcome.breaches:
+        print(f"  `{outcome.command}` repeats this run; its files are in {outcome.folder}", flush=True)
+
+
+def _parser() -> argparse.ArgumentParser:
+    raw = argparse.RawDescriptionHelpFormatter
+    parser = argparse.ArgumentParser(prog="python -m tests.simulation", description=__doc__, formatter_class=raw)
+    parser.add_argument("--seed", type=int, nargs="+", help="run only these seeds (default: random ones)")
+    parser.add_argument("--seconds", type=float, default=60, help="real time for random seeds (default: 60)")
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="runs at a time (default: one per processor)")
+    parser.add_argument("--folder", type=Path, default=_RESULTS, help=f"for the files of runs (default: {_RESULTS})")
+    return parser
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,264 @@
+"""The faults of a run. Each one is a function that breaks something, waits, and repairs it.
+
+A seed enables only some kinds of fault, because rare orders of events hide among too many kinds (Groce et al., "Swarm
+Testing", 2012). Several faults may overlap.
+"""
+
+import asyncio
+import random
+from collections import Counter
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager, suppress
+from typing import Final
+
+from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.errors import ReplicaError
+from tests.simulation.store import MAX_CLOCK_RATE, Replica, Store
+from tests.simulation.world.log import BROKER_HOST
+from tests.simulation.world.network import Link
+from tests.support.log.memory import Fault
+
+_DURATIONS_SECONDS: Final = (0.05, 0.5, 2.0, 6.0)
+"""A fault lasts up to one of these. A request that is held up for longer could outlast its `Idempotency-Key`."""
+
+_WALL_CLOCK_ERRORS_SECONDS: Final = (-900, -2, 2, 900)
+_ENABLED_SHARE: Final = 0.6
+_LEADER_SHARE: Final = 0.7
+
+
+class Nemesis:
+    """Chooses faults and their victims.
+
+    Attributes:
+        counts: number of the faults so far, by name.
+    """
+
+    def __init__(self, store: Store, chance: random.Random) -> None:
+        self.store = store
+        self.chance = chance
+        self.counts: Counter[str] = Counter()
+        self._faults = [fault for fault in FAULTS if chance.random() < _ENABLED_SHARE] or [kill]
+        self._victims: list[Replica] = []
+
+    async def run(self, *, seconds: float, at_once: int) -> None:
+        """Begin faults for `seconds`, up to `at_once` at a time. Return when all are repaired."""
+        until = self.store.world.scheduler.now + seconds
+        await asyncio.gather(*(self._run_one_by_one(until) for _ in range(at_once)))
+        self.store.broker.deliver_late()
+
+    async def _run_one_by_one(self, until: float) -> None:
+        while True:
+            await asyncio.sleep(self.chance.uniform(0, 4))
+            if self.chance.random() < 0.5:  # strike between an append and its acknowledgement
+                with suppress(TimeoutError):
+                    await asyncio.wait_for(self.store.broker.changed(), 1)
+            if self.store.world.scheduler.now > until:
+                return
+            if self.chance.random() < 0.5:
+                self.store.broker.deliver_late()
+            if victim := self.choose_victim():
+                fault = self.chance.choice(self._faults)
+                self.counts[fault.__name__] += 1
+                self.store.world.note(f"{fault.__name__} {victim.name}")
+                with self.holding(victim):
+                    await fault(self, victim)
+                self.store.world.note(f"end of {fault.__name__} {victim.name}")
+
+    def choose_victim(self) -> Replica | None:
+        """Return a replica that no other fault holds, mostly the leader; None if there is none."""
+        leaders = [replica for replica in self.free_replicas if replica.has_term]
+        candidates = leaders if leaders and self.chance.random() < _LEADER_SHARE else self.free_replicas
+        return self.chance.choice(candidates) if candidates else None
+
+    @property
+    def free_replicas(self) -> list[Replica]:
+        """The running replicas that no fault holds."""
+        return [replica for replica in self.store.replicas if replica.runs and replica not in self._victims]
+
+    @contextmanager
+    def holding(self, *replicas: Replica) -> Iterator[None]:
+        """Keep other faults from choosing these replicas during the block."""
+        self._victims += replicas
+        yield
+        for replica in replicas:
+            self._victims.remove(replica)
+
+    async def wait(self) -> None:
+        """Wait for the duration of a fault."""
+        await asyncio.sleep(self.chance.choice(_DURATIONS_SECONDS) * self.chance.uniform(0.5, 1))
+
+    def start(self, replica: Replica) -> None:
+        """Start a replica whose clocks run at a random rate."""
+        replica.start(clock_rate=self.chance.choice((1 / MAX_CLOCK_RATE, 1.0, MAX_CLOCK_RATE)))
+
+    @contextmanager
+    def cut(self, links: list[Link]) -> Iterator[None]:
+        """Cut the links during the block."""
+        world = self.store.world
+        world.note("cut " + ", ".join(f"{sender} -> {receiver}" for sender, receiver in links))
+        world.network.cut(*links)
+        yield
+        world.network.heal(*links)
+
+    def links(self, replica: Replica, hosts: list[str]) -> list[Link]:
+        """Return the links from the replica to the hosts, or those back, or both."""
+        there, back = [(replica.address, host) for host in hosts], [(host, replica.address) for host in hosts]
+        return self.chance.choice((there, back, there + back))
+
+    def peers(self, replica: Replica) -> list[str]:
+        """Return the hosts of the other replicas."""
+        return [other.address for other in self.store.replicas if other is not replica]
+
+
+# --- processes -------------------------------------------------------------------------------------------------------
+
+
+async def kill(nemesis: Nemesis, victim: Replica) -> None:
+    """SIGKILL. The peers learn of it at once, because the kernel resets their connections."""
+    victim.kill()
+    await nemesis.wait()
+    nemesis.start(victim)
+
+
+async def power_off(nemesis: Nemesis, victim: Replica) -> None:
+    """A kill of which the peers hear nothing."""
+    with nemesis.cut([(victim.address, peer) for peer in nemesis.peers(victim)]):
+        await kill(nemesis, victim)
+
+
+async def kill_all(nemesis: Nemesis, victim: Replica) -> None:
+    """The store is rebuilt from the log alone."""
+    others = nemesis.free_replicas
+    with nemesis.holding(*others):
+        await asyncio.gather(*(kill(nemesis, replica) for replica in (victim, *others)))
+
+
+async def stop(nemesis: Nemesis, victim: Replica) -> None:
+    """SIGTERM, as in a rollout."""
+    await victim.stop()
+    await nemesis.wait()
+    nemesis.start(victim)
+
+
+async def pause(nemesis: Nemesis, victim: Replica) -> None:
+    """SIGSTOP, and later SIGCONT."""
+    with victim.paused():
+        await nemesis.wait()
+
+
+async def transfer(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim is asked to hand the leadership over. It may refuse."""
+    successor = nemesis.chance.choice(nemesis.store.replicas)
+
+    async def hand_over() -> None:
+        with suppress(ReplicaError):
+            await victim.app.replica.transfer(successor.name)
+
+    if victim.is_ready:
+        victim.process.create_task(hand_over())
+        await nemesis.wait()
+
+
+async def set_clock(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim's wall clock jumps, and later jumps back."""
+    process = victim.process
+    process.wall_offset_seconds = nemesis.chance.choice(_WALL_CLOCK_ERRORS_SECONDS)
+    await nemesis.wait()
+    process.wall_offset_seconds = 0
+
+
+# --- network ---------------------------------------------------------------------------------------------------------
+
+
+async def cut_peers(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim loses all its peers, or one."""
+    peers = nemesis.peers(victim)
+    if peers and nemesis.chance.random() < 0.3:
+        peers = [nemesis.chance.choice(peers)]
+    with nemesis.cut(nemesis.links(victim, peers)):
+        await nemesis.wait()
+
+
+async def cut_log(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim loses the log."""
+    with nemesis.cut(nemesis.links(victim, [BROKER_HOST])):
+        await nemesis.wait()
+
+
+async def isolate(nemesis: Nemesis, victim: Replica) -> None:
+    """Only the clients still reach the victim."""
+    with nemesis.cut(nemesis.links(victim, [BROKER_HOST, *nemesis.peers(victim)])):
+        await nemesis.wait()
+
+
+async def slow_down(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim's packets to or from the log, or its peers, take much longer."""
+    slow = nemesis.store.world.network.slow
+    links = nemesis.links(victim, nemesis.chance.choice(([BROKER_HOST], nemesis.peers(victim))))
+    slow |= dict.fromkeys(links, nemesis.chance.choice((0.02, 0.1, 0.4)))
+    await nemesis.wait()
+    for link in links:
+        slow.pop(link, None)
+
+
+async def reset_connections(_: Nemesis, victim: Replica) -> None:
+    """All connections of the victim break, with their requests in progress."""
+    for socket in list(victim.process.sockets):
+        socket.reset()
+
+
+async def fall_behind_compaction(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim gets no records until compaction has removed some that it has not read."""
+    with nemesis.cut([(BROKER_HOST, victim.address)]):
+        await asyncio.sleep(nemesis.chance.uniform(35, 55))
+        await compact(nemesis, victim)
+
+
+# --- the log ---------------------------------------------------------------------------------------------------------
+
+
+async def compact(nemesis: Nemesis, _: Replica) -> None:
+    """A pass of Kafka's cleaner, which may stop halfway."""
+    broker = nemesis.store.broker
+    broker.compact_below(nemesis.chance.choice((broker.end, Position(nemesis.chance.randint(0, broker.end)))))
+
+
+async def compact_and_kill(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim replays a compacted log."""
+    await compact(nemesis, victim)
+    await kill(nemesis, victim)
+
+
+async def lose_appends(nemesis: Nemesis, _: Replica) -> None:
+    """Appends or their acknowledgements get lost, or the appends arrive much later."""
+    await _break_broker(nemesis, Fault.REQUEST_LOST, Fault.RESPONSE_LOST, Fault.REQUEST_LATE)
+
+
+async def break_broker(nemesis: Nemesis, _: Replica) -> None:
+    """The broker is down, or refuses all writes."""
+    await _break_broker(nemesis, Fault.UNREACHABLE, Fault.UNREACHABLE, Fault.WRITE_REFUSED)
+
+
+async def _break_broker(nemesis: Nemesis, *faults: Fault) -> None:
+    broker = nemesis.store.broker
+    broker.fault = nemesis.chance.choice(faults)
+    nemesis.store.world.note(broker.fault.name)
+    await nemesis.wait()
+    broker.fault = None
+
+
+async def forget_producer(nemesis: Nemesis, _: Replica) -> None:
+    """The next claim gets a new producer id, so it must fence the old one by itself."""
+    nemesis.store.broker.forget_producer()
+
+
+async def abort_foreign_transaction(nemesis: Nemesis, _: Replica) -> None:
+    """Another program uses up offsets without a visible record."""
+    nemesis.store.broker.skip(nemesis.chance.randint(2, 5))
+
+
+FAULTS: Final[tuple[Callable[[Nemesis, Replica], Awaitable[None]], ...]] = (
+    *(kill, power_off, kill_all, stop, pause, transfer, set_clock),
+    *(cut_peers, cut_log, isolate, slow_down, reset_connections, fall_behind_compaction),
+    *(compact, compact_and_kill, lose_appends, break_broker, forget_producer, abort_foreign_transaction),
+)

@@ -1,0 +1,188 @@
+"""The log of a simulation: the log in memory, which passes Kafka's contract tests, behind a simulated network."""
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
+from contextlib import aclosing, asynccontextmanager, suppress
+from typing import Any, Final
+
+from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.control_records import ProducerIdentity
+from sharedlogkv_replica.core.records import Batch, Entry, LogRecord, Offset, Position
+from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, OutcomeUnknown, ReplicaError
+from sharedlogkv_replica.log.fenced_writer import OutOfSequence
+from sharedlogkv_replica.log.own_batches import REST_SECONDS
+from tests.simulation.world.network import Network
+from tests.simulation.world.scheduler import EPOCH_SECONDS
+from tests.support.log.memory import FaultyLog, MemoryBroker
+
+BROKER_HOST: Final = "kafka"
+
+_SPLIT_SHARE: Final = 0.1  # of the fetches end at a random record, also within a transaction
+_RECONNECT_SECONDS: Final = 0.1
+
+
+class Broker(MemoryBroker):
+    """A broker that all processes of a simulation share. Other arguments are those of `MemoryPartition`.
+
+    Attributes:
+        on_record: called for each appended record.
+        wall_offset_seconds: error of the clock that sets the timestamps.
+        losses: the log's end after each `lose_from`.
+    """
+
+    def __init__(self, network: Network, **settings: Any) -> None:
+        super().__init__(**settings)
+        self.on_record: Callable[[LogRecord], None] = lambda _: None
+        self.wall_offset_seconds = 0.0
+        self.losses: list[Position] = []
+        self._network = network
+        self._waiters: list[asyncio.Future[None]] = []
+        self._batches: list[tuple[Position, ProducerIdentity]] = []  # the end of each batch under a claim
+        self._out_of_sequence: set[ProducerIdentity] = set()
+
+        def now() -> float:
+            return EPOCH_SECONDS + network.scheduler.now + self.wall_offset_seconds
+
+        self._clock = clock.Source(monotonic=now, unix_seconds=now, slice_time=now)
+
+    @property
+    def records(self) -> Sequence[LogRecord]:
+        """The records that the log has now."""
+        return self._records
+
+    def append(self, entries: Iterable[Entry], producer: ProducerIdentity | None = None) -> Offset:
+        """See `MemoryPartition.append`. Raises `OutOfSequence` if the log has lost the producer's previous batch."""
+        if producer in self._out_of_sequence and producer.epoch >= self._epochs.get(producer.producer_id, 0):
+            raise OutOfSequence("the log has lost the previous batch of this claim")
+        with clock.use(self._clock):
+            first = super().append(entries, producer)
+        if producer is not None:
+            self._batches.append((self.end, producer))
+        appended = self._records[len(self._records) - (self.end - first) :]
+        self._network.trace.update(repr(appended).encode())
+        for record in appended:
+            self.on_record(record)
+        return first
+
+    def compact_below(self, end: Position) -> None:
+        """See `MemoryBroker.compact_below`."""
+        with clock.use(self._clock):
+            super().compact_below(end)
+
+    def lose_from(self, end: Position) -> None:
+        """See `MemoryBroker.lose_from`. As Kafka does, the broker takes what it knows of producers from the rest."""
+        lost = {producer for batch_end, producer in self._batches if batch_end > end}
+        self._batches = [batch for batch in self._batches if batch[0] <= end]
+        self._epochs = {producer.producer_id: producer.epoch for _, producer in self._batches}
+        self._out_of_sequence |= {producer for producer in lost if producer.producer_id in self._epochs}
+        self.losses.append(end)
+        super().lose_from(end)
+
+    def wake(self) -> None:
+        """See `MemoryPartition.wake`."""
+        waiters, self._waiters = self._waiters, []
+        for waiter in waiters:
+            if not waiter.done():
+                waiter.set_result(None)
+
+    async def changed(self) -> None:
+        """See `MemoryPartition.changed`. Any process may call it."""
+        self._waiters.append(asyncio.get_running_loop().create_future())
+        await self._waiters[-1]
+
+
+class RemoteLog(FaultyLog):
+    """One replica's handle. Requests and answers travel through the network, so each of them can be late or lost."""
+
+    def __init__(self, broker: Broker, network: Network, host: str) -> None:
+        super().__init__(broker)
+        self._broker: Broker = broker
+        self._network = network
+        self._there, self._back = (host, BROKER_HOST), (BROKER_HOST, host)
+        self._is_connected = True  # False after an append without an answer, until both links work
+        self._known_losses = len(broker.losses)
+
+    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
+        """See `SharedLog.read`."""
+        chance = self._network.scheduler.chance
+        self._check_losses(start)
+        async with aclosing(super().read(start)) as batches:
+            while True:
+                await self._network.travel(self._there)
+                batch = await anext(batches, None)
+                if batch is None:
+                    return
+                self._check_losses(start)
+                await self._network.travel(self._back)
+                if len(batch.records) > 1 and chance.random() < _SPLIT_SHARE:
+                    first, batch = batch.split(Position(chance.choice(batch.records[1:])[0]))
+                    yield first
+                    await self._network.travel(self._back)
+                yield batch
+                start = batch.position
+                if self.own_batches.end >= start:
+                    await asyncio.sleep(REST_SECONDS)
+
+    def _check_losses(self, position: Position) -> None:
+        """Raise `LogTruncated` if the log has lost records that the reader has read, as Kafka's does (KIP-320)."""
+        losses, self._known_losses = self._broker.losses[self._known_losses :], len(self._broker.losses)
+        if any(end < position for end in losses):
+            raise LogTruncated(f"the log has lost records before offset {position}")
+
+    async def _find_id(self) -> str | None:
+        async with self._exchange():
+            return await super()._find_id()
+
+    async def _describe(self):
+        async with self._exchange():
+            return await super()._describe()
+
+    async def _find_end(self) -> Position:
+        async with self._exchange():
+            return await super()._find_end()
+
+    async def _find_beginning(self) -> Position:
+        async with self._exchange():
+            return await super()._find_beginning()
+
+    async def _find_stable_end(self) -> Position:
+        async with self._exchange():
+            return await super()._find_stable_end()
+
+    async def _next_epoch(self, deadline: float) -> ProducerIdentity:
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(deadline), self._exchange():
+                return await super()._next_epoch(deadline)
+        raise LogUnavailable("the log could not be reached in time")
+
+    async def _append_batch(
+        self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
+    ) -> Offset:
+        await self._connect(deadline)
+        has_arrived = False
+        with suppress(TimeoutError):
+            async with asyncio.timeout_at(deadline), self._exchange():
+                has_arrived = True
+                return await super()._append_batch(entries, producer, deadline)
+        self._is_connected = False
+        if not has_arrived and producer is not None:
+            self._broker.hold_back(entries, producer)
+        raise OutcomeUnknown("the batch was sent, and no answer came in time")
+
+    async def _connect(self, deadline: float) -> None:
+        while not self._is_connected and (self._network.is_cut(self._there) or self._network.is_cut(self._back)):
+            if asyncio.get_running_loop().time() + _RECONNECT_SECONDS >= deadline:
+                raise LogUnavailable("the log could not be reached in time")
+            await asyncio.sleep(_RECONNECT_SECONDS)
+        self._is_connected = True
+
+    @asynccontextmanager
+    async def _exchange(self) -> AsyncIterator[None]:
+        """Run the block when a request has reached the broker. End when its result or error has come back."""
+        await self._network.travel(self._there)
+        try:
+            yield
+        except ReplicaError:
+            await self._network.travel(self._back)
+            raise
+        await self._network.travel(self._back)
