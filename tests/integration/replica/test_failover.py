@@ -1,71 +1,54 @@
-"""Standbys act on the hints of their connections to the leader, between real processes on Kafka.
+"""A kill and a graceful stop of the leader, with real processes on Kafka. `tests/simulation/` has the other scenarios.
 
-The leases are so long that only a hint explains the result. So no test depends on the speed of the machine.
+The lease is so long that only the right mechanism explains the results. So no test depends on the machine's speed.
 """
 
 import signal
-from collections.abc import Iterator
-from contextlib import contextmanager
-from pathlib import Path
 
 import pytest
 
-from tests.support.log.kafka import KafkaCluster
 from tests.support.replica.client import key_path
-from tests.support.replica.led_store import LedReplica, LedStore, running_store
-from tests.support.waiting import wait_until
+from tests.support.replica.led_store import running_store
 
 pytestmark = pytest.mark.timeout(180)
 
-HEARTBEATS = "slkv_replica_leader_heartbeats_total"
+
+@pytest.fixture(scope="module")
+def store(kafka_cluster, tmp_path_factory):
+    options = {"lease-seconds": 60, "write-timeout-seconds": 25, "read-timeout-seconds": 10}
+    with kafka_cluster.new_topic("failover") as topic:
+        log = f"kafka://{kafka_cluster.bootstrap_servers}/{topic}"
+        with running_store(log, tmp_path_factory.mktemp("store"), options) as store:
+            yield store
 
 
-@contextmanager
-def store_with_lease(kafka_cluster: KafkaCluster, folder: Path, *, lease_seconds: int) -> Iterator[LedStore]:
-    options = {"lease-seconds": lease_seconds, "write-timeout-seconds": 25, "read-timeout-seconds": 10}
-    with (
-        kafka_cluster.new_topic("failover") as topic,
-        running_store(f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", folder, options) as store,
-    ):
-        yield store
-
-
-def put(replica: LedReplica, value: bytes) -> int:
+def put(replica, value):
     with replica.client(timeout_seconds=30) as client:
         return client.request("PUT", key_path(b"key"), body=value, headers={"Idempotency-Key": value.decode()}).status
 
 
-def read(replica: LedReplica) -> bytes:
+def read(replica):
     with replica.client() as client:
         return client.get(b"key", consistency="linearizable").body
 
 
-def test_idle_standbys_replace_a_killed_leader_long_before_its_long_lease_ends(
-    kafka_cluster: KafkaCluster, tmp_path: Path
-) -> None:
-    with store_with_lease(kafka_cluster, tmp_path, lease_seconds=60) as store:
-        leader, followers = store.leader(), store.followers()
-        assert put(leader, b"before") == 204
-        leader.kill()
-        assert put(followers[0], b"after") == 204  # without the refusal, a standby would wait for 30 s at least
-        assert [read(follower) for follower in followers] == [b"after", b"after"]
+def test_idle_standbys_replace_a_killed_leader_long_before_its_long_lease_ends(store):
+    store.start()
+    leader, followers = store.leader(), store.followers()
+    assert put(leader, b"before") == 204
+    leader.kill()
+    assert put(followers[0], b"after") == 204  # without the refusal, a standby would wait for 30 s at least
+    assert [read(follower) for follower in followers] == [b"after", b"after"]
 
 
-def test_a_leader_that_loses_a_peer_sends_quick_heartbeats(kafka_cluster: KafkaCluster, tmp_path: Path) -> None:
-    with store_with_lease(kafka_cluster, tmp_path, lease_seconds=60) as store:
-        leader, (follower, _) = store.leader(), store.followers()
-        goal = leader.metric(HEARTBEATS) + 3  # the usual interval is 20 s
-        follower.kill()
-        wait_until(lambda: leader.metric(HEARTBEATS) >= goal, what="quick heartbeats", timeout_seconds=30)
-        assert store.leader() is leader
-
-
-def test_a_frozen_leader_is_replaced_and_then_reads_nothing_stale(kafka_cluster: KafkaCluster, tmp_path: Path) -> None:
-    with store_with_lease(kafka_cluster, tmp_path, lease_seconds=26) as store:
-        leader, (follower, _) = store.leader(), store.followers()
-        assert put(follower, b"before") == 204
-        leader.signal(signal.SIGSTOP)
-        assert put(follower, b"after") == 204  # the hint takes 13 s; the election timeout is beyond the deadline
-        leader.signal(signal.SIGCONT)
-        assert read(leader) == b"after"
-        assert store.leader() is not leader
+def test_a_leader_that_is_told_to_stop_hands_over_and_no_write_fails(store):
+    store.start()
+    leader, (follower, _) = store.leader(), store.followers()
+    changes = follower.metric("slkv_replica_leader_changes_total")
+    leader.signal(signal.SIGTERM)
+    with follower.client(timeout_seconds=30) as client:
+        replies = [client.put(b"handed over", str(number).encode()) for number in range(200)]
+    assert {reply.status for reply in replies} == {204}
+    leader.kill()
+    store.leader()
+    assert follower.metric("slkv_replica_leader_changes_total") == changes + 1

@@ -195,10 +195,6 @@ class LedStore:
         for replica in self.replicas:
             replica.kill()
 
-    def unauthenticated_replica(self, *, secret: str) -> LedReplica:
-        """Return an additional replica of the same log with another secret. It is not started yet."""
-        return self._replica(9, secret=secret)
-
     def leader(self) -> LedReplica:
         """Wait until all running replicas agree on the leader and are connected to it. Return the leader."""
 

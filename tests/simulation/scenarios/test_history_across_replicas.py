@@ -1,48 +1,17 @@
-"""Transactions, watches, snapshots and leases at the replicas of one store, as real processes."""
+"""Transactions, watches, snapshots and leases at the replicas of one store."""
 
 import asyncio
-import signal
-import time
-from collections.abc import AsyncIterator, Awaitable, Callable
 
-import pytest
-import pytest_asyncio
-
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.http_api.values import weak_version
 from tests.integration.http.watch_stream import changes_of, open_watch
-from tests.support.log.kafka import KafkaCluster
-from tests.support.replica.http import Client
-from tests.support.replica.led_store import HTTP_PORT, LedReplica, LedStore
-
-pytestmark = pytest.mark.asyncio
-
-Connect = Callable[[LedReplica], Awaitable[Client]]
+from tests.simulation.scenarios.scenario import find_roles, scenario
 
 
-@pytest.fixture
-def store(kafka_store: LedStore) -> LedStore:
-    """The store on Kafka, with all its replicas."""
-    kafka_store.start()
-    return kafka_store
-
-
-@pytest_asyncio.fixture
-async def connect() -> AsyncIterator[Connect]:
-    """Opens connections, which are closed after the test."""
-    clients: list[Client] = []
-
-    async def open_connection(replica: LedReplica) -> Client:
-        clients.append(Client(*await asyncio.open_connection(replica.host, HTTP_PORT)))
-        return clients[-1]
-
-    yield open_connection
-    for client in clients:
-        await client.close()
-
-
-async def test_a_follower_forwards_every_part_and_every_outcome(store: LedStore, connect: Connect) -> None:
-    client, other = [await connect(follower) for follower in store.followers()]
+@scenario()
+async def test_a_follower_forwards_every_part_and_every_outcome(store):
+    client, other = [await follower.connect() for follower in (await find_roles(store))[1:]]
     lease = await client.grant(60)
     put = {"put": "parts/a", "valueBase64": "/wA=", "lease": lease}
     transaction = {
@@ -64,9 +33,13 @@ async def test_a_follower_forwards_every_part_and_every_outcome(store: LedStore,
     assert (await client.transact({"then": [{"get": "large"}] * 3})).problem == "transaction-too-large"
 
 
-async def test_pages_from_all_replicas_show_whole_transactions(store: LedStore, connect: Connect) -> None:
+@scenario()
+async def test_pages_from_all_replicas_show_whole_transactions(store):
     keys = [f"whole/{number:03}" for number in range(120)]
-    writer, readers = await connect(store.leader()), [await connect(replica) for replica in store.replicas]
+    writer, readers = (
+        await (await find_roles(store))[0].connect(),
+        [await replica.connect() for replica in store.replicas],
+    )
 
     async def write(values: range) -> None:
         for value in values:
@@ -91,59 +64,60 @@ async def test_pages_from_all_replicas_show_whole_transactions(store: LedStore, 
             readers.append(readers.pop(0))
 
 
-async def test_a_foreign_record_gets_one_event_when_the_leader_rewrites_it(
-    store: LedStore, connect: Connect, kafka_cluster: KafkaCluster
-) -> None:
-    follower = store.followers()[0]
-    watch = await open_watch(await connect(follower), "key=foreign&previous=true&consistency=linearizable")
+@scenario()
+async def test_a_foreign_record_gets_one_event_when_the_leader_rewrites_it(store):
+    _, follower, _ = await find_roles(store)
+    watch = await open_watch(await follower.connect(), "key=foreign&previous=true&consistency=linearizable")
     revision = watch.revision + 1
-    kafka_cluster.produce(store.log.rpartition("/")[2], [Entry(b"foreign", b"1")])
+    store.broker.append([Entry(b"foreign", b"1")])
     event = {"type": "put", "key": "foreign", "value": "1", "version": revision, "previous": None}
     assert await watch.transactions(until=revision) == [{"revision": revision, "events": [event]}]
-    past = await (await connect(follower)).ask("GET", f"/v1/kv/foreign?revision={revision - 1}")
+    past = await (await follower.connect()).ask("GET", f"/v1/kv/foreign?revision={revision - 1}")
     assert (past.body, past.header("etag")) == (b"1", f'W/"{weak_version(b"1")}"')
 
 
-async def test_watches_and_leases_outlast_the_leader(store: LedStore, connect: Connect) -> None:
-    """One failover serves both, because it takes seconds."""
+@scenario()
+async def test_watches_and_leases_outlast_the_leader(store):
     ttl_seconds = 3
-    leader, (follower, other) = store.leader(), store.followers()
-    client = await connect(follower)
-    moving = await open_watch(await connect(leader), "prefix=failover/&consistency=linearizable")
+    leader, follower, other = await find_roles(store)
+    client = await follower.connect()
+    moving = await open_watch(await leader.connect(), "prefix=failover/&consistency=linearizable")
     start = moving.revision
     query = f"prefix=failover/&previous=true&from={start}"
-    staying = await open_watch(await connect(other), query)
+    staying = await open_watch(await other.connect(), query)
     lease = await client.grant(ttl_seconds)
     await client.transact({"then": [{"put": f"failover/{key}", "value": "1", "lease": lease} for key in "ab"]})
     before = await moving.transactions(until=start + 1)
-    confirmed_at = time.monotonic()
+    confirmed_at = clock.monotonic()
     assert (await client.ask("POST", f"/v1/leases/{lease}/keepalive")).status == 200
     leader.kill()
 
-    moving = await open_watch(await connect(follower), f"prefix=failover/&from={moving.revision}")
+    moving = await open_watch(await follower.connect(), f"prefix=failover/&from={moving.revision}")
     after = await moving.transactions(until=start + 2)
-    assert time.monotonic() >= confirmed_at + ttl_seconds
+    assert clock.monotonic() >= confirmed_at + ttl_seconds
     expected = [(start + 1 + step, f"failover/{key}", value) for step, value in enumerate(("1", None)) for key in "ab"]
     assert sorted(changes_of(before + after)) == expected
     lines = await staying.transactions(until=start + 2)
     assert changes_of(lines) == changes_of(before + after)
 
-    store.start()  # the new process has its history from the topic
-    client = await connect(leader)
+    await store.start()  # the new process has its history from the topic
+    client = await leader.connect()
     assert (await client.ask("GET", f"/v1/kv/failover/a?revision={start + 1}")).body == b"1"
     assert await (await open_watch(client, query)).transactions(until=start + 2) == lines
 
 
-async def test_a_lease_is_kept_alive_across_a_handover(store: LedStore, connect: Connect) -> None:
-    leader, (follower, _) = store.leader(), store.followers()
-    client = await connect(follower)
+@scenario()
+async def test_a_lease_is_kept_alive_across_a_handover(store):
+    leader, follower, _ = await find_roles(store)
+    client = await follower.connect()
     lease = (await client.ask("PUT", "/v1/kv/handover?ttl=60", body=b"1")).header("slkv-lease")
-    watch = await open_watch(await connect(leader), "key=handover&consistency=linearizable")
-    leader.signal(signal.SIGTERM)
+    watch = await open_watch(await leader.connect(), "key=handover&consistency=linearizable")
+    stopping = asyncio.create_task(leader.stop())
     assert await watch.rest() == ([], None)
-    leader.kill()
-    store.leader()
+    watch.client.writer.close()
+    await stopping
+    await find_roles(store)
     assert (await client.ask("POST", f"/v1/leases/{lease}/keepalive")).status == 200
-    resumed = await open_watch(await connect(follower), f"key=handover&from={watch.revision}")
+    resumed = await open_watch(await follower.connect(), f"key=handover&from={watch.revision}")
     revision = (await client.ask("DELETE", f"/v1/leases/{lease}")).revision
     assert changes_of(await resumed.transactions(until=revision)) == [(revision, "handover", None)]
