@@ -14,7 +14,6 @@ import argparse
 import json
 import os
 import platform
-import shlex
 import subprocess
 import sys
 import tempfile
@@ -35,6 +34,7 @@ from tests.bench import (
     follower_reads,
     footprint,
     image,
+    interpreter,
     load,
     overload,
     puts,
@@ -54,7 +54,8 @@ from tests.bench.programs import find_program
 from tests.bench.site import Site
 from tests.control_plane import programs as control_plane_programs
 from tools.commands import CommandFailed, run
-from tools.replica_program import replica_program, require_compiled
+from tools.project import REPOSITORY
+from tools.replica_program import require_compiled
 
 MEASUREMENTS: dict[str, Callable[[Site], Iterable[Figure]]] = {
     "reads": reads.measure,
@@ -127,7 +128,7 @@ def _run(options: argparse.Namespace) -> int:
     def say(what: str) -> None:
         print(f"{time.monotonic() - begin:6.1f} s  {what}", flush=True)
 
-    machine = describe_machine(options.python)
+    machine = describe_machine(interpreter.PYTHON if options.python == Path(sys.executable) else options.python)
     options.output.parent.mkdir(parents=True, exist_ok=True)
     figures: list[Figure] = []
     with options.output.open("w") as output, tempfile.TemporaryDirectory(prefix="slkv-bench-") as folder:
@@ -178,7 +179,7 @@ def _replica_program(python: Path) -> tuple[str, ...]:
     if python != Path(sys.executable):
         return (str(python.with_name("sharedlogkv-replica")),)
     require_compiled()
-    return replica_program()
+    return tuple(interpreter.build_replica_command(REPOSITORY))
 
 
 def _baseline_program(checkout: Path) -> list[str]:
@@ -189,14 +190,12 @@ def _baseline_program(checkout: Path) -> list[str]:
     """
     is_current_layout = (checkout / "tools/replica_program.py").exists()
     module = "tools.replica_program" if is_current_layout else "tests.support.replica_program"  # as in a98a1b3
-    script = (
-        f"import shlex; from {module} import replica_program, require_compiled; "
-        "require_compiled(); print(shlex.join(replica_program()))"
-    )
+    script = f"from {module} import require_compiled; require_compiled()"
     try:
-        return shlex.split(run("env", f"--chdir={checkout}", str(checkout / ".venv/bin/python"), "-c", script))
+        run("env", f"--chdir={checkout}", str(checkout / ".venv/bin/python"), "-c", script)
     except CommandFailed as error:
         raise BenchError(f"{checkout} has no compiled replica: run `make compiled` there\n{error}") from error
+    return interpreter.build_replica_command(checkout)
 
 
 def _parser() -> argparse.ArgumentParser:
