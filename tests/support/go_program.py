@@ -24,4 +24,5 @@ def build_go(source: Path, program: Path) -> None:
     """
     program.parent.mkdir(parents=True, exist_ok=True)
     words = (str(toolchain.go()), "build", "-C", str(source), *toolchain.GO_FLAGS, "-o", str(program), ".")
-    run(*words, environ={**os.environ, "GOGC": "400"}, timeout_seconds=_BUILD_SECONDS)
+    # Without cgo, all Go programs of the tests share the standard library's packages in Go's cache.
+    run(*words, environ={**os.environ, "GOGC": "400", "CGO_ENABLED": "0"}, timeout_seconds=_BUILD_SECONDS)
