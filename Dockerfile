@@ -31,7 +31,7 @@ RUN /build/pip/bin/pip --python /app/bin/python install --no-compile -r requirem
     && find /app/lib -depth -type d \( -name tests -o -name test \) -exec rm -rf {} + \
     && find /app/lib/python3*/site-packages/botocore/data -mindepth 1 -maxdepth 1 -type d \
         ! -name s3 ! -name sts ! -name 'sso*' ! -name signin -exec rm -rf {} + \
-    && /app/bin/python -m compileall -q --invalidation-mode unchecked-hash /app/lib
+    && /app/bin/python -m compileall -q -j0 --invalidation-mode unchecked-hash /app/lib
 
 # mypyc compiles the replica. It runs in pip's venv, and reads the types of the dependencies through app.pth.
 RUN [ "$COMPILE" != 0 ] || exit 0; \
@@ -42,9 +42,16 @@ COPY setup.py ./
 COPY client/sharedlogkv/*.py client/sharedlogkv/
 COPY client/sharedlogkv/inputs client/sharedlogkv/inputs
 COPY replica replica
-RUN mkdir /build/compiled; [ "$COMPILE" != 0 ] || exit 0; \
-    SHAREDLOGKV_COMPILE=1 /build/pip/bin/python setup.py -q build_ext \
-    --build-lib "/build/compiled/$(cd /app && echo lib/python3*/site-packages)"
+# Optional path of a mounted build of these sources (`make compiled`), for COMPILE=0. The cache does not see a mount's
+# content, so each build needs a path of its own.
+ARG PRECOMPILED
+RUN target="/build/compiled/$(cd /app && echo lib/python3*/site-packages)" && mkdir -p "$target" \
+    && if [ "$COMPILE" != 0 ]; then \
+        SHAREDLOGKV_COMPILE=1 /build/pip/bin/python setup.py -q build_ext --build-lib "$target"; \
+    elif [ -n "$PRECOMPILED" ]; then \
+        suffix=$(python3 -c 'import sysconfig; print(sysconfig.get_config_var("EXT_SUFFIX"))') \
+        && cd "$PRECOMPILED" && cp --parents $(find . -name "*$suffix") "$target"; \
+    fi
 
 COPY LICENSE pyproject.toml ./
 COPY client client

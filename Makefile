@@ -226,7 +226,7 @@ compiled: venv ## Compile the replica into build/compiled, as tests and benchmar
 	PYTHONPATH=build/compiled $(BIN)/python -c 'from sharedlogkv_replica.replication.replica import COMPILED; assert COMPILED'
 
 .PHONY: image
-image: ## Build the image
+image: compiled ## Build the image
 	$(TESTBED) image --tag $(IMAGE)
 
 .PHONY: manifests

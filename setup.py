@@ -14,9 +14,11 @@ import os
 import shutil
 import sys
 import sysconfig
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from setuptools import Extension, setup
+from setuptools.command.build_ext import build_ext
 
 COMPILED = (
     "aio/alarm",
@@ -184,6 +186,26 @@ MYPY_OPTIONS = ("--config-file=", "--ignore-missing-imports")
 """Options that make the result independent of configuration files. `make types` checks the sources by stricter
 rules."""
 
+C_OPTIONS = ("-Wno-misleading-indentation", "-fvisibility=hidden")
+"""mypyc indents its C deeper and deeper, and gcc would spend minutes on checking this indentation. Hidden functions
+call each other directly, without the dynamic linker's table."""
+
+
+class ParallelBuild(build_ext):
+    """Compiles C files on all processors. setuptools alone would compile the files of one extension one by one."""
+
+    def build_extensions(self) -> None:
+        """Build all extensions."""
+        compile_files = self.compiler.compile
+        self.parallel = len(os.sched_getaffinity(0)) if sys.platform == "linux" else os.cpu_count()
+        with ThreadPoolExecutor(self.parallel) as pool:
+
+            def compile_in_pool(sources: list[str], **options: object) -> list[str]:
+                return list(pool.map(lambda source: compile_files([source], **options)[0], sources))
+
+            self.compiler.compile = compile_in_pool
+            super().build_extensions()
+
 
 def extensions() -> list[Extension]:
     """Return the extension modules to build; none if SHAREDLOGKV_COMPILE is not set. mypyc writes C files to `build/`.
@@ -208,11 +230,13 @@ def extensions() -> list[Extension]:
         sys.exit(f"SHAREDLOGKV_COMPILE: {', '.join(missing)} must be installed as well, as in constraints.txt")
     os.environ["MYPYPATH"] = "client"  # for the types of sharedlogkv.inputs
     sources = [f"replica/sharedlogkv_replica/{module}.py" for module in COMPILED]
-    modules = mypycify([*MYPY_OPTIONS, *sources], opt_level="3", debug_level="0", group_name="sharedlogkv_replica")
+    # The generated code mostly calls Python's C API, so higher levels of optimization only take longer to compile.
+    modules = mypycify(
+        [*MYPY_OPTIONS, *sources], opt_level="1", debug_level="0", multi_file=True, group_name="sharedlogkv_replica"
+    )
     for module in modules:
-        # mypyc indents its C deeper and deeper, and gcc would spend minutes on checking this indentation.
-        module.extra_compile_args = [*module.extra_compile_args, "-Wno-misleading-indentation"]
+        module.extra_compile_args = [*module.extra_compile_args, *C_OPTIONS]
     return modules
 
 
-setup(ext_modules=extensions())
+setup(ext_modules=extensions(), cmdclass={"build_ext": ParallelBuild})

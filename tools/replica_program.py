@@ -7,6 +7,7 @@ A replica runs from `build/compiled/` if that is the build of the present source
 compiled code cannot be replaced from outside.
 """
 
+import fcntl
 import functools
 import hashlib
 import os
@@ -14,6 +15,7 @@ import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
+from importlib.machinery import EXTENSION_SUFFIXES
 from pathlib import Path
 from typing import Final
 
@@ -57,9 +59,15 @@ def compile_replica() -> None:
     Raises:
         subprocess.CalledProcessError: What the compilation needs is missing, or mypyc refuses the sources.
     """
-    digest = digest_of_sources()
-    if _holds(COMPILED, digest):
-        return
+    COMPILED.parent.mkdir(exist_ok=True)
+    with COMPILED.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)  # two runs of the pipeline may ask at the same time
+        digest = digest_of_sources()
+        if not _holds(COMPILED, digest):
+            _build(digest)
+
+
+def _build(digest: str) -> None:
     new = COMPILED.with_name("compiled.new")
     shutil.rmtree(new, ignore_errors=True)
     shutil.copytree(_PACKAGE, new / _PACKAGE.name, ignore=shutil.ignore_patterns("__pycache__"))
@@ -76,8 +84,8 @@ def _holds(folder: Path, digest: str) -> bool:
 
 
 def digest_of_sources() -> str:
-    """Identifies what the compiled replica depends on: sources, mypy and its settings, Python."""
-    digest = hashlib.sha256(sys.version.encode())
+    """Identifies what the compiled replica depends on: sources, mypy and its settings, Python's binary interface."""
+    digest = hashlib.sha256(EXTENSION_SUFFIXES[0].encode())
     for file in _inputs():
         digest.update(f"{file.relative_to(REPOSITORY)}\n".encode())
         digest.update(hashlib.sha256(file.read_bytes()).digest())

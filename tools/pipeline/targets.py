@@ -110,15 +110,14 @@ _CONTROL_PLANE_PROGRAMS: Final = (
 
 def _build_with_image(options: Options) -> list[Stage]:
     """Return the stages that build the testbed and the image. The user's name for the image needs a second stage."""
-    return [_BUILD_WITH_IMAGE, *([] if options.image == DEFAULT_IMAGE else [_make("image", 60)])]
+    return [_COMPILE, _BUILD_WITH_IMAGE, *([] if options.image == DEFAULT_IMAGE else [_make("image", 60)])]
 
 
 def _prepare(options: Options) -> Pipeline:
     images = (*_build_with_image(options), _BROKER_IMAGE, _RELEASE_IMAGES)
     servers = (*_ETCD_PROGRAMS, *_CONTROL_PLANE_PROGRAMS, _S3_SERVER)
     programs = (_RECIPE_PROGRAMS, *_SYSTEM_PROGRAMS, _CHAOS_PROGRAMS, *servers)
-    # The image and `make compiled` each compile the replica on one processor, so they run side by side.
-    return [_VENV, _BUILD, SideBySide([images, [_COMPILE, *programs]])]
+    return [_VENV, _BUILD, SideBySide([images, programs])]
 
 
 # --- suites ----------------------------------------------------------------------------------------------------------
@@ -198,7 +197,7 @@ def _control_plane_long(options: Options) -> Pipeline:
 
 
 def _test_kubernetes(options: Options) -> Pipeline:
-    builds = (_VENV, _COMPILE, *_build_with_image(options), _ETCDCTL, *_CONTROL_PLANE_PROGRAMS, _S3_SERVER)
+    builds = (_VENV, *_build_with_image(options), _ETCDCTL, *_CONTROL_PLANE_PROGRAMS, _S3_SERVER)
     return [*builds, *_control_plane_smoke(options), *_control_plane_long(options)]
 
 
@@ -261,7 +260,6 @@ def _test_rest(options: Options) -> Pipeline:
 def _test_long(options: Options) -> Pipeline:
     return [
         _VENV,
-        _COMPILE,
         _CHAOS_PROGRAMS,
         *_build_with_image(options),
         *_ETCD_PROGRAMS,

@@ -69,7 +69,7 @@ def _build(instance: Instance, options: argparse.Namespace) -> int:
 
 def _image(_: Instance, options: argparse.Namespace) -> int:
     base = steps.base_image()
-    return _make((base, images.step(options.context, options.tag, base=base)))
+    return _make((base, images.step(options.context, options.tag, base=base, arguments=options.build_arg)))
 
 
 def _make(plan: Sequence[Step]) -> int:
@@ -141,6 +141,8 @@ def _parser() -> argparse.ArgumentParser:
     made.add_argument("--replace", action="store_true", help=text)
     image = add("image", _image, "Build the product's image for `load`")
     image.add_argument("--tag", default=DEFAULT_IMAGE, help=f"the image's name (default: {DEFAULT_IMAGE})")
+    text = "a build argument; COMPILE=1 compiles the replica in the image, even if `make compiled` has done it"
+    image.add_argument("--build-arg", action="append", default=[], metavar="NAME=VALUE", help=text)
     text = "the folder with the Dockerfile (default: that of the project)"
     image.add_argument("context", nargs="?", type=Path, default=layout.REPOSITORY, help=text)
     up = add("up", _up, "Start the cluster and the brokers", _UP_EPILOG)

@@ -8,12 +8,15 @@ import configparser
 import contextlib
 import hashlib
 import os
+import platform
 import re
 import shutil
+import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
+from tools import replica_program
 from tools.project import find_commit
 
 from . import layout
@@ -27,6 +30,8 @@ BASE_ARCHIVE = layout.IMAGES / "base.tar"
 PAUSE_ARCHIVE = layout.IMAGES / "pause.tar"
 RELEASE = "bookworm"
 BASE_PACKAGES = "python3,python3-venv,ca-certificates"
+_BASE_PYTHON = "cpython-311"
+_BASE_GLIBC = (2, 36)
 
 BASE_STEP = "base image"
 
@@ -70,7 +75,8 @@ def step(context: Path, tag: str, *, base: Step, arguments: Sequence[str] = ()) 
     build arguments, as NAME=VALUE.
 
     The product's image also gets COMMIT, which is no input of the step. So an image stays while its files are the same,
-    and names the commit at which it was built.
+    and names the commit at which it was built. It takes its compiled modules from `make compiled` if it can, unless
+    `arguments` set COMPILE.
 
     Raises:
         TestbedError: There is no Dockerfile.
@@ -82,8 +88,11 @@ def step(context: Path, tag: str, *, base: Step, arguments: Sequence[str] = ()) 
     def make(archive: Path) -> None:
         buildah("rm", "--all")  # builds that were killed have left containers
         with pip_options() as options:
-            commit = [f"COMMIT={find_commit()}"] if context.resolve() == layout.REPOSITORY.resolve() else []
-            values = [f"--build-arg={argument}" for argument in (f"BASE_IMAGE={BASE_IMAGE}", *commit, *arguments)]
+            if context.resolve() == layout.REPOSITORY.resolve():
+                options.append(f"--build-arg=COMMIT={find_commit()}")
+                if not any(argument.startswith("COMPILE=") for argument in arguments):
+                    options.extend(_precompiled_options())
+            values = [f"--build-arg={argument}" for argument in (f"BASE_IMAGE={BASE_IMAGE}", *arguments)]
             buildah("build", "--layers", *options, *values, "-t", tag, str(context), log=log_of(name))
         _push(tag, archive)
 
@@ -98,6 +107,21 @@ def step(context: Path, tag: str, *, base: Step, arguments: Sequence[str] = ()) 
         usual_seconds=100,
         used_by_instances=False,
     )
+
+
+def _precompiled_options() -> list[str]:
+    """Returns the options that give the image the build of `make compiled`, if it is current and runs there."""
+    library, version = platform.libc_ver()
+    fits_glibc = library == "glibc" and tuple(map(int, version.split(".")[:2])) <= _BASE_GLIBC
+    if not (fits_glibc and sys.implementation.cache_tag == _BASE_PYTHON and replica_program.is_compiled()):
+        return []
+    inside = f"/run/compiled-{replica_program.digest_of_sources()}"
+    return [
+        "-v",
+        f"{replica_program.COMPILED}:{inside}:ro",
+        "--build-arg=COMPILE=0",
+        f"--build-arg=PRECOMPILED={inside}",
+    ]
 
 
 @contextlib.contextmanager
