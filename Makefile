@@ -21,7 +21,11 @@ export ARGS ?=
 # KEEP=1 leaves the testbed running after the tests, so that you can use it with `tools/testbed/testbed sh`. The next
 # run of the tests replaces it.
 export KEEP ?=
-# SECONDS is the duration of `make chaos` and `make fuzz`. SEED repeats an earlier run.
+# KEEP_GOING=1 runs the later stages also after a failure.
+export KEEP_GOING ?=
+# The parts of `make test-long` to run, as in STAGES="e2e chaos". STAGES=pending runs those that have not passed.
+export STAGES ?=
+# SECONDS is the duration of `make chaos`, `make fuzz` and `make simulate-replicas`. SEED repeats an earlier run.
 SECONDS ?= 1800
 export SEED ?=
 
@@ -40,7 +44,7 @@ TESTBED := tools/testbed/testbed
 
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^##@/ {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@/ {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-18s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 ##@ Try it
 
@@ -114,6 +118,15 @@ unit: venv ## Run the unit tests
 property: venv ## Run the property tests
 	$(PYTEST) tests/property $(PARALLEL) $(ARGS)
 
+.PHONY: simulation
+simulation: checkers ## Run whole replicas in virtual time: the scenarios and the fixed seeds
+	$(PYTEST) tests/simulation -n 2 $(ARGS)
+
+.PHONY: simulate-replicas
+simulate-replicas: checkers ## Run whole replicas in virtual time with random faults (SECONDS=, SEED=)
+	$(BIN)/python -m tests.simulation $(if $(SEED),--seed $(SEED)) \
+	  $(if $(filter file,$(origin SECONDS)),,--seconds $(SECONDS)) $(ARGS)
+
 .PHONY: models
 models: venv ## Check the TLA+ models of the election, compacted logs, watches and leases
 	$(BIN)/python -m tests.models
@@ -161,16 +174,19 @@ simulate: venv ## Run the autoscaler's simulation, and update tests/autoscaler/R
 
 .PHONY: test-all
 test-all: ## Run `make test` and `make test-rest`, as CI does (needs root)
-	$(MAKE) test
-	$(MAKE) test-rest
+	$(MAKE) --jobs=1 $(if $(KEEP_GOING),--keep-going) test test-rest
 
 .PHONY: test-rest
 test-rest: ## Run the checks and tests that `make test` leaves out, with the compiled replica (needs root)
 	@$(PIPELINE) test-rest
 
 .PHONY: test-long
-test-long: ## Run what CI leaves out: the models, slow tests, all nemeses, long fuzzing, other versions
+test-long: ## Run what CI leaves out: slow tests, all nemeses, long fuzzing, other versions (STAGES=)
 	@$(PIPELINE) test-long
+
+.PHONY: test-long-status
+test-long-status: ## List the stages of `make test-long`, and which have passed on the present product code
+	@$(PIPELINE) test-long-status
 
 .PHONY: test-upgrade
 test-upgrade: ## Test the data, the clients, the replicas and the chart of each earlier release against this checkout
@@ -192,10 +208,10 @@ test-kubernetes: ## Test a Kubernetes control plane on a store: a move, conforma
 getting-started: ## Run the commands of docs/getting-started.md on an empty cluster
 	@$(PIPELINE) getting-started
 
+VERSIONS := oldest newest
 .PHONY: test-versions
 test-versions: ## Test with the oldest and the newest Kafka and API server (docs/compatibility.md)
-	TESTBED_VERSIONS=oldest $(PIPELINE) test-versions
-	TESTBED_VERSIONS=newest $(PIPELINE) test-versions
+	for versions in $(VERSIONS); do TESTBED_VERSIONS=$$versions $(PIPELINE) test-versions; done
 
 .PHONY: chaos
 chaos: ## Kill, freeze and cut off replicas and brokers for half an hour (SECONDS=, SEED=), and judge what clients saw
@@ -224,6 +240,10 @@ compiled: venv ## Compile the replica into build/compiled, as tests and benchmar
 	  || tools/install-debian-packages libpython3-dev
 	$(BIN)/python -m tools.replica_program
 	PYTHONPATH=build/compiled $(BIN)/python -c 'from sharedlogkv_replica.replication.replica import COMPILED; assert COMPILED'
+
+.PHONY: checkers
+checkers: venv ## Build the Go programs that judge the histories of the simulation and the chaos run
+	$(BIN)/python -m tests.chaos prepare --checkers
 
 .PHONY: image
 image: compiled ## Build the image

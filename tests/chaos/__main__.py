@@ -45,10 +45,11 @@ def main() -> int:
     return status
 
 
-def _prepare(_: argparse.Namespace) -> int:
+def _prepare(options: argparse.Namespace) -> int:
     linearizability.build()
     validator.build()
-    wall_clock.build()
+    if not options.checkers:
+        wall_clock.build()
     return 0
 
 
@@ -121,7 +122,9 @@ def _parser() -> argparse.ArgumentParser:
     raw = argparse.RawDescriptionHelpFormatter
     parser = argparse.ArgumentParser(prog="python -m tests.chaos", description=__doc__, formatter_class=raw)
     actions = parser.add_subparsers(required=True, metavar="COMMAND")
-    actions.add_parser("prepare", help="build the checkers").set_defaults(act=_prepare)
+    prepare = actions.add_parser("prepare", help="build the checkers and the clock library")
+    prepare.add_argument("--checkers", action="store_true", help="build only the checkers, which need no gcc")
+    prepare.set_defaults(act=_prepare)
     check = actions.add_parser("check", help="check a recorded history")
     check.add_argument("history", type=Path, metavar="FILE")
     check.set_defaults(act=_check)

@@ -24,8 +24,8 @@ FOLDER: Final = Path(__file__).parent
 JARS_FILE: Final = FOLDER / "jgo.toml"
 JARS: Final = layout.CACHE / "tlc"
 
-TIMEOUT_SECONDS: Final = 600.0
-"""Much longer than a check takes on two processors, which is less than a minute."""
+TIMEOUT_SECONDS: Final = 1800.0
+"""A check takes less than a minute on two processors. In `make test` it may have to wait for other stages."""
 
 NO_FAULT: Final = "no fault"
 FAULT: Final = "a fault"

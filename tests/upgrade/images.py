@@ -1,6 +1,6 @@
 """Build an image of each release for the testbed: the current image, with the release's sources on PYTHONPATH.
 
-python -m tests.upgrade.images
+python -m tests.upgrade.images [--newest]
 """
 
 import shutil
@@ -23,7 +23,9 @@ USER 65532:65532
 """
 
 if __name__ == "__main__":
-    for release in (each for each in RELEASES if each.is_in_history):
+    if sys.argv[1:] not in ([], ["--newest"]):
+        sys.exit(__doc__)
+    for release in (each for each in (RELEASES[-1:] if sys.argv[1:] else RELEASES) if each.is_in_history):
         with tempfile.TemporaryDirectory() as folder:
             Path(folder, "Dockerfile").write_text(DOCKERFILE)
             for package in release.unpack().glob("*/sharedlogkv*/__init__.py"):

@@ -1,16 +1,22 @@
-"""Run the stages of one target: `python3 -m tools.pipeline TARGET`. Each stage also writes to a file in `build/log`."""
+"""Run the stages of one target: `python3 -m tools.pipeline TARGET`.
+
+Each stage also writes its output to `build/log/STAGE.log`, and the table of stages goes to `build/log/TARGET.txt`.
+"""
 
 import os
 import shlex
 import sys
 import time
+from collections.abc import Callable
 from functools import partial
 
 from tools.environment import EnvironmentIncomplete, has_own_cluster
+from tools.pipeline import long_run
+from tools.pipeline.long_targets import list_long_stages
 from tools.pipeline.report import describe_failures, format_table
-from tools.pipeline.runner import collect_signals, execute_stage, run
-from tools.pipeline.stages import list_stages
-from tools.pipeline.targets import OWN_CLUSTER_TARGETS, TARGETS, Options
+from tools.pipeline.runner import Outcome, collect_signals, execute_stage, run
+from tools.pipeline.stages import LOGS, Options, Pipeline, list_stages
+from tools.pipeline.targets import OWN_CLUSTER_TARGETS, TARGETS
 from tools.project import DEFAULT_IMAGE
 from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 
@@ -21,23 +27,45 @@ def main() -> int:
     options = Options(
         shlex.split(environ.get("ARGS", "")), environ.get("IMAGE") or DEFAULT_IMAGE, bool(environ.get("KEEP"))
     )
+    if target == "test-long-status":
+        print(long_run.Results().format_table(list_long_stages(options)))
+        return 0
     begin = time.monotonic()
+    execute = partial(execute_stage, signals=collect_signals())
+
+    def run_pipeline(pipeline: Pipeline) -> list[Outcome]:
+        keep_going = bool(environ.get("KEEP_GOING"))
+        with reserve_testbeds({stage.testbed for stage in list_stages(pipeline) if stage.testbed}):
+            return run(pipeline, execute=execute, clock=lambda: time.monotonic() - begin, keep_going=keep_going)
+
     try:
-        needs_cluster = target not in ("test", "test-etcd")
-        targets = OWN_CLUSTER_TARGETS if needs_cluster and has_own_cluster(environ) else TARGETS
-        if target not in targets:
+        is_own_cluster = target not in ("test", "test-etcd") and has_own_cluster(environ)
+        if is_own_cluster and target not in OWN_CLUSTER_TARGETS:
             print(f"{target} runs on a testbed of its own, not on your cluster", file=sys.stderr)
             return 2
-        pipeline = targets[target](options)
-        with reserve_testbeds({stage.testbed for stage in list_stages(pipeline) if stage.testbed}):
-            outcomes = run(pipeline, execute=partial(execute_stage, signals=collect_signals()), clock=time.monotonic)
-    except (EnvironmentIncomplete, TestbedInUse) as error:
+        if target == "test-long":
+            outcomes = _run_long(environ.get("STAGES", ""), options, run_pipeline)
+        else:
+            outcomes = run_pipeline((OWN_CLUSTER_TARGETS if is_own_cluster else TARGETS)[target](options))
+    except (EnvironmentIncomplete, TestbedInUse, long_run.UnknownStage) as error:
         print(error, file=sys.stderr)
         return 2
-    print(f"\n{format_table(outcomes, total_seconds=time.monotonic() - begin)}", flush=True)
+    table = format_table(outcomes, total_seconds=time.monotonic() - begin)
+    LOGS.mkdir(parents=True, exist_ok=True)
+    (LOGS / f"{target}.txt").write_text(f"{table}\n")
+    print(f"\n{table}", flush=True)
+    if target == "test-long":
+        print(f"\n{long_run.Results().format_table(list_long_stages(options))}", flush=True)
     failures = list(describe_failures(target, outcomes))
     print(*failures, sep="\n", file=sys.stderr)
     return 1 if failures else 0
+
+
+def _run_long(selection: str, options: Options, run_pipeline: Callable[[Pipeline], list[Outcome]]) -> list[Outcome]:
+    results = long_run.Results()
+    chosen = long_run.select(list_long_stages(options), selection, results)
+    # With further arguments, pytest may run only a part of a stage.
+    return long_run.run_stages(chosen, run_pipeline, results=None if options.arguments else results)
 
 
 if __name__ == "__main__":

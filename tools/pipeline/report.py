@@ -12,11 +12,12 @@ REASON_CHARACTERS: Final = 600
 def format_table(outcomes: Sequence[Outcome], *, total_seconds: float) -> str:
     """Return the table of the stages that ran. Stages may overlap, so the total can be less than their sum."""
     ran = [outcome for outcome in outcomes if outcome.result != "not run"]
-    lines = [f"{'stage':20} {'result':11} {'seconds':>8} {'budget':>7}"]
+    lines = [f"{'stage':26} {'result':11} {'start':>6} {'seconds':>8} {'budget':>7}"]
     lines += [
-        f"{each.stage.name:20} {each.result:11} {each.seconds:8.1f} {each.stage.budget_seconds:7.0f}" for each in ran
+        f"{each.stage.name:26} {each.result:11} {each.begin:6.0f} {each.seconds:8.1f} {each.stage.budget_seconds:7.0f}"
+        for each in ran
     ]
-    lines.append(f"{'total':20} {'':11} {total_seconds:8.1f}")
+    lines.append(f"{'total':26} {'':11} {'':6} {total_seconds:8.1f}")
     lines += [
         f"OVER BUDGET: {each.stage.name} took {each.seconds:.0f} s, and its budget is {each.stage.budget_seconds:.0f} s"
         for each in ran

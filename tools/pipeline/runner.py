@@ -9,13 +9,15 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final, Literal, Protocol
 
-from tools.pipeline.stages import Pipeline, Stage
+from tools.pipeline.stages import Pipeline, SideBySide, Stage, list_stages
 
 OUTPUT_SECONDS: Final = 0.2
 """How often the output of a stage is copied."""
+LOW_PRIORITY: Final = ("nice", "-n", "15")
+"""Against one busy process of the normal priority, such a process gets 3 % of a processor."""
 INTERRUPTED: Final = 130
 RESULTS: Final[Mapping[int, Literal["ok", "interrupted"]]] = {0: "ok", INTERRUPTED: "interrupted"}
 """By exit status; any other is a failure."""
@@ -25,10 +27,11 @@ _output_lock: Final = threading.Lock()
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """How a stage ended, and the wall-clock seconds it took."""
+    """How a stage ended, when it began by the runner's clock, and the seconds it took."""
 
     stage: Stage
     result: Literal["ok", "FAILED", "interrupted", "not run"]
+    begin: float = 0.0
     seconds: float = 0.0
 
 
@@ -36,37 +39,54 @@ class Execute(Protocol):
     """The function that runs one stage."""
 
     def __call__(self, stage: Stage, *, is_alone: bool) -> int:
-        """Run the stage, and return its exit status. `is_alone` is False while other stages may run."""
+        """Run the stage, and return its exit status. `is_alone` is True if only the background may run beside it."""
 
 
-def run(pipeline: Pipeline, *, execute: Execute, clock: Callable[[], float]) -> list[Outcome]:
-    """Run the pipeline, and return the outcome of each stage in the order of `list_stages`."""
+def run(pipeline: Pipeline, *, execute: Execute, clock: Callable[[], float], keep_going: bool = False) -> list[Outcome]:
+    """Run the pipeline, and return the outcome of each stage in the order of `list_stages`.
+
+    With `keep_going`, only an interrupt keeps the later stages from starting.
+    """
     started: set[str] = set()
-    has_failed = threading.Event()
+    ended = {stage.name: threading.Event() for stage in list_stages(pipeline)}
+    is_stopping = threading.Event()
 
     def run_stage(stage: Stage, *, is_alone: bool) -> Outcome:
-        if has_failed.is_set() and stage.cleans_up not in started:
+        for name in stage.after:
+            ended[name].wait()
+        if is_stopping.is_set() and stage.cleans_up not in started:
             return Outcome(stage, "not run")
         _write(f"\n==> {stage.name}: {shlex.join(stage.command)}\n".encode())
         started.add(stage.name)
         begin = clock()
         status = execute(stage, is_alone=is_alone)
-        outcome = Outcome(stage, RESULTS.get(status, "FAILED"), clock() - begin)
-        if status:
-            has_failed.set()
+        outcome = Outcome(stage, RESULTS.get(status, "FAILED"), begin, clock() - begin)
+        if status == INTERRUPTED or (status and not keep_going):
+            is_stopping.set()
         _write(f"==> {stage.name}: {outcome.result} after {outcome.seconds:.1f} s\n".encode())
         return outcome
 
-    def run_lane(lane: Sequence[Stage]) -> list[Outcome]:
-        return [run_stage(stage, is_alone=False) for stage in lane]
+    def run_lane(lane: Sequence[Stage], *, is_alone: bool) -> list[Outcome]:
+        outcomes = []
+        try:
+            for stage in lane:
+                outcomes.append(run_stage(stage, is_alone=is_alone))
+                ended[stage.name].set()
+        except BaseException:  # no other lane may wait for this one for ever
+            is_stopping.set()
+            for stage in lane:
+                ended[stage.name].set()
+            raise
+        return outcomes
 
     outcomes: list[Outcome] = []
     for part in pipeline:
-        if isinstance(part, Stage):
-            outcomes.append(run_stage(part, is_alone=True))
-            continue
-        with ThreadPoolExecutor(len(part.lanes)) as pool:
-            outcomes += [outcome for lane in pool.map(run_lane, part.lanes) for outcome in lane]
+        group = SideBySide([[part]]) if isinstance(part, Stage) else part
+        background = [replace(stage, command=(*LOW_PRIORITY, *stage.command)) for stage in group.background]
+        with ThreadPoolExecutor(len(group.lanes) + 1) as pool:
+            lanes = [pool.submit(run_lane, lane, is_alone=len(group.lanes) == 1) for lane in group.lanes]
+            lanes.append(pool.submit(run_lane, background, is_alone=False))
+        outcomes += [outcome for lane in lanes for outcome in lane.result()]
     return outcomes
 
 

@@ -3,9 +3,10 @@
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 LOGS = Path("build/log")
+PYTHON: Final = ".venv/bin/python"
 
 
 @dataclass(frozen=True, slots=True)
@@ -19,6 +20,7 @@ class Stage:
             named in the report, and does not fail.
         cleans_up: The name of an earlier stage. If that stage was started, this stage runs even after a failure.
         testbed: The name of the testbed that the stage uses, if any.
+        after: The names of stages in other lanes. This stage waits until they have ended.
     """
 
     name: str
@@ -26,6 +28,7 @@ class Stage:
     budget_seconds: float
     cleans_up: str | None = None
     testbed: str | None = None
+    after: tuple[str, ...] = ()
 
     @property
     def log(self) -> Path:
@@ -33,11 +36,28 @@ class Stage:
         return LOGS / f"{self.name.replace(' ', '-')}.log"
 
 
+def make(target: str, budget_seconds: float, *variables: str) -> Stage:
+    """Return a stage that runs a target of the Makefile."""
+    return Stage(target, ("make", target, *variables), budget_seconds)
+
+
+def python(name: str, budget_seconds: float, module: str, *words: str) -> Stage:
+    """Return a stage that runs a module in the virtual environment."""
+    return Stage(name, (PYTHON, "-m", module, *words), budget_seconds)
+
+
 @dataclass(frozen=True, slots=True)
 class SideBySide:
-    """Lanes that run at the same time. The stages of one lane run in order."""
+    """Lanes that run at the same time. The stages of one lane run in order.
+
+    Attributes:
+        lanes: The lanes with the normal priority.
+        background: A lane with a low priority, which uses the processors while the others wait. It may stand still for
+            minutes, so its stages must have no short deadline.
+    """
 
     lanes: Sequence[Sequence[Stage]]
+    background: Sequence[Stage] = ()
 
 
 Pipeline: TypeAlias = Sequence[Stage | SideBySide]
@@ -49,7 +69,7 @@ def list_stages(pipeline: Pipeline) -> Iterator[Stage]:
         if isinstance(part, Stage):
             yield part
         else:
-            yield from (stage for lane in part.lanes for stage in lane)
+            yield from (stage for lane in (*part.lanes, part.background) for stage in lane)
 
 
 @dataclass(frozen=True, slots=True)
@@ -101,3 +121,26 @@ class Testbed:
 
     def _stage(self, action: str, budget_seconds: float, *words: str) -> Stage:
         return Stage(f"{self.name} {action}", (*self._program, *words), budget_seconds, testbed=self.name)
+
+
+@dataclass(frozen=True, slots=True)
+class Options:
+    """The user's settings.
+
+    Attributes:
+        arguments: Further arguments of pytest, or of the benchmarks or the chaos run.
+        image: The product's image.
+        keep: Leave the testbeds running.
+    """
+
+    arguments: Sequence[str]
+    image: str
+    keep: bool
+
+    def testbed(self, name: str, *, nodes: int = 0, brokers: int = 1, hosts: int = 0, storage: str = "etcd") -> Testbed:
+        """Return a testbed with these settings."""
+        return Testbed(name, nodes, brokers, hosts, self.image, self.keep, storage)
+
+    def pytest(self, name: str, budget_seconds: float, *words: str) -> Stage:
+        """Return a stage that runs pytest."""
+        return python(name, budget_seconds, "pytest", *words, *self.arguments)

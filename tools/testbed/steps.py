@@ -20,6 +20,7 @@ from .build import Progress, Step, log_of
 from .processes import run, wait_for
 
 _APT_LISTS_LOCK = Path("/var/lib/apt/lists/lock")
+_INSTALLER_LOCK = "/run/lock/sharedlogkv-apt"  # shared with tools/install-debian-packages
 
 _APPLETS = (
     "coredns",
@@ -57,7 +58,7 @@ apt-get install --yes --no-install-recommends -o DPkg::Lock::Timeout=600 "$@"
     # `apt-get update` waits for no other apt-get, and fails.
     with _APT_LISTS_LOCK.open("w") as lists:
         fcntl.lockf(lists, fcntl.LOCK_EX)
-    run("setsid", "--wait", "sh", "-c", script, "sh", *packages, log=log)
+    run("setsid", "--wait", "flock", "--close", _INSTALLER_LOCK, "sh", "-c", script, "sh", *packages, log=log)
 
 
 def plan(*, with_helm: bool = False) -> tuple[Step, ...]:

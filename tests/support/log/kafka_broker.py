@@ -3,7 +3,8 @@
     python -m tests.support.log.kafka_broker COMMAND...
 
 The command finds the broker's address in `SLKV_KAFKA`. It needs no root, and several runs do not disturb each other:
-each broker has its own address, ports and data folder, and ends with the command.
+each broker has its own address, ports and data folder, and ends with the command. Without a command, this
+program only fetches Kafka.
 """
 
 import os
@@ -94,6 +95,9 @@ def _free_ports(host: str, count: int) -> list[int]:
 def main() -> int:
     """Run the command of the command line beside a broker, and return its exit status."""
     try:
+        if not sys.argv[1:]:
+            fetch_kafka()
+            return 0
         with broker() as address:
             process = subprocess.Popen(sys.argv[1:], env={**os.environ, "SLKV_KAFKA": address})
             # The terminal sends Ctrl-C to both processes; `kill` reaches this one only.

@@ -4,37 +4,50 @@ import signal
 import subprocess
 import sys
 import threading
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 
 from tests.support.waiting import wait_until
 from tools.pipeline import stages, targets
+from tools.pipeline.long_targets import list_long_stages
 from tools.pipeline.report import find_failed_tests, format_table
-from tools.pipeline.runner import execute_stage, run
-from tools.pipeline.stages import SideBySide, Stage, list_stages
-from tools.pipeline.targets import OWN_CLUSTER_TARGETS, TARGETS, Options
+from tools.pipeline.runner import INTERRUPTED, execute_stage, run
+from tools.pipeline.stages import Options, SideBySide, Stage, list_stages
+from tools.pipeline.targets import OWN_CLUSTER_TARGETS, TARGETS
 from tools.project import REPOSITORY
 from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 
+OPTIONS = Options(("-x",), "registry/image:1", keep=False)
+LONG = {f"long {stage.name}": [*stage.builds, *stage.tests] for stage in list_long_stages(OPTIONS)}
+
 
 def plan(target, *, table=TARGETS, keep=False):
-    return table[target](Options(("-x",), "registry/image:1", keep))
+    if target == "test-long":
+        return [part for pipeline in LONG.values() for part in pipeline]
+    return LONG.get(target) or table[target](replace(OPTIONS, keep=keep))
 
 
 def commands_of(pipeline):
     return {stage.name: stage.command for stage in list_stages(pipeline)}
 
 
-def run_with_failure(pipeline, failing):
+def run_with_failure(pipeline, failing, *, status=1, keep_going=False):
     """Return the result of each stage that ran, by name."""
-    outcomes = run(pipeline, execute=lambda stage, is_alone: int(stage.name == failing), clock=lambda: 0.0)
+
+    def execute(stage, *, is_alone):
+        return status if stage.name == failing else 0
+
+    outcomes = run(pipeline, execute=execute, clock=lambda: 0.0, keep_going=keep_going)
     return {outcome.stage.name: outcome.result for outcome in outcomes if outcome.result != "not run"}
 
 
 def test_the_tests_for_newcomers_need_no_testbed():
-    checks = ["venv", "format-check", "lint", "layers", "types", "fuzz-short"]
-    assert list(commands_of(plan("test"))) == [*checks, "unit", "property", "integration"]
+    found = list(list_stages(plan("test")))
+    assert {stage.testbed for stage in found} == {None}
+    checks = {"format-check", "lint", "layers", "types", "models"}
+    assert {*checks, "fuzz-short", "unit", "property", "integration", "simulation"} <= {stage.name for stage in found}
 
 
 def test_each_suite_is_in_a_target_of_the_pipeline():
@@ -57,7 +70,6 @@ def test_the_long_tests_have_what_the_rest_leaves_out():
     for path in REPOSITORY.glob("tests/control_plane/test_*.py"):
         is_named = any(str(path.relative_to(REPOSITORY)) in command for command in long.values())
         assert is_named == ("mark.slow" in path.read_text()), path
-    assert "models" in long
 
 
 @pytest.mark.parametrize("table", [TARGETS, OWN_CLUSTER_TARGETS])
@@ -67,14 +79,30 @@ def test_etcdctl_is_built_before_the_end_to_end_tests(table, target):
     assert names.index("etcdctl") < names.index("e2e")
 
 
-def test_the_rest_includes_the_upgrade_tests_and_the_long_run_also_the_slow_ones():
-    upgrade, rest = commands_of(plan("test-upgrade")), commands_of(plan("test-rest"))
-    for name, command in upgrade.items():
-        assert tuple(word.removeprefix("not slow and ") for word in rest[name]) == command
-    assert "test-upgrade" in commands_of(plan("test-long"))
+def test_the_rest_tests_the_upgrade_from_the_newest_release_and_the_long_run_from_all():
+    rest, long = commands_of(plan("test-rest")), commands_of(plan("long upgrade"))
+    assert long == commands_of(plan("test-upgrade"))
+    for name in ("upgrade processes", "upgrade cluster"):
+        assert rest[name] == (*long[name][:-1], "-m", "not slow", "-x")
+    assert rest["release image"] == (*long["release images"], "--newest")
 
 
-@pytest.mark.parametrize("target", TARGETS)
+@pytest.mark.parametrize("target", [*TARGETS, *LONG])
+def test_an_image_is_built_from_the_compiled_replica_before_it_is_loaded(target):
+    ended = set()
+
+    def execute(stage, *, is_alone):
+        if "--image" in stage.command:
+            assert "compiled" in ended
+        if stage.testbed and stage.command[3] == "load":
+            assert "testbed and image" in ended
+        ended.add(stage.name)
+        return 0
+
+    assert {outcome.result for outcome in run(plan(target), execute=execute, clock=lambda: 0.0)} == {"ok"}
+
+
+@pytest.mark.parametrize("target", [*TARGETS, *LONG])
 def test_stages_have_names_of_their_own_and_each_testbed_is_cleared_started_and_removed(target):
     found = list(list_stages(plan(target)))
     assert len({stage.name for stage in found}) == len(found)
@@ -89,7 +117,7 @@ def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"chaos", "e2e exclusive", "etcd kubernetes", "system exclusive", "upgrade exclusive"} <= alone
+    assert {"chaos", "e2e exclusive", "etcd kubernetes", "system exclusive", "control plane"} <= alone
 
 
 def test_lanes_run_at_the_same_time():
@@ -102,6 +130,40 @@ def test_lanes_run_at_the_same_time():
 
     lanes = SideBySide([[Stage("a", (), 1)], [Stage("b", (), 1)]])
     assert [outcome.result for outcome in run([lanes], execute=execute, clock=lambda: 0.0)] == ["ok", "ok"]
+
+
+def test_the_background_runs_with_a_low_priority_and_a_stage_can_wait_for_it():
+    first_ended, ran = threading.Event(), []
+
+    def execute(stage, *, is_alone):
+        if stage.name == "build":
+            assert first_ended.wait(30)
+        ran.append((stage.command, is_alone))
+        first_ended.set()
+        return 0
+
+    lane = [Stage("first", ("first",), 1), Stage("second", ("second",), 1, after=("build",))]
+    run([SideBySide([lane], background=[Stage("build", ("build",), 1)])], execute=execute, clock=lambda: 0.0)
+    assert ran == [(("first",), True), (("nice", "-n", "15", "build"), False), (("second",), True)]
+
+
+def test_a_stage_does_not_start_if_the_build_that_it_waits_for_fails():
+    assert not {"empty up", "upgrade up"} & run_with_failure(plan("test-rest"), "testbed and image").keys()
+
+
+def test_a_program_that_can_t_be_started_leaves_no_lane_waiting():
+    def execute(stage, *, is_alone):
+        raise FileNotFoundError(stage.name)
+
+    lanes = SideBySide([[Stage("test", (), 1, after=("second",))], [Stage("first", (), 1), Stage("second", (), 1)]])
+    with pytest.raises(FileNotFoundError, match="first"):
+        run([lanes], execute=execute, clock=lambda: 0.0)
+
+
+def test_a_run_that_is_to_keep_going_stops_only_at_an_interrupt():
+    pipeline = plan("test-rest")
+    assert list(run_with_failure(pipeline, "system", keep_going=True)) == list(commands_of(pipeline))
+    assert "e2e" not in run_with_failure(pipeline, "system", status=INTERRUPTED, keep_going=True)
 
 
 def test_a_failure_stops_what_follows_but_for_the_clean_up():
@@ -172,9 +234,9 @@ def test_the_table_shows_each_stage_that_ran_and_names_a_stage_over_its_budget()
     times = iter([0.0, 3.0, 3.0, 5.0])
     outcomes = run(pipeline, execute=lambda stage, is_alone: int(stage.name == "second"), clock=lambda: next(times))
     assert [" ".join(line.split()) for line in format_table(outcomes, total_seconds=5).splitlines()] == [
-        "stage result seconds budget",
-        "first ok 3.0 1",
-        "second FAILED 2.0 5",
+        "stage result start seconds budget",
+        "first ok 0 3.0 1",
+        "second FAILED 3 2.0 5",
         "total 5.0",
         "OVER BUDGET: first took 3 s, and its budget is 1 s",
     ]

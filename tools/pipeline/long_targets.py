@@ -1,0 +1,80 @@
+"""The parts of `make test-long`. Each has a testbed of its own name, so that several runs can share a machine."""
+
+from dataclasses import replace
+from typing import Final
+
+from tools.pipeline import builds, suites
+from tools.pipeline.long_run import LongStage
+from tools.pipeline.stages import Options, SideBySide, Stage, make
+
+_LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
+_HALF_AN_HOUR: Final = "SECONDS=1800"
+
+
+def list_long_stages(options: Options) -> list[LongStage]:
+    """Return all parts, in the order of a whole run."""
+    local = (builds.VENV, builds.COMPILED)
+    cluster = builds.list_cluster_builds(options)
+    chaos = (*local, builds.CHAOS_PROGRAMS, builds.TESTBED)
+    all_local = options.pytest("all compiled", 900, *_LOCAL_SUITES, "-n", "2", "--dist", "loadfile")
+    etcd = options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow")
+    e2e = options.pytest("e2e slow", 1800, "tests/e2e", "-m", "slow or last")
+    system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
+    chaos_checks = options.pytest("chaos slow", 600, "tests/chaos", "-m", "slow")
+    demos = [make("demo", 180), make("demo-undo", 60), make("demo-kubernetes", 180)]
+    own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
+    return [
+        LongStage("compiled", (*local, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
+        LongStage("etcd", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [etcd]),
+        LongStage("e2e", (*cluster, builds.ETCDCTL, builds.S3_SERVER), options.testbed("test", nodes=3).around(e2e)),
+        LongStage(
+            "system", (*local, *builds.SYSTEM_PROGRAMS, builds.TESTBED), options.testbed("system").around(system)
+        ),
+        LongStage("upgrade", (*cluster, builds.RELEASE_IMAGES), suites.list_all_upgrade_tests(options)),
+        *list_control_plane_stages(options),
+        LongStage("demo", cluster, [*demos, replace(make("demo-down", 30), cleans_up="demo")]),
+        LongStage("dockerfile", (), [Stage("dockerfile", ("tools/testbed/testbed", *own_compiler), 420)]),
+        LongStage("testbed", (), [make("verify-testbed", 1200)]),
+        *(
+            LongStage(name, (), [replace(make("test-versions", 1200, f"VERSIONS={name}"), name=f"{name} versions")])
+            for name in ("oldest", "newest")
+        ),
+        LongStage("chaos-checks", chaos, options.testbed("checks", brokers=3, hosts=4).around(chaos_checks)),
+        LongStage("chaos", chaos, suites.list_chaos_stages(options, suites.run_all_nemeses(()))),
+        LongStage("fuzz", (), [make("fuzz", 2000, _HALF_AN_HOUR)]),
+        LongStage("simulation", (), [make("simulate-replicas", 2100, _HALF_AN_HOUR)]),
+    ]
+
+
+def list_control_plane_stages(options: Options) -> list[LongStage]:
+    """Return the long tests of a control plane on a store. The conformance tests also run on etcd, for comparison."""
+
+    def tests(name: str, budget_seconds: float, *words: str) -> Stage:
+        path = f"tests/control_plane/test_{name.replace(' ', '_')}.py"
+        return options.pytest(f"control plane {name}", budget_seconds, path, *words)
+
+    def e2e(name: str, testbed: str, marks: str) -> LongStage:
+        stage = options.pytest(name.replace("-", " "), 1800, "tests/e2e", "-m", marks)
+        return LongStage(name, needs, options.testbed(testbed, nodes=3, storage="store").around(stage))
+
+    programs = (builds.ETCDCTL, builds.API_SERVER_IMAGE, builds.API_SERVER_LOAD, builds.S3_SERVER)
+    needs = (*builds.list_cluster_builds(options), *programs)
+    conformance = [
+        options.testbed(f"conform{storage}", nodes=2, storage=storage).around(
+            replace(tests("conformance", 1200), name=f"conformance on {storage}")
+        )
+        for storage in ("etcd", "store")
+    ]
+    recovery = [
+        *options.testbed("move", nodes=1, brokers=3).around(tests("move", 180)),
+        *options.testbed("losses", storage="store").around(tests("lost writes", 240)),
+        *options.testbed("disaster", nodes=1).around(tests("disaster", 300)),
+    ]
+    faults = options.testbed("faults", nodes=1, storage="store").around(tests("faults", 1500, "--capture=no"))
+    return [
+        LongStage("control-plane", needs, recovery),
+        LongStage("conformance", (*builds.list_cluster_builds(options), builds.CONFORMANCE), [SideBySide(conformance)]),
+        LongStage("control-plane-faults", needs, faults),
+        e2e("e2e-on-store", "onstore", "not slow"),
+        e2e("e2e-slow-on-store", "slowonstore", "slow or last"),
+    ]
