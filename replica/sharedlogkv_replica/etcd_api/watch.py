@@ -86,10 +86,6 @@ class WatchHandlers:
         self.headers: Final = headers
         self.progress_seconds: Final = progress_seconds
         self.cache: Final[EncodedCache[EncodedEvents]] = EncodedCache()
-        # Consecutive watches often get the same list. Remember the last small encoding, to skip the lookup.
-        self._last_changes: list[Changes] = []
-        self._last_options = 0
-        self._last_encoded = EncodedEvents([], 0)
 
     def watch(self, call: RpcCall) -> None:
         """Serve a stream until it is cancelled. It goes on after the client's half-close."""
@@ -102,8 +98,6 @@ class WatchHandlers:
         Raises:
             HistoryGone: the previous values of a transaction are too large for the memory budget.
         """
-        if changes is self._last_changes and options == self._last_options:
-            return self._last_encoded
         watches, last = self.service.watches, changes[-1].revision
         name = (watcher.feed, watches.history.restarts, changes[0].first_revision, last, options)
         encoded = self.cache.get(name)
@@ -112,8 +106,6 @@ class WatchHandlers:
                 raise HistoryGone(last - 1, last)
             encoded = encode_events(changes, options)
             self.cache.add(name, encoded)
-        if 0 < encoded.size_bytes < LARGE_BYTES:
-            self._last_changes, self._last_options, self._last_encoded = changes, options, encoded
         return encoded
 
 
