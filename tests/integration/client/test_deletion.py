@@ -2,14 +2,12 @@
 
 import asyncio
 import itertools
-from pathlib import Path
 
 import pytest
 
 from sharedlogkv.client import Forbidden, OutcomeUnknown, Put, Store, Unavailable
-from tests.integration.client.client_stores import mount_access_file, url_of
-from tests.support.replica.access import build_user, token_of
-from tests.support.replica.process import running
+from tests.integration.client.client_stores import leading, url_of
+from tests.support.replica.access import build_policy, build_user, token_of
 
 pytestmark = pytest.mark.asyncio
 
@@ -37,15 +35,17 @@ async def test_a_prefix_is_deleted_while_another_client_appends_to_it(store: Sto
     assert await store.get("parts0") is not None
 
 
-async def test_parts_shrink_to_the_limits_and_a_partly_readable_prefix_is_refused(tmp_path: Path) -> None:
-    path = mount_access_file(tmp_path, build_user("admin", "admin"), build_user("shop", "read", "write", prefix="a/1"))
-    with running("--write-mode", "Leader", "--access-file", path, "--value-limit-bytes", "4096") as replica:
-        async with Store(url_of(replica), bearer_token=token_of("admin")) as store:
-            await asyncio.gather(*(store.put(f"a/{number:<1000}", "") for number in range(20)))
-            async with Store(url_of(replica), bearer_token=token_of("shop")) as shop:
-                with pytest.raises(Forbidden, match="whole prefix"):
-                    await shop.delete_in_parts("a/")
-            assert (await store.delete_in_parts("a/")).count == 20
+async def test_parts_shrink_to_the_limits_and_a_partly_readable_prefix_is_refused() -> None:
+    policy = build_policy(build_user("admin", "admin"), build_user("shop", "read", "write", prefix="a/1"))
+    async with (
+        leading(policy=policy, value_limit_bytes=4096) as replica,
+        Store(url_of(replica), bearer_token=token_of("admin")) as store,
+    ):
+        await asyncio.gather(*(store.put(f"a/{number:<1000}", "") for number in range(20)))
+        async with Store(url_of(replica), bearer_token=token_of("shop")) as shop:
+            with pytest.raises(Forbidden, match="whole prefix"):
+                await shop.delete_in_parts("a/")
+        assert (await store.delete_in_parts("a/")).count == 20
 
 
 async def test_an_outage_after_some_parts_is_not_reported_as_if_nothing_was_written(store: Store, monkeypatch) -> None:

@@ -2,12 +2,12 @@
 
 import os
 
-from tests.integration.client.client_stores import url_of
 from tests.support.replica import examples
-from tests.support.replica.process import Running
+from tests.support.replica.process import leading
 from tools.project import REPOSITORY
 
 
-def test_every_example_prints_what_the_document_says(replica: Running) -> None:
+def test_every_example_prints_what_the_document_says() -> None:
     page = (REPOSITORY / "docs/python-client.md").read_text()
-    examples.check_python(page, {**os.environ, "SLKV_URL": url_of(replica)})
+    with leading() as replica:
+        examples.check_python(page, {**os.environ, "SLKV_URL": f"http://127.0.0.1:{replica.http_port}"})

@@ -9,13 +9,13 @@ import pytest
 from sharedlogkv.client import Store
 from tests.integration.client.client_stores import next_change, proxied
 from tests.support.eventually import eventually
-from tests.support.replica.process import Running
+from tests.support.replica.http import Service
 
 pytestmark = pytest.mark.asyncio
 
 
 @contextlib.asynccontextmanager
-async def behind_service(replica: Running, timeout_seconds: float) -> AsyncIterator[tuple[Store, Callable[..., None]]]:
+async def behind_service(replica: Service, timeout_seconds: float) -> AsyncIterator[tuple[Store, Callable[..., None]]]:
     """Yield a client, and a function that makes all its connections hang, and also some new ones."""
 
     def hang(*, new_connections: int) -> None:
@@ -27,15 +27,14 @@ async def behind_service(replica: Running, timeout_seconds: float) -> AsyncItera
         assert proxy.connections_to_freeze == 0
 
 
-async def test_a_lease_survives_hung_pooled_connections_and_hung_new_ones(replica: Running) -> None:
-    async with behind_service(replica, 20) as (store, hang), store.leases.hold(18) as lease:
-        await asyncio.gather(*(store.leases.keep_alive(lease.id) for _ in range(30)))
-        hang(new_connections=4)
-        await eventually(lambda: lease.remaining_seconds < 12, timeout_seconds=30)
-        await eventually(lambda: lease.remaining_seconds > 12, timeout_seconds=30)
+async def test_all_requests_pass_more_hung_connections_than_they_have_timeouts(replica: Service) -> None:
+    async def keep_alive() -> None:
+        async with behind_service(replica, 20) as (store, hang), store.leases.hold(18) as lease:
+            await asyncio.gather(*(store.leases.keep_alive(lease.id) for _ in range(30)))
+            hang(new_connections=4)
+            await eventually(lambda: lease.remaining_seconds < 12, timeout_seconds=30)
+            await eventually(lambda: lease.remaining_seconds > 12, timeout_seconds=30)
 
-
-async def test_reads_writes_and_watches_pass_more_hung_connections_than_they_have_timeouts(replica: Running) -> None:
     async def write() -> None:
         async with behind_service(replica, 12) as (store, hang):
             await asyncio.gather(*(store.get("hung/write") for _ in range(30)))
@@ -55,4 +54,4 @@ async def test_reads_writes_and_watches_pass_more_hung_connections_than_they_hav
                 written = await store.put("hung/watch", "1")
                 assert (await next_change(started)).revision == written.revision
 
-    await asyncio.gather(write(), read(), watch())
+    await asyncio.gather(keep_alive(), write(), read(), watch())

@@ -6,12 +6,12 @@ import pytest
 
 from sharedlogkv.client import Lease, LeaseLost, LeaseNotFound, Store
 from tests.integration.client.client_stores import next_change, proxied
-from tests.support.replica.process import Running
+from tests.support.replica.http import Service
 
 pytestmark = pytest.mark.asyncio
 
 
-async def test_a_lease_is_granted_and_revoked_once_although_answers_are_lost(replica: Running) -> None:
+async def test_a_lease_is_granted_and_revoked_once_although_answers_are_lost(replica: Service) -> None:
     async with proxied(replica) as (proxy, url), Store(url) as store:
         before = await store.leases.list()
         proxy.answers_to_cut = 1
@@ -43,7 +43,7 @@ async def test_a_held_lease_outlives_its_ttl_and_ends_with_the_block(store: Stor
     assert lease.remaining_seconds == 0
 
 
-async def test_the_holder_is_interrupted_before_an_unreachable_lease_expires(replica: Running) -> None:
+async def test_the_holder_is_interrupted_before_an_unreachable_lease_expires(replica: Service) -> None:
     loop = asyncio.get_running_loop()
     was_in_time = loop.create_future()
 
@@ -64,9 +64,11 @@ async def test_the_holder_is_interrupted_before_an_unreachable_lease_expires(rep
         assert await asyncio.wait_for(was_in_time, 10)
 
 
-async def test_the_holder_of_a_revoked_lease_is_interrupted(store: Store) -> None:
+async def test_the_holder_of_a_revoked_lease_is_interrupted(store: Store, monkeypatch) -> None:
+    monkeypatch.setattr("sharedlogkv.client.keepalives.KEEPALIVE_FRACTION", 0.001)
+
     async def hold() -> None:
-        async with store.leases.hold(9) as lease:
+        async with store.leases.hold(60) as lease:
             await store.leases.revoke(lease.id)
             await asyncio.Event().wait()
 

@@ -5,13 +5,13 @@ import asyncio
 import pytest
 
 from sharedlogkv.client import ConditionFailed, Leader, LeaseLost, LockLost, Put, Store
-from tests.integration.client.client_stores import proxied
-from tests.support.replica.process import Running
+from tests.integration.client.client_stores import UNHEDGED_SECONDS, proxied
+from tests.support.replica.http import Service
 
 pytestmark = pytest.mark.asyncio
 
 
-async def test_many_contenders_lose_no_increment_although_answers_are_lost(replica: Running, store: Store) -> None:
+async def test_many_contenders_lose_no_increment_although_answers_are_lost(replica: Service, store: Store) -> None:
     numbers: list[int] = []
 
     async def increment(distant: Store) -> None:
@@ -21,7 +21,7 @@ async def test_many_contenders_lose_no_increment_although_answers_are_lost(repli
             await distant.transaction(if_=[lock.guard], then=[Put("counted/sum", (item.value if item else b"") + b"+")])
             numbers.append(lock.fencing_number)
 
-    async with proxied(replica) as (proxy, url), Store(url) as distant:
+    async with proxied(replica) as (proxy, url), Store(url, timeout_seconds=UNHEDGED_SECONDS) as distant:
         await asyncio.gather(*(increment(distant) for _ in range(70)))
     assert numbers == sorted(set(numbers))
     assert [item.value for item in await store.list("counted/")] == [b"+" * 70]

@@ -2,6 +2,7 @@
 
 import asyncio
 import itertools
+import json
 import time
 from pathlib import Path
 
@@ -26,10 +27,11 @@ from sharedlogkv.client import (
     Unavailable,
     Unsupported,
 )
-from tests.integration.client.client_stores import UNHEDGED_SECONDS, mount_access_file, proxied, refusing_url, url_of
+from tests.integration.client.client_stores import UNHEDGED_SECONDS, proxied, refusing_url, url_of
 from tests.support.certificates import create_authority, issue, mount_secret
-from tests.support.replica.access import build_user, token_of
-from tests.support.replica.process import Running, running
+from tests.support.replica.access import build_policy, build_user, token_of
+from tests.support.replica.http import Service, serving
+from tests.support.replica.process import running
 
 pytestmark = pytest.mark.asyncio
 
@@ -81,7 +83,7 @@ async def test_a_list_of_several_pages_shows_one_revision_while_keys_change(stor
     assert [len(await store.list("pages/", limit=limit)) for limit in (2, 1001)] == [2, 1001]
 
 
-async def test_a_write_whose_answers_are_lost_is_carried_out_once(replica: Running, store: Store) -> None:
+async def test_a_write_whose_answers_are_lost_is_carried_out_once(replica: Service, store: Store) -> None:
     before = await store.put("lost/before", "")
     async with proxied(replica) as (proxy, url), Store(url) as distant:
         proxy.answers_to_cut = 2
@@ -91,7 +93,7 @@ async def test_a_write_whose_answers_are_lost_is_carried_out_once(replica: Runni
     assert (written.revision, created.revision, proxy.lost_answers) == (before.revision + 1, before.revision + 2, 3)
 
 
-async def test_a_transaction_whose_answer_is_lost_has_results_only_if_it_did_not_write(replica: Running) -> None:
+async def test_a_transaction_whose_answer_is_lost_has_results_only_if_it_did_not_write(replica: Service) -> None:
     async with proxied(replica) as (proxy, url), Store(url, timeout_seconds=UNHEDGED_SECONDS) as store:
         results = []
         for _ in range(2):
@@ -106,7 +108,7 @@ async def test_a_transaction_whose_answer_is_lost_has_results_only_if_it_did_not
     assert failed.results[0].items == (Item("once", b"1", written.revision),)
 
 
-async def test_a_write_stays_unknown_if_its_retries_reach_no_replica(replica: Running, monkeypatch) -> None:
+async def test_a_write_stays_unknown_if_its_retries_reach_no_replica(replica: Service, monkeypatch) -> None:
     # The first pause is longer than the timeout, so each URL is tried once.
     monkeypatch.setattr("sharedlogkv.client.transport.backoff_seconds", lambda: itertools.repeat(60))
     with refusing_url() as refusing:
@@ -121,7 +123,7 @@ async def test_a_write_stays_unknown_if_its_retries_reach_no_replica(replica: Ru
                 await store.get("unknown")
 
 
-async def test_a_silent_connection_is_replaced(replica: Running) -> None:
+async def test_a_silent_connection_is_replaced(replica: Service) -> None:
     async with proxied(replica) as (proxy, url), Store(url, timeout_seconds=3) as store:
         first = await store.put("silent", "1")
         proxy.freeze()
@@ -129,20 +131,19 @@ async def test_a_silent_connection_is_replaced(replica: Running) -> None:
 
 
 async def test_without_a_leader_a_write_is_never_sent_twice() -> None:
-    with running("--write-mode", "Leaderless") as replica:
-        async with proxied(replica) as (proxy, url), Store(url) as store:
-            first = await store.put("k", "1")
-            proxy.answers_to_cut = 1
-            with pytest.raises(OutcomeUnknown):
-                await store.put("k", "2")
-            assert await store.get("k") == Item("k", b"2", first.revision + 1)
-            with pytest.raises(Unsupported):
-                await store.put("k", "3", if_version=first.revision + 1)
-            with pytest.raises(Unsupported):
-                await store.put("k", "3", ttl_seconds=60)
+    async with serving() as replica, proxied(replica) as (proxy, url), Store(url) as store:
+        first = await store.put("k", "1")
+        proxy.answers_to_cut = 1
+        with pytest.raises(OutcomeUnknown):
+            await store.put("k", "2")
+        assert await store.get("k") == Item("k", b"2", first.revision + 1)
+        with pytest.raises(Unsupported):
+            await store.put("k", "3", if_version=first.revision + 1)
+        with pytest.raises(Unsupported):
+            await store.put("k", "3", ttl_seconds=60)
 
 
-async def test_a_read_never_answers_from_before_an_observed_token(replica: Running, store: Store) -> None:
+async def test_a_read_never_answers_from_before_an_observed_token(replica: Service, store: Store) -> None:
     written = await store.put("observed", "1")
     assert store.token is not None
     future = store.token.replace(f":{written.revision}", f":{written.revision + 1000}")
@@ -161,9 +162,9 @@ async def test_the_token_of_another_log_is_reported_once(store: Store) -> None:
     assert await store.get("missing") is None
 
 
-async def test_a_retry_waits_for_retry_after(tmp_path: Path) -> None:
+async def test_a_retry_waits_for_retry_after() -> None:
     user = build_user("shop", "read", limits={"requestsPerSecond": 1})
-    with running("--access-file", mount_access_file(tmp_path, user)) as replica:
+    async with serving(policy=build_policy(user)) as replica:
         requests: list[float] = []
 
         def note_request() -> str:
@@ -194,8 +195,10 @@ async def test_tokens_and_certificates_authenticate_over_tls(tmp_path: Path) -> 
     mount_secret(tmp_path / "server", {**issue(authority).entries, "ca.crt": authority.pem})
     mount_secret(tmp_path / "client", issue(authority, "writer").entries)
     ca_file, token_file = tmp_path / "server/ca.crt", tmp_path / "token"
+    users = [build_user("reader", "read"), build_user("writer", "write")]
+    (tmp_path / "access.json").write_text(json.dumps({"users": users}))
     options = {
-        "--access-file": mount_access_file(tmp_path, build_user("reader", "read"), build_user("writer", "write")),
+        "--access-file": tmp_path / "access.json",
         "--tls-certificate-file": tmp_path / "server/tls.crt",
         "--tls-key-file": tmp_path / "server/tls.key",
         "--tls-client-ca-file": ca_file,
@@ -219,7 +222,7 @@ async def test_tokens_and_certificates_authenticate_over_tls(tmp_path: Path) -> 
                 await distrustful.get("k")
 
 
-async def test_the_success_of_another_server_is_not_taken_for_an_answer(replica: Running) -> None:
+async def test_the_success_of_another_server_is_not_taken_for_an_answer(replica: Service) -> None:
     async def answer(_: web.BaseRequest) -> web.Response:
         return web.Response(text="<h1>Maintenance</h1>", headers={"ETag": '"7"'})
 

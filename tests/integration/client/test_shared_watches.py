@@ -4,15 +4,14 @@ import asyncio
 import contextlib
 import itertools
 import random
-from pathlib import Path
 
 import pytest
 
 from sharedlogkv.client import Delete, Forbidden, HistoryGone, Put, Store, TooManyWatches, inbox, multiplexer
-from tests.integration.client.client_stores import UNHEDGED_SECONDS, mount_access_file, next_change, proxied, url_of
+from tests.integration.client.client_stores import UNHEDGED_SECONDS, leading, next_change, proxied, url_of
 from tests.support.eventually import eventually
-from tests.support.replica.access import build_user, token_of
-from tests.support.replica.process import Running, leading, running
+from tests.support.replica.access import build_policy, build_user, token_of
+from tests.support.replica.http import Service, serving
 
 pytestmark = pytest.mark.asyncio
 
@@ -23,7 +22,7 @@ def few_streams(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(multiplexer, "MERGED_STREAMS", 1)
 
 
-async def test_hundreds_of_watches_need_few_connections_also_when_all_break(replica: Running, store: Store) -> None:
+async def test_hundreds_of_watches_need_few_connections_also_when_all_break(replica: Service, store: Store) -> None:
     async with (
         proxied(replica) as (proxy, url),
         Store(url, timeout_seconds=UNHEDGED_SECONDS) as distant,
@@ -44,7 +43,7 @@ async def test_hundreds_of_watches_need_few_connections_also_when_all_break(repl
 
 @pytest.mark.usefixtures("few_streams")
 @pytest.mark.parametrize("seed", range(3))
-async def test_each_watch_gets_exactly_its_changes(replica: Running, store: Store, monkeypatch, seed: int) -> None:
+async def test_each_watch_gets_exactly_its_changes(replica: Service, store: Store, monkeypatch, seed: int) -> None:
     """Ranges nest, watches begin in the past, consumers pause, inboxes overflow, and connections break."""
     monkeypatch.setattr(inbox, "INBOX_BYTES", 4000)
     monkeypatch.setattr(inbox, "BUDGET_BYTES", 20_000)
@@ -95,17 +94,25 @@ async def test_each_watch_gets_exactly_its_changes(replica: Running, store: Stor
 async def test_consumers_that_stall_hold_little_memory_and_delay_nobody(monkeypatch) -> None:
     monkeypatch.setattr(inbox, "INBOX_BYTES", 100_000)
     monkeypatch.setattr(inbox, "BUDGET_BYTES", 200_000)
-    with leading("--history-bytes", "1000000") as replica:
-        async with Store(url_of(replica)) as store, contextlib.AsyncExitStack() as stack:
-            stalled = [await stack.enter_async_context(store.watch(key=f"k{number}")) for number in range(10)]
-            quick = await stack.enter_async_context(store.watch())
-            for number in range(200):
-                written = await store.put(f"k{number % 10}", "x" * 20_000)
-                assert (await next_change(quick)).revision == written.revision
-                assert store._multiplexer.budget.used_bytes <= 200_000
-            outcomes = await asyncio.gather(*map(read_twenty, stalled), return_exceptions=True)
+    async with (
+        leading(history_bytes=1_000_000) as replica,
+        Store(url_of(replica)) as store,
+        contextlib.AsyncExitStack() as stack,
+    ):
+        stalled = [await stack.enter_async_context(store.watch(key=f"k{number}")) for number in range(10)]
+        quick = await stack.enter_async_context(store.watch())
+        for number in range(200):
+            written = await store.put(f"k{number % 10}", "x" * 20_000)
+            assert (await next_change(quick)).revision == written.revision
+            assert store._multiplexer.budget.used_bytes <= 200_000
+        outcomes = await asyncio.gather(*map(read_twenty, stalled), return_exceptions=True)
     assert any(isinstance(outcome, HistoryGone) for outcome in outcomes)
     assert all(isinstance(outcome, HistoryGone) or outcome == {10} for outcome in outcomes)
+
+
+def allow_reading(*prefixes: str):
+    rules = [{"prefix": prefix, "actions": ["read"]} for prefix in prefixes]
+    return build_policy(build_user("writer", "write"), build_user("reader", rules=rules))
 
 
 async def read_twenty(watch) -> set[int]:
@@ -115,54 +122,46 @@ async def read_twenty(watch) -> set[int]:
 
 
 @pytest.mark.usefixtures("few_streams")
-async def test_a_change_of_the_rules_ends_only_the_watches_that_it_concerns(tmp_path: Path, monkeypatch) -> None:
-    def mount(*prefixes: str) -> str:
-        rules = [{"prefix": prefix, "actions": ["read"]} for prefix in prefixes]
-        return mount_access_file(tmp_path, build_user("writer", "write"), build_user("reader") | {"rules": rules})
-
+async def test_a_change_of_the_rules_ends_only_the_watches_that_it_concerns(monkeypatch) -> None:
     monkeypatch.setattr(multiplexer, "STREAM_LIMIT", 5)
     others = [f"other{number}/" for number in range(10)]
-    with running("--access-file", mount("a/", "c/", *others)) as replica:
-        async with (
-            Store(url_of(replica), bearer_token=token_of("writer")) as writer,
-            Store(url_of(replica), bearer_token=token_of("reader")) as reader,
-            contextlib.AsyncExitStack() as stack,
-        ):
-            keys = [f"{prefix}/{number}" for number in range(5) for prefix in "ac"]
-            watches = {key: await stack.enter_async_context(reader.watch(key=key)) for key in keys}
-            await eventually(lambda: len(reader._multiplexer._streams) == 2)
-            mount("a/", "c/1", *others)
-            with pytest.raises(Forbidden):
-                await next_change(watches["c/2"])
-            for key in ("a/3", "c/1"):
-                written = await writer.put(key, "")
-                assert (await next_change(watches[key])).revision == written.revision
-            with pytest.raises(TooManyWatches, match="may not read"):  # noqa: PT012 -- any of them may be the first
-                for prefix in others:
-                    await stack.enter_async_context(reader.watch(prefix))
+    async with (
+        serving(policy=allow_reading("a/", "c/", *others)) as replica,
+        Store(url_of(replica), bearer_token=token_of("writer")) as writer,
+        Store(url_of(replica), bearer_token=token_of("reader")) as reader,
+        contextlib.AsyncExitStack() as stack,
+    ):
+        keys = [f"{prefix}/{number}" for number in range(5) for prefix in "ac"]
+        watches = {key: await stack.enter_async_context(reader.watch(key=key)) for key in keys}
+        await eventually(lambda: len(reader._multiplexer._streams) == 2)
+        replica.set_policy(allow_reading("a/", "c/1", *others))
+        with pytest.raises(Forbidden):
+            await next_change(watches["c/2"])
+        for key in ("a/3", "c/1"):
+            written = await writer.put(key, "")
+            assert (await next_change(watches[key])).revision == written.revision
+        with pytest.raises(TooManyWatches, match="may not read"):  # noqa: PT012 -- any of them may be the first
+            for prefix in others:
+                await stack.enter_async_context(reader.watch(prefix))
 
 
 @pytest.mark.usefixtures("few_streams")
-async def test_connections_stay_bounded_when_the_keys_between_watches_become_unreadable(tmp_path, monkeypatch) -> None:
-    def mount(*prefixes: str) -> str:
-        rules = [{"prefix": prefix, "actions": ["read"]} for prefix in prefixes]
-        return mount_access_file(tmp_path, build_user("writer", "write"), build_user("reader") | {"rules": rules})
-
+async def test_connections_stay_bounded_when_the_keys_between_watches_become_unreadable(monkeypatch) -> None:
     monkeypatch.setattr(multiplexer, "STREAM_LIMIT", 5)
     keys = [f"a/{number:02}/" for number in range(30)]
-    with running("--access-file", mount("a/")) as replica:
-        async with (
-            Store(url_of(replica), bearer_token=token_of("writer")) as writer,
-            Store(url_of(replica), bearer_token=token_of("reader")) as reader,
-            contextlib.AsyncExitStack() as stack,
-        ):
-            streams = reader._multiplexer._streams
-            watches = [await stack.enter_async_context(reader.watch(key)) for key in keys]
-            await eventually(lambda: len(streams) <= 2)
-            mount(*keys)
-            await eventually(lambda: all(len(stream.inboxes) == 1 for stream in streams))
-            await asyncio.gather(*(writer.put(key, "") for key in keys))
-            outcomes = await asyncio.gather(*map(next_change, watches), return_exceptions=True)
-            assert 5 <= len(streams) <= 5 + 2 * multiplexer.UNSHARED_STREAMS
-            errors = [type(outcome) for outcome in outcomes if isinstance(outcome, Exception)]
-            assert errors == [TooManyWatches] * (len(keys) - len(streams))
+    async with (
+        serving(policy=allow_reading("a/")) as replica,
+        Store(url_of(replica), bearer_token=token_of("writer")) as writer,
+        Store(url_of(replica), bearer_token=token_of("reader")) as reader,
+        contextlib.AsyncExitStack() as stack,
+    ):
+        streams = reader._multiplexer._streams
+        watches = [await stack.enter_async_context(reader.watch(key)) for key in keys]
+        await eventually(lambda: len(streams) <= 2)
+        replica.set_policy(allow_reading(*keys))
+        await eventually(lambda: all(len(stream.inboxes) == 1 for stream in streams))
+        await asyncio.gather(*(writer.put(key, "") for key in keys))
+        outcomes = await asyncio.gather(*map(next_change, watches), return_exceptions=True)
+        assert 5 <= len(streams) <= 5 + 2 * multiplexer.UNSHARED_STREAMS
+        errors = [type(outcome) for outcome in outcomes if isinstance(outcome, Exception)]
+        assert errors == [TooManyWatches] * (len(keys) - len(streams))

@@ -4,17 +4,16 @@ import asyncio
 import itertools
 import json
 import time
-from pathlib import Path
 
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
 from sharedlogkv.client import Change, Delete, Event, Forbidden, HistoryGone, Item, LogChanged, Put, Store, Unavailable
-from tests.integration.client.client_stores import UNHEDGED_SECONDS, mount_access_file, next_change, proxied, url_of
+from tests.integration.client.client_stores import UNHEDGED_SECONDS, leading, next_change, proxied, url_of
 from tests.support.eventually import eventually
-from tests.support.replica.access import build_user, token_of
-from tests.support.replica.process import Running, leading, running
+from tests.support.replica.access import build_policy, build_user, token_of
+from tests.support.replica.http import Service, serving
 
 pytestmark = pytest.mark.asyncio
 
@@ -46,7 +45,7 @@ async def test_a_line_of_several_megabytes_arrives(store: Store) -> None:
         assert (await next_change(watch)).events[0].item == Item("long", value, written.revision)
 
 
-async def test_a_watch_resumes_after_a_broken_and_a_silent_connection(replica: Running, store: Store) -> None:
+async def test_a_watch_resumes_after_a_broken_and_a_silent_connection(replica: Service, store: Store) -> None:
     async with (
         proxied(replica) as (proxy, url),
         Store(url) as distant,
@@ -72,7 +71,7 @@ def serve_progress(token: str, revision: int, *, staleness_ms: int) -> RawTestSe
     return RawTestServer(answer)
 
 
-async def test_a_watch_leaves_a_stale_replica(replica: Running, store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
+async def test_a_watch_leaves_a_stale_replica(replica: Service, store: Store, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("sharedlogkv.client.stream.STALE_REPLICA_SECONDS", 0.0)
     written = await store.put("left/k", "")
     assert store.token is not None
@@ -118,33 +117,33 @@ async def test_a_timeout_of_the_caller_loses_no_change(store: Store) -> None:
 
 
 async def test_when_the_history_is_gone_a_watch_raises_and_a_mirror_loads_again() -> None:
-    with leading("--history-bytes", "100000") as replica:
-        async with (
-            Store(url_of(replica)) as store,
-            proxied(replica) as (proxy, url),
-            Store(url) as distant,
-        ):
-            await store.put("gone/deleted", "1")
-            async with distant.watch("gone/") as watch, distant.mirror("gone/") as mirror:
-                assert mirror == {"deleted": b"1"}
-                proxy.is_closing = True
-                proxy.cut()
-                await store.delete("gone/deleted")
-                for _ in range(10):
-                    await store.put("gone/large", bytes(50_000))
-                written = await store.put("gone/large", "small")
-                proxy.is_closing = False
-                with pytest.raises(HistoryGone) as raised:
-                    await next_change(watch)
-                assert (raised.value.oldest_revision or 0) > watch.revision
-                await asyncio.wait_for(mirror.wait(written.revision), 30)
-                assert mirror == {"large": b"small"}
-                assert mirror.error is None
+    async with (
+        leading(history_bytes=100_000) as replica,
+        Store(url_of(replica)) as store,
+        proxied(replica) as (proxy, url),
+        Store(url) as distant,
+    ):
+        await store.put("gone/deleted", "1")
+        async with distant.watch("gone/") as watch, distant.mirror("gone/") as mirror:
+            assert mirror == {"deleted": b"1"}
+            proxy.is_closing = True
+            proxy.cut()
+            await store.delete("gone/deleted")
+            for _ in range(10):
+                await store.put("gone/large", bytes(50_000))
+            written = await store.put("gone/large", "small")
+            proxy.is_closing = False
+            with pytest.raises(HistoryGone) as raised:
+                await next_change(watch)
+            assert (raised.value.oldest_revision or 0) > watch.revision
+            await asyncio.wait_for(mirror.wait(written.revision), 30)
+            assert mirror == {"large": b"small"}
+            assert mirror.error is None
 
 
-async def test_on_another_log_a_watch_raises_and_a_mirror_loads_again(replica: Running, store: Store) -> None:
+async def test_on_another_log_a_watch_raises_and_a_mirror_loads_again(replica: Service, store: Store) -> None:
     await store.put("moved/old", "1")
-    with running() as other:
+    async with serving() as other:
         async with Store(url_of(other)) as other_store:
             await other_store.put("moved/new", "2")
         async with (
@@ -181,7 +180,7 @@ async def test_a_mirror_never_shows_half_of_a_transaction(store: Store) -> None:
         assert pair == {"b": b"49"}
 
 
-async def test_the_staleness_of_a_mirror_covers_a_write_that_it_has_missed(replica: Running, store: Store) -> None:
+async def test_the_staleness_of_a_mirror_covers_a_write_that_it_has_missed(replica: Service, store: Store) -> None:
     async with proxied(replica) as (proxy, url), Store(url) as distant, distant.mirror("stale/") as mirror:
         await eventually(lambda: mirror.staleness_seconds < 60)
         proxy.is_closing = True
@@ -197,10 +196,10 @@ async def test_the_staleness_of_a_mirror_covers_a_write_that_it_has_missed(repli
         assert mirror == {"k": b"1"}
 
 
-async def test_a_mirror_follows_a_change_of_permissions_also_while_disconnected(tmp_path: Path) -> None:
+async def test_a_mirror_follows_a_change_of_permissions_also_while_disconnected() -> None:
     writer = build_user("writer", "write")
-    path = mount_access_file(tmp_path, writer, build_user("reader", "read", prefix="a"))
-    with running("--access-file", path) as replica:
+    policy = build_policy(writer, build_user("reader", "read", prefix="a"))
+    async with serving(policy=policy) as replica:
         async with Store(url_of(replica), bearer_token=token_of("writer")) as store:
             await store.put("a", "1")
             await store.put("b", "2")
@@ -215,7 +214,7 @@ async def test_a_mirror_follows_a_change_of_permissions_also_while_disconnected(
                 assert connected == disconnected == {"a": b"1"}
                 proxy.is_closing = True
                 proxy.cut()
-                mount_access_file(tmp_path, writer, build_user("reader", "read", prefix="b"))
+                replica.set_policy(build_policy(writer, build_user("reader", "read", prefix="b")))
                 await eventually(lambda: connected == {"b": b"2"}, timeout_seconds=30)
                 proxy.is_closing = False
                 await eventually(lambda: disconnected == {"b": b"2"}, timeout_seconds=30)
