@@ -6,8 +6,9 @@ import os
 import pty
 import signal
 import subprocess
+import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stderr
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,15 +19,15 @@ from aiohttp.test_utils import RawTestServer
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.client import Put, Refused, Store
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.certificates import create_authority, issue
 from tests.support.replica import examples
 from tests.support.replica.access import token_of
 from tests.support.replica.cli import DOCUMENT, build_environ
+from tests.support.replica.http import serving_in_a_thread
 from tests.support.replica.led_store import HTTP_PORT
-from tests.support.replica.process import running
 from tests.support.replica.tls_store import TlsStore
 from tests.support.saved_forms import SAVED_FORMS
-from tests.support.waiting import wait_until
 
 CLOSED_URL = "http://127.0.0.1:1"
 PROBLEM_TYPE = "application/problem+json"
@@ -45,21 +46,16 @@ Slkv = Callable[..., Result]
 
 
 @contextmanager
-def leading(*options: str) -> Iterator[str]:
-    """Yield the URL of an open store with a leader."""
-    with running("--write-mode", "Leader", *options) as replica:
-        wait_until(
-            lambda: json.loads(replica.get("/status", admin=True)[1])["leader"]["leaseHolds"],
-            what="the replica leads",
-            timeout_seconds=30,
-        )
-        yield f"http://127.0.0.1:{replica.http_port}"
+def local_store(write_mode: WriteMode, **settings) -> Iterator[str]:
+    """Yield the URL of an open store in a thread of this process."""
+    with serving_in_a_thread(write_mode=write_mode, **settings) as service:
+        yield f"http://127.0.0.1:{service.server.port}"
 
 
 @pytest.fixture(scope="module")
 def settings() -> Iterator[dict[str, str]]:
     """The variables for an open store with a short history."""
-    with leading("--history-bytes", "65536") as url:
+    with local_store(WriteMode.LEADER, history_bytes=65536) as url:
         yield {"SLKV_URL": url}
 
 
@@ -88,10 +84,14 @@ def start(settings: dict[str, str], *words: str) -> subprocess.Popen[bytes]:
     return subprocess.Popen(command, env=build_environ(**settings), stdin=pipe, stdout=pipe, stderr=pipe)
 
 
-@pytest.mark.timeout(300)
-def test_every_example_prints_what_the_document_says() -> None:
-    with leading() as url:
-        examples.check_slkv(DOCUMENT, build_environ(SLKV_URL=url))
+def test_every_example_prints_what_the_document_says(capfd: pytest.CaptureFixture[str]) -> None:
+    def run_plain(words: list[str]) -> str:
+        with redirect_stderr(sys.stdout):
+            assert run(words, {"SLKV_URL": url}) is ExitStatus.OK
+        return capfd.readouterr().out
+
+    with local_store(WriteMode.LEADER) as url:
+        examples.check_slkv(DOCUMENT, build_environ(SLKV_URL=url), run_plain=run_plain)
 
 
 def test_all_bytes_pass_through_pipes_and_none_controls_a_terminal(secure: dict[str, str]) -> None:
@@ -194,8 +194,7 @@ def test_commands_skip_a_closed_url_and_status_reports_it(slkv: Slkv, settings: 
 
 
 def test_a_read_only_store_is_read_with_its_own_consistency(slkv: Slkv) -> None:
-    with running("--write-mode", "ReadOnly") as replica:
-        url = f"http://127.0.0.1:{replica.http_port}"
+    with local_store(WriteMode.READ_ONLY) as url:
         assert slkv("get", "key", SLKV_URL=url).status is ExitStatus.NOT_FOUND
         assert slkv("history", SLKV_URL=url).status is ExitStatus.OK
         assert "ReadOnly" in slkv("status", SLKV_URL=url).output
@@ -248,8 +247,8 @@ def test_a_future_revision_is_named_without_a_retry(slkv: Slkv, line: str) -> No
 
 
 def test_a_ttl_without_a_leader_names_the_ttl_and_the_write_mode(slkv: Slkv) -> None:
-    with running() as replica:
-        notes = slkv("put", "a", "1", "--ttl", "60", SLKV_URL=f"127.0.0.1:{replica.http_port}").notes
+    with local_store(WriteMode.LEADERLESS) as url:
+        notes = slkv("put", "a", "1", "--ttl", "60", SLKV_URL=url.removeprefix("http://")).notes
     assert "(--write-mode Leader) has leases and times to live (TTL)" in notes
 
 

@@ -6,6 +6,7 @@ import os
 import pty
 import signal
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -16,6 +17,10 @@ from sharedlogkv.cli.errors import ExitStatus
 from tests.support.replica.cli import build_environ
 from tests.support.replica.process import Running, leading
 from tests.support.waiting import wait_until
+
+WITHOUT_GRACE = (
+    "from sharedlogkv.cli import __main__, lock; lock.STOP_SECONDS = lock.GRACE_FRACTION = 0.001; __main__.main()"
+)
 
 
 @pytest.fixture(scope="module")
@@ -30,8 +35,8 @@ def settings(replica: Running) -> dict[str, str]:
 
 
 @contextlib.contextmanager
-def locking(settings: dict[str, str], *words: str) -> Iterator[subprocess.Popen[str]]:
-    command, pipe = ["env", "--default-signal=INT", "slkv", "lock", "--ttl", "60", *words], subprocess.PIPE
+def locking(settings: dict[str, str], *words: str, program=("slkv",)) -> Iterator[subprocess.Popen[str]]:
+    command, pipe = ["env", "--default-signal=INT", *program, "lock", "--ttl", "60", *words], subprocess.PIPE
     with subprocess.Popen(command, env=build_environ(**settings), stdout=pipe, stderr=pipe, text=True) as process:
         try:
             yield process
@@ -77,7 +82,7 @@ def test_a_signal_goes_to_the_command_which_keeps_the_lock_until_it_ends(setting
 @pytest.mark.parametrize("cause", ["key deleted", "slkv killed", "slkv stopped"])
 def test_the_command_and_its_children_end_with_the_lock(settings, cause: str) -> None:
     script = "(trap '' TERM; echo $SLKV_LOCK_KEY; exec sleep 100) & wait"
-    with locking(settings, cause, "--", "sh", "-c", script) as holder:
+    with locking(settings, cause, "--", "sh", "-c", script, program=(sys.executable, "-c", WITHOUT_GRACE)) as holder:
         key = holder.stdout.readline().strip()
         if cause == "key deleted":
             assert run(["del", key], settings) is ExitStatus.OK

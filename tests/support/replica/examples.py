@@ -1,5 +1,6 @@
 """Runs the examples in a page of the manual against a store, and compares their output with the page."""
 
+import itertools
 import re
 import subprocess
 import sys
@@ -9,6 +10,7 @@ from tests.support.replica.cli import list_examples, run_in_one_shell
 
 CURL_PAGES = ("http-api.md", "transactions.md", "watches.md", "leases.md")
 _MARK = "--- end of command ---"
+_PLAIN = re.compile(r"slkv [\w /-]+\n")
 
 
 def check_curl(page, url):
@@ -51,8 +53,11 @@ def check_python(page, environ):
     assert done.stdout == "".join(output for _, output in examples), done.stdout
 
 
-def check_slkv(page, environ):
-    """Check the examples of `slkv` against an empty store with a leader."""
+def check_slkv(page, environ, *, run_plain=None):
+    """Check the examples of `slkv` against an empty store with a leader.
+
+    `run_plain` takes the arguments of a command that needs no shell, and returns its output. It spares a process.
+    """
 
     def comparable(output):
         text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", re.sub(r"Remaining +\d+s", "Remaining", output))
@@ -60,7 +65,14 @@ def check_slkv(page, environ):
 
     examples = list_examples(page, of_plugin=False)
     assert len(examples) > 15
-    outputs = run_in_one_shell([command for command, _ in examples], environ)
+    outputs = []
+    for in_shell, commands in itertools.groupby(
+        (command for command, _ in examples), lambda command: run_plain is None or not _PLAIN.fullmatch(command)
+    ):
+        if in_shell:
+            outputs += run_in_one_shell(list(commands), environ)
+        else:
+            outputs += [run_plain(command.split()[1:]) for command in commands]
     for (command, expected), output in zip(examples, outputs, strict=True):
         assert comparable(output) == comparable(expected), f"{command}\nprints {output}\ninstead of {expected}"
 
