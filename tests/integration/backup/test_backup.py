@@ -9,6 +9,7 @@ import resource
 import stat
 import subprocess
 import urllib.error
+import urllib.request
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -90,11 +91,9 @@ def test_a_backup_has_one_revision_although_the_store_changes(start_store, slkv,
 
     def add_page_and_write(writer, kind, page):
         add_page(writer, kind, page)
-        if kind == "items":
-            words = ["slkv", "txn", f"--url={source.url}"]
+        if kind == "items" and not next(rounds):
             change = f'{{"then":[{{"delete":"key/00005","prefix":true}},{{"put":"new","value":"{"x" * 5000}"}}]}}'
-            if not next(rounds):
-                subprocess.run(words, input=change.encode(), env=build_environ(), check=True)
+            urllib.request.urlopen(f"{source.url}/v1/txn", change.encode(), timeout=30).close()
 
     monkeypatch.setattr(BackupWriter, "add_page", add_page_and_write)
     result = slkv(source.url, "backup", tmp_path / "backup")

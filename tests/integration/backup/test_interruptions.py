@@ -7,8 +7,11 @@ import sys
 
 import pytest
 
+from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.backup.restore import _Run
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.contents import fill, read_contents, with_store
+from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 from tests.support.replica.led_store import HTTP_PORT, LONG_TIMEOUTS, running_store
 from tests.support.waiting import wait_until
 
@@ -26,14 +29,16 @@ class Died(BaseException):
     """Ends a command in this process."""
 
 
-@pytest.fixture
-def backup(start_store, slkv, tmp_path):
+@pytest.fixture(scope="module")
+def backup(tmp_path_factory):
     """The path and the contents of a backup whose restore takes several requests."""
-    source, path = start_store(), tmp_path / "backup"
-    fill(source.url, KEYS)
-    with_store(source.url, lambda store: store.put("a/leased", "value", ttl_seconds=600))
-    assert slkv(source.url, "backup", path).status == 0
-    return path, read_contents(source.url)
+    path = tmp_path_factory.mktemp("source") / "backup"
+    with serving_in_a_thread(write_mode=WriteMode.LEADER) as source:
+        url = f"http://{LOOPBACK}:{source.server.port}"
+        fill(url, KEYS)
+        with_store(url, lambda store: store.put("a/leased", "value", ttl_seconds=600))
+        assert run(["backup", str(path)], {"SLKV_URL": url}) == 0
+        return path, read_contents(url)
 
 
 def after_request(monkeypatch, number, action):
@@ -102,5 +107,6 @@ def test_a_restore_on_kafka_outlasts_a_kill_and_a_failover(slkv, backup, kafka_c
         url = url_of(leader)
         revision = with_store(url, lambda client: client.put("new", "value")).revision
         assert slkv(url, "history").output.split()[4:] == [str(revision), "put", "new", "value"]
-        assert slkv(url, "backup", path, "--replace", "--at", revision - 1, "-o", "json").json()["keys"] == KEYS + 1
+        saved = slkv(url, "backup", tmp_path / "backup", "--at", revision - 1, "-o", "json").json()
+        assert saved["keys"] == KEYS + 1
         assert "out of reach" in slkv(url, "diff", "--from", 100).notes
