@@ -71,36 +71,31 @@ def expect_refused_handshake(client: ReplicaClient, replica: LedReplica) -> None
     wait_until(lambda: replica.metric(*series) == 1, what="the count of the refusal", timeout_seconds=20)
 
 
-def test_no_client_notices_that_a_replaced_server_certificate_expires(tmp_path: Path) -> None:
-    ca = create_authority()
-    store = TlsStore(tmp_path, issue(ca), ca, replicas=1)
-    with store.running():
-        expiring, renewed = issue(ca, valid_seconds=8), issue(ca, valid_seconds=3600)
-        store.replace_secret(expiring, ca)
-        with Writers(store.replicas, replace(ADMIN, ca=ca.pem)) as writers:
-            writers.expect_progress()
-            store.replace_secret(renewed, ca)
-            await_expiry(expiring)
-            writers.expect_progress()
-        for port in ("data", "admin", "peer"):
-            metric = functools.partial(store.replicas[0].metric, labels=f'{{port="{port}"}}')
-            assert metric("slkv_replica_tls_certificate_expiry_timestamp_seconds") == renewed.expires_at
-            assert metric("slkv_replica_tls_certificate_lifetime_seconds") == 25 * 3600
-
-
-def test_an_expired_client_certificate_is_refused_while_other_clients_continue(tmp_path: Path) -> None:
+def test_an_expiry_ends_only_the_client_whose_certificate_was_not_replaced(tmp_path: Path) -> None:
+    """Both certificates are in one test, so that it waits only once for their expiry."""
     ca = create_authority()
     store = TlsStore(tmp_path, issue(ca), ca, replicas=1)
     (replica,) = store.replicas
-    with store.running(), Writers([replica], present(issue(ca, "shop"), trusted=ca.pem, folder=tmp_path)) as writers:
-        expiring = issue(ca, "shop", valid_seconds=4)
-        with ReplicaClient(replica.host, HTTP_PORT, present(expiring, trusted=ca.pem, folder=tmp_path)) as client:
+    with store.running():
+        of_server, of_client = issue(ca, valid_seconds=8), issue(ca, "shop", valid_seconds=8)
+        renewed = issue(ca, valid_seconds=3600)
+        store.replace_secret(of_server, ca)
+        with (
+            Writers([replica], present(issue(ca, "shop"), trusted=ca.pem, folder=tmp_path)) as writers,
+            ReplicaClient(replica.host, HTTP_PORT, present(of_client, trusted=ca.pem, folder=tmp_path)) as client,
+        ):
             assert client.get(b"key").status == 404
-            await_expiry(expiring)
+            writers.expect_progress()
+            store.replace_secret(renewed, ca)
+            await_expiry(of_client)
             wait_until(lambda: client.get(b"key").status == 401, what="a 401", timeout_seconds=10)
             client.close()
             expect_refused_handshake(client, replica)
-        writers.expect_progress()
+            writers.expect_progress()
+        for port in ("data", "admin", "peer"):
+            metric = functools.partial(replica.metric, labels=f'{{port="{port}"}}')
+            assert metric("slkv_replica_tls_certificate_expiry_timestamp_seconds") == renewed.expires_at
+            assert metric("slkv_replica_tls_certificate_lifetime_seconds") == 25 * 3600
 
 
 def test_a_rotated_ca_ends_only_the_clients_of_the_old_ca(tmp_path: Path) -> None:
