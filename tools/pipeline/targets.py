@@ -23,14 +23,6 @@ VERSION_TESTS: Final = (
 )
 """The tests that depend most on the versions of Kafka and of the API server."""
 
-WAITING_SYSTEM_TESTS: Final = tuple(
-    f"tests/system/operator/test_{name}.py" for name in ("lost_revisions", "move", "namespaces", "outages", "process")
-)
-"""The system tests that mostly wait, for leases and deadlines. They run beside the end-to-end tests."""
-
-REPLICA_SYSTEM_TESTS: Final = ("tests/system/kafka", "tests/system/replica")
-"""The system tests without an operator. They fill the lane that would otherwise end first."""
-
 COMPILED_TESTS: Final = tuple(
     f"tests/unit/{name}" for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "peers", "replication")
 )
@@ -69,7 +61,7 @@ def _control_plane_smoke(options: Options) -> list[Stage]:
     return options.testbed("smoke", nodes=1, brokers=3).around(smoke)
 
 
-def _after(build: Stage, stages: list[Stage]) -> list[Stage]:
+def _after(build: Stage, *stages: Stage) -> list[Stage]:
     """Return stages that begin when a build in another lane has ended."""
     return [replace(stages[0], after=(build.name,)), *stages[1:]]
 
@@ -77,57 +69,51 @@ def _after(build: Stage, stages: list[Stage]) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    Suites that mostly wait run in two lanes, because CI has two processors. Each lane has its own testbed, so its
-    faults reach no other suite. Meanwhile the background builds the images and programs of the later suites. Tests that
-    measure time (the marker `exclusive`), Kubernetes' storage tests, the control plane on a store and the chaos run
-    have the machine to themselves.
+    Kubernetes' storage tests, the control plane on a store and the chaos run have short deadlines, so they run alone.
     """
+    with_compiler = [builds.COMPILED, *_check_compiled(options)]
     with_apt = [builds.TESTBED, builds.SSLSCAN, builds.PROMTOOL, builds.RECIPE_PROGRAMS, make("workflows", 60)]
     return [
         builds.VENV,
-        SideBySide([[builds.COMPILED, *_check_compiled(options)], with_apt, [builds.S3_SERVER]]),
-        SideBySide([_local_suites(options)], background=[builds.GITOPS]),
-        *_system_and_beside(options),
-        *_e2e_and_beside(options),
-        options.pytest("etcd kubernetes", 150, _KUBERNETES_TESTS, "-m", "not slow"),
+        SideBySide([with_compiler, with_apt, [builds.S3_SERVER, builds.GITOPS]]),
+        SideBySide([_local_suites(options)], background=builds.list_image_builds(options)),
+        *_waiting_suites(options),
+        options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
         *_control_plane_smoke(options),
-        *suites.list_chaos_stages(options, options.pytest("chaos", 360, "tests/chaos", "-m", "not slow")),
+        *suites.list_chaos_stages(options, options.pytest("chaos", 300, "tests/chaos", "-m", "not slow")),
     ]
 
 
-def _system_and_beside(options: Options) -> Pipeline:
-    testbed = options.testbed("system")
-    elsewhere = (f"--ignore={path}" for path in (*WAITING_SYSTEM_TESTS, *REPLICA_SYSTEM_TESTS))
-    system = options.pytest("system", 600, "tests/system", *elsewhere, *_SHARED)
-    exclusive = options.pytest("system exclusive", 90, "tests/system", "-m", "exclusive")
+def _waiting_suites(options: Options) -> Pipeline:
+    """Return the suites that mostly wait, in two lanes, and then their tests that measure time (`exclusive`).
 
-    replica = options.pytest("system replica", 210, *REPLICA_SYSTEM_TESTS, *_SHARED)
-    processes = options.pytest("upgrade processes", 180, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
+    Only the first lane starts pods, which takes both processors for some seconds. The lanes share no testbed, so no
+    fault reaches another suite. The background builds the images and programs of the later stages.
+    """
+    e2e_testbed, system_testbed = options.testbed("test", nodes=3), options.testbed("system")
+    processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
     upgrade = options.pytest("upgrade cluster", 240, "tests/upgrade/cluster", "-m", "not slow")
-    beside = [
-        *options.testbed("replica").around(replica),
+    e2e = e2e_testbed.inside(options.pytest("e2e", 600, "tests/e2e", *_SHARED))
+    with_pods = [
         suites.with_broker(processes),
-        *_after(builds.BROKER_IMAGE, _getting_started(options)),
-        *_after(builds.NEWEST_RELEASE_IMAGE, options.testbed("upgrade", nodes=1).around(upgrade)),
+        *_after(builds.NEWEST_RELEASE_IMAGE, *options.testbed("upgrade", nodes=1).around(upgrade)),
+        *_after(builds.BROKER_IMAGE, *_getting_started(options)),
+        *_after(builds.ETCDCTL, *e2e_testbed.start(), e2e),
     ]
-    images = (*builds.list_image_builds(options), builds.BROKER_IMAGE, builds.NEWEST_RELEASE_IMAGE)
-    background = [*images, *builds.ETCD_PROGRAMS]
-    lanes = SideBySide([[*testbed.start(), testbed.inside(system)], beside], background)
-    return [lanes, testbed.inside(exclusive), *testbed.stop()]
-
-
-def _e2e_and_beside(options: Options) -> Pipeline:
-    testbed = options.testbed("test", nodes=3)
-    e2e = options.pytest("e2e", 600, "tests/e2e", *_SHARED)
+    system = system_testbed.inside(options.pytest("system", 840, "tests/system", *_SHARED))
+    clients = options.pytest("etcd clients", 360, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
+    without_pods = [*system_testbed.start(), system, *_after(builds.ETCD_PROGRAMS[-1], clients)]
+    images = (builds.NEWEST_RELEASE_IMAGE, builds.BROKER_IMAGE)
+    background = [*images, *builds.ETCD_PROGRAMS, builds.API_SERVER_IMAGE, builds.CHAOS_PROGRAMS]
     # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
-    exclusive = options.pytest("e2e exclusive", 120, "tests/e2e", "-m", "not slow and (exclusive or last)")
-
-    waiting = options.pytest("system waiting", 360, *WAITING_SYSTEM_TESTS, *_SHARED)
-    clients = options.pytest("etcd clients", 420, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
-    beside = [*options.testbed("waiting").around(waiting), clients]
-    background = [builds.API_SERVER_IMAGE, builds.CHAOS_PROGRAMS]
-    lanes = SideBySide([[*testbed.start(), testbed.inside(e2e)], beside], background)
-    return [lanes, testbed.inside(exclusive), *testbed.stop()]
+    e2e_exclusive = options.pytest("e2e exclusive", 150, "tests/e2e", "-m", "not slow and (exclusive or last)")
+    return [
+        SideBySide([with_pods, without_pods], background),
+        system_testbed.inside(options.pytest("system exclusive", 90, "tests/system", "-m", "exclusive")),
+        *system_testbed.stop(),
+        e2e_testbed.inside(e2e_exclusive),
+        *e2e_testbed.stop(),
+    ]
 
 
 def _test_kubernetes(options: Options) -> Pipeline:

@@ -75,8 +75,9 @@ def test_the_long_tests_have_what_the_rest_leaves_out():
 @pytest.mark.parametrize("table", [TARGETS, OWN_CLUSTER_TARGETS])
 @pytest.mark.parametrize("target", ["test-rest", "e2e"])
 def test_etcdctl_is_built_before_the_end_to_end_tests(table, target):
-    names = list(commands_of(plan(target, table=table)))
-    assert names.index("etcdctl") < names.index("e2e")
+    assert "e2e" in commands_of(plan(target, table=table))
+    results = run_with_failure(plan(target, table=table), "etcdctl")
+    assert (results["etcdctl"], results.get("e2e")) == ("FAILED", None)
 
 
 def test_the_rest_tests_the_upgrade_from_the_newest_release_and_the_long_run_from_all():
@@ -148,7 +149,7 @@ def test_the_background_runs_with_a_low_priority_and_a_stage_can_wait_for_it():
 
 
 def test_a_stage_does_not_start_if_the_build_that_it_waits_for_fails():
-    assert not {"empty up", "upgrade up"} & run_with_failure(plan("test-rest"), "testbed and image").keys()
+    assert "empty up" not in run_with_failure(plan("test-rest"), "broker image")
 
 
 def test_a_program_that_can_t_be_started_leaves_no_lane_waiting():
@@ -163,12 +164,12 @@ def test_a_program_that_can_t_be_started_leaves_no_lane_waiting():
 def test_a_run_that_is_to_keep_going_stops_only_at_an_interrupt():
     pipeline = plan("test-rest")
     assert list(run_with_failure(pipeline, "system", keep_going=True)) == list(commands_of(pipeline))
-    assert "e2e" not in run_with_failure(pipeline, "system", status=INTERRUPTED, keep_going=True)
+    assert "chaos" not in run_with_failure(pipeline, "system", status=INTERRUPTED, keep_going=True)
 
 
 def test_a_failure_stops_what_follows_but_for_the_clean_up():
-    results = run_with_failure(plan("test-rest"), "system waiting")
-    assert (results["system waiting"], results["waiting down"]) == ("FAILED", "ok")
+    results = run_with_failure(plan("test-rest"), "system")
+    assert (results["system"], results["system down"]) == ("FAILED", "ok")
     assert ("test up" in results) == ("test down" in results)
     assert not {"etcd clients", "e2e exclusive", "chaos down"} & results.keys()
 
@@ -214,9 +215,7 @@ def test_on_the_user_s_cluster_no_testbed_is_touched_and_no_broker_is_broken():
 
 def test_the_selected_tests_exist():
     assert [
-        path
-        for path in (*targets.VERSION_TESTS, *targets.WAITING_SYSTEM_TESTS, *targets.COMPILED_TESTS)
-        if not (REPOSITORY / path).exists()
+        path for path in (*targets.VERSION_TESTS, *targets.COMPILED_TESTS) if not (REPOSITORY / path).exists()
     ] == []
 
 
