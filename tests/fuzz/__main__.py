@@ -12,18 +12,24 @@ add it to a unit test.
 """
 
 import argparse
+import contextlib
 import gc
 import importlib
+import io
 import logging
+import multiprocessing
+import os
 import platform
 import re
-import subprocess
 import sys
 import tempfile
 from collections.abc import Callable
+from multiprocessing.process import BaseProcess
 from pathlib import Path
+from types import ModuleType
 
-TARGETS = ("etcd_messages", "gateway_bodies", "grpc_frames", "http_requests", "peer_messages", "tokens")
+TARGETS = ("tokens", "http_requests", "peer_messages", "gateway_bodies", "grpc_frames", "etcd_messages")
+"""In the order of their start. `tokens` needs few modules, so it runs while the others' modules are instrumented."""
 RESULTS = Path("build/fuzz")
 SHORT_RUN_INPUTS = 10_000
 HANG_SECONDS = 30
@@ -62,11 +68,29 @@ class ErrorCollector(logging.Handler):
         self.errors.append(self.format(record))
 
 
-def fuzz(name: str, corpus: Path, seconds: int | None) -> None:
-    """Fuzz one target. libFuzzer ends the process."""
+def import_instrumented(name: str) -> ModuleType:
+    """Import a module of this package, so that the fuzzer sees the branches that the replica's code takes."""
     atheris = importlib.import_module("atheris")
-    with atheris.instrument_imports(include=["sharedlogkv_replica", "jwt"]):
-        target = importlib.import_module(f"tests.fuzz.{name}")
+    with atheris.instrument_imports(include=["sharedlogkv_replica", "jwt"]), contextlib.redirect_stderr(io.StringIO()):
+        return importlib.import_module(f"tests.fuzz.{name}")
+
+
+def start(name: str, corpus: Path, seconds: int | None) -> BaseProcess:
+    """Fork the process of a target. Instrumenting the replica takes longer than a short run, so it is done once."""
+    if name != "tokens":
+        import_instrumented("replica")
+    corpus.mkdir(exist_ok=True)
+    process = multiprocessing.get_context("fork").Process(target=fuzz, args=(name, corpus, seconds), daemon=True)
+    process.start()
+    return process
+
+
+def fuzz(name: str, corpus: Path, seconds: int | None) -> None:
+    """Fuzz one target, with all output in its log file. libFuzzer ends the process."""
+    with (RESULTS / f"{name}.log").open("wb") as output:
+        for stream in (sys.stdout, sys.stderr):
+            os.dup2(output.fileno(), stream.fileno())
+    atheris, target = importlib.import_module("atheris"), import_instrumented(name)
     for number, seed in enumerate(target.SEEDS):
         (corpus / f"seed-{number}").write_bytes(seed)
     log = ErrorCollector()
@@ -83,12 +107,12 @@ def fuzz(name: str, corpus: Path, seconds: int | None) -> None:
     atheris.Fuzz()
 
 
-def report(name: str, process: subprocess.Popen[bytes]) -> bool:
+def report(name: str, process: BaseProcess) -> bool:
     """Wait for the process of a target, print its figures or its failure, and return True if it has passed."""
-    process.wait()
+    process.join()
     output = (RESULTS / f"{name}.log").read_text(errors="replace")
     done = re.search(r"#(\d+)\s+DONE\s+cov: (\d+) .* rss: (\d+)Mb", output)
-    if process.returncode != 0 or done is None:
+    if process.exitcode != 0 or done is None:
         print(f"{name}: FAILED\n{output[-4000:]}")
         return False
     print(f"{name}: {int(done[1]):,} inputs, {done[2]} branches, {done[3]} MiB")
@@ -99,25 +123,15 @@ def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.fuzz", description="Fuzz all targets at the same time.")
     parser.add_argument("--seconds", type=int, help="duration (default: a short run with a fixed seed)")
     parser.add_argument("--target", choices=TARGETS, action="append", help="fuzz only this target")
-    parser.add_argument("--corpus", type=Path, help=argparse.SUPPRESS)  # given to the process of one target
     options = parser.parse_args()
-    if options.corpus:
-        fuzz(options.target[0], options.corpus, options.seconds)
     if (sys.platform, platform.machine()) != ("linux", "x86_64"):
         print("Nothing was fuzzed: Atheris is installed only on Linux for x86-64.")
         return 1 if options.seconds else 0
 
     RESULTS.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory() as temporary:
-        processes = {}
-        for name in options.target or TARGETS:
-            corpus = (RESULTS if options.seconds else Path(temporary)) / name  # a long run continues the last one
-            corpus.mkdir(exist_ok=True)
-            command = [sys.executable, "-m", "tests.fuzz", f"--target={name}", f"--corpus={corpus}"]
-            with (RESULTS / f"{name}.log").open("wb") as log:
-                processes[name] = subprocess.Popen(
-                    [*command, f"--seconds={options.seconds or 0}"], stdout=log, stderr=log
-                )
+        corpora = RESULTS if options.seconds else Path(temporary)  # a long run continues the last one
+        processes = {name: start(name, corpora / name, options.seconds) for name in options.target or TARGETS}
         passed = [report(name, process) for name, process in processes.items()]
     return 0 if all(passed) else 1
 
