@@ -58,7 +58,7 @@ class World:
         """Check that map and revision are those after a whole batch, and not after an earlier one than before."""
         if not self.follower.state.readiness.ready:
             return
-        position = max(end for end in self.states if end <= self.follower.state.position)
+        position = next(end for end in reversed(self.states) if end <= self.follower.state.position)
         shown = dict(self.follower.state.store.scan(b"", None))
         assert shown == self.states[position], f"at position {self.follower.state.position}"
         if position in self.revisions:

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 
 from sharedlogkv_operator.clients.replicas import parse_replica_status
 from sharedlogkv_operator.core import constants
@@ -34,6 +33,7 @@ from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.status import build_status
 from tests.support.certificates import create_authority
 from tests.support.log.memory import MemoryBroker
+from tests.support.operator.crd import CRD
 from tests.support.operator.objects import build_resource, build_resource_body
 from tests.support.replica.access import open_guard
 from tests.support.replica.app import build_replica
@@ -135,14 +135,12 @@ def test_the_replica_takes_the_token_endpoint_that_the_operator_gives() -> None:
 
 
 def test_both_know_the_same_mechanisms_and_so_does_the_resource() -> None:
-    crd = yaml.safe_load((ROOT / "crds" / "sharedlogkvs.sharedlog.dev.yaml").read_text())
-    spec = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
+    spec = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
     assert tuple(list_words(spec["kafka"]["properties"]["sasl"]["properties"]["mechanism"])) == MECHANISMS
 
 
 def test_both_know_the_same_write_modes_and_so_does_the_resource() -> None:
-    crd = yaml.safe_load((ROOT / "crds" / "sharedlogkvs.sharedlog.dev.yaml").read_text())
-    schema = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["writeMode"]
+    schema = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]["writeMode"]
     assert list_words(schema) == [mode.value for mode in SpecWriteMode] == [mode.value for mode in WriteMode]
 
 

@@ -4,8 +4,8 @@ The fakes and the real clients pass the same tests: kube_contract.py and kafka_c
 """
 
 import asyncio
-import copy
 import itertools
+import pickle
 import uuid
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -43,6 +43,11 @@ def never(_: str) -> None:
     """Inject no fault."""
 
 
+def _copy(value):
+    """Return a deep copy. With `copy.deepcopy`, copies took a fifth of the time of the operator's tests."""
+    return pickle.loads(pickle.dumps(value))
+
+
 def _merge(target, patch):
     for key, value in patch.items():
         if isinstance(value, Mapping):
@@ -50,7 +55,7 @@ def _merge(target, patch):
         elif value is None:
             target.pop(key, None)
         else:
-            target[key] = copy.deepcopy(value)
+            target[key] = _copy(value)
 
 
 def _refuse_second_controller(live, manifest):
@@ -86,11 +91,11 @@ class FakeKube:
         metadata = body["metadata"]
         metadata["resourceVersion"] = str(next(self._versions))
         self._read_specs.pop((metadata["uid"], metadata["generation"]), None)
-        self.resources[metadata["namespace"], metadata["name"]] = copy.deepcopy(body)
+        self.resources[metadata["namespace"], metadata["name"]] = _copy(body)
 
     def put_secret(self, secret: Manifest) -> None:
         """Adds the Secret, or replaces it."""
-        stored = self.secrets[secret["metadata"]["namespace"], secret["metadata"]["name"]] = copy.deepcopy(secret)
+        stored = self.secrets[secret["metadata"]["namespace"], secret["metadata"]["name"]] = _copy(secret)
         self._touch(stored)
 
     def change_spec(self, namespace: str, name: str, **changes: Any) -> None:
@@ -117,7 +122,7 @@ class FakeKube:
     def freeze_cache(self) -> None:
         """Make cached reads of children, pods and Secrets return the present state from now on."""
         self._cached = cached = FakeKube()
-        cached.children, cached.pods, cached.secrets = copy.deepcopy((self.children, self.pods, self.secrets))
+        cached.children, cached.pods, cached.secrets = _copy((self.children, self.pods, self.secrets))
 
     async def get_cluster_name(self) -> str:
         """See `KubeClient`."""
@@ -137,14 +142,14 @@ class FakeKube:
         with self._read("get_resource", fresh=fresh):
             if (body := self.resources.get((namespace, name))) is not None:
                 self._count_direct_change(body)
-            return copy.deepcopy(body)
+            return _copy(body)
 
     def _count_direct_change(self, body: Manifest) -> None:
         """Raise the generation if a test has changed the stored spec in place. Only pruning leaves it unchanged."""
         metadata, spec = body["metadata"], body.get("spec")
         if self._read_specs.get((metadata["uid"], metadata["generation"]), spec) != spec:
             metadata["generation"] += 1
-        self._read_specs[metadata["uid"], metadata["generation"]] = copy.deepcopy(spec)
+        self._read_specs[metadata["uid"], metadata["generation"]] = _copy(spec)
 
     async def list_resources(self, *, require_all: bool = False, fresh: bool = False) -> Sequence[Manifest]:
         """See `KubeClient`."""
@@ -152,21 +157,19 @@ class FakeKube:
         with self._read("list_resources", fresh=fresh):
             if self.refusing_namespaces and require_all:
                 raise KubeRefused(f"forbidden in the namespace {min(self.refusing_namespaces)}")
-            return copy.deepcopy(
-                [body for key, body in self.resources.items() if key[0] not in self.refusing_namespaces]
-            )
+            return _copy([body for key, body in self.resources.items() if key[0] not in self.refusing_namespaces])
 
     async def get_child(self, kind: str, namespace: str, name: str, *, fresh: bool = False) -> Manifest | None:
         """See `KubeClient`."""
         with self._read("get_child", fresh=fresh):
-            return copy.deepcopy((self if fresh else self._cached).children.get((kind, namespace, name)))
+            return _copy((self if fresh else self._cached).children.get((kind, namespace, name)))
 
     async def get_secret(self, namespace: str, name: str, *, fresh: bool = False) -> Manifest | None:
         """See `KubeClient`."""
         with self._read("get_secret", fresh=fresh):
             if name in self.secret_errors:
                 raise self.secret_errors[name]
-            return copy.deepcopy((self if fresh else self._cached).secrets.get((namespace, name)))
+            return _copy((self if fresh else self._cached).secrets.get((namespace, name)))
 
     async def apply_child(self, manifest: Manifest) -> Manifest:
         """See `KubeClient`; replaces the whole object, except a count that the autoscaler owns."""
@@ -174,7 +177,7 @@ class FakeKube:
             metadata = manifest["metadata"]
             key = (manifest["kind"], metadata["namespace"], metadata["name"])
             old = self.children.get(key)
-            new = copy.deepcopy(manifest)
+            new = _copy(manifest)
             kept = old["metadata"] if old else {"uid": f"uid-{next(self._versions)}", "generation": 0}
             new["metadata"] |= {"uid": kept["uid"], "generation": kept["generation"]}
             if new["kind"] in ("CronJob", "Job"):
@@ -200,7 +203,7 @@ class FakeKube:
             if new != old:
                 self._touch(new)
                 self.children[key] = new
-            return copy.deepcopy(new)
+            return _copy(new)
 
     async def dry_run_child(self, manifest: Manifest) -> Manifest:
         """See `KubeClient`."""
@@ -209,7 +212,7 @@ class FakeKube:
             selector = live and live.get("spec", {}).get("selector")
             if manifest["kind"] == "Deployment" and selector and selector != manifest["spec"]["selector"]:
                 raise KubeRefused("spec.selector: field is immutable")
-            return copy.deepcopy(manifest)
+            return _copy(manifest)
 
     async def list_secrets(self, namespace, selector):
         """See `KubeClient`."""
@@ -228,10 +231,10 @@ class FakeKube:
                 raise KubeRefused("field is immutable when `immutable` is set")
             _refuse_second_controller(replaces or {}, manifest)
             uid = replaces["metadata"].get("uid") if replaces else str(uuid.uuid4())
-            stored = {"metadata": copy.deepcopy(replaces["metadata"])} if replaces else {}  # it has other managers
+            stored = {"metadata": _copy(replaces["metadata"])} if replaces else {}  # it has other managers
             _merge(stored, {**manifest, "metadata": {**manifest["metadata"], "uid": uid}})
             self.put_secret(stored)
-            return copy.deepcopy(self.secrets[key])
+            return _copy(self.secrets[key])
 
     async def delete_child(self, kind: str, namespace: str, name: str, *, uid: str, orphan: bool = False) -> None:
         """See `KubeClient`."""
@@ -252,7 +255,7 @@ class FakeKube:
             version = found["metadata"].get("resourceVersion")
             if patch.get("metadata", {}).get("resourceVersion", version) != version:
                 raise KubeUnavailable("the object has been modified")
-            spec = copy.deepcopy(found.get("spec"))
+            spec = _copy(found.get("spec"))
             _merge(found, patch)
             if kind == "SharedLogKV" and found["spec"] != spec:
                 found["metadata"]["generation"] += 1
@@ -340,7 +343,7 @@ class FakeKube:
             body = self.resources.get((identity.namespace, identity.name))
             if body is None:
                 return None
-            metadata, before = body["metadata"], copy.deepcopy(body)
+            metadata, before = body["metadata"], _copy(body)
             if (metadata["uid"], metadata["resourceVersion"]) != (identity.uid, identity.resource_version):
                 raise KubeUnavailable("the object has been modified")
             _merge(body, patch)
@@ -348,7 +351,7 @@ class FakeKube:
             metadata["generation"] += body["spec"] != before["spec"]
             if body != before:
                 self._touch(body)
-            return copy.deepcopy(body)
+            return _copy(body)
 
     async def write_status(self, identity: Identity, status: Mapping[str, object]) -> Manifest | None:
         """See `KubeClient`."""
@@ -360,9 +363,9 @@ class FakeKube:
             if body["metadata"]["uid"] != identity.uid:
                 raise KubeRefused("the uid is another one")
             if body.get("status") != status:
-                body["status"] = copy.deepcopy(dict(status))
+                body["status"] = _copy(dict(status))
                 self._touch(body)
-            return copy.deepcopy(body)
+            return _copy(body)
 
     async def write_finalizers(self, identity: Identity, finalizers: Sequence[str]) -> Manifest | None:
         """See `KubeClient`."""
@@ -376,12 +379,12 @@ class FakeKube:
             metadata["finalizers"] = list(finalizers)
             self._touch(body)
             self._collect(body)
-            return copy.deepcopy(body)
+            return _copy(body)
 
     async def list_events(self, namespace, *, uid):
         """See `KubeClient`."""
         with self._read("list_events", fresh=True):
-            return [copy.deepcopy(each) for each in self.events.values() if each["involvedObject"].get("uid") == uid]
+            return [_copy(each) for each in self.events.values() if each["involvedObject"].get("uid") == uid]
 
     async def post_event(self, event: Manifest) -> None:
         """See `KubeClient`."""
@@ -389,7 +392,7 @@ class FakeKube:
             name = event["metadata"]["name"]
             earlier = self.events.get(name)
             if earlier is None:
-                self.events[name] = copy.deepcopy(event)
+                self.events[name] = _copy(event)
             else:
                 earlier["count"] += 1
                 earlier["lastTimestamp"] = event["lastTimestamp"]
@@ -423,7 +426,7 @@ class FakeKube:
 def _select(objects: Sequence[Manifest], namespace: str | None, selector: str) -> list[Manifest]:
     wanted = dict(part.split("=") for part in selector.split(","))
     return [
-        copy.deepcopy(item)
+        _copy(item)
         for item in objects
         if namespace in (None, item["metadata"]["namespace"]) and wanted.items() <= item["metadata"]["labels"].items()
     ]

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-import yaml
 from msgspec import structs
 
 from sharedlogkv_operator.config import PREFIX, SETTINGS, parse_config
@@ -19,12 +18,12 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.resource import PodTemplate
 from sharedlogkv_operator.core.reasons import STALLED, Reason, ScalingReason
 from sharedlogkv_operator.core.topic.topic import CREATION_DEFAULTS, OWNED_SETTINGS
+from tests.support.operator.crd import CRD
 from tests.support.operator.objects import build_autoscaling, build_resource
 
 REPOSITORY = Path(__file__).parents[3]
 TEXT = (REPOSITORY / "docs/reference.md").read_text()
 RUNBOOK = (REPOSITORY / "docs/operations.md").read_text()
-CRD: dict[str, Any] = yaml.safe_load((REPOSITORY / "crds/sharedlogkvs.sharedlog.dev.yaml").read_text())
 SCHEMA: dict[str, Any] = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]
 
 

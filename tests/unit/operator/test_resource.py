@@ -3,7 +3,6 @@
 from typing import get_args
 
 import pytest
-import yaml
 from msgspec import Struct, structs
 
 from sharedlogkv_operator.core.errors import SpecInvalid
@@ -16,8 +15,8 @@ from sharedlogkv_operator.core.model.resource import (
     WriteMode,
     parse_resource,
 )
+from tests.support.operator.crd import CRD
 from tests.support.operator.objects import Manifest, build_resource, build_resource_body
-from tools.project import REPOSITORY
 
 
 def test_a_resource_as_the_api_server_gives_it_is_parsed() -> None:
@@ -117,5 +116,4 @@ def test_the_structs_have_the_fields_of_the_crd() -> None:
                 if isinstance(member, type) and issubclass(member, Struct):
                     compare(member, schema["properties"][name].get("items", schema["properties"][name]))
 
-    crd = yaml.safe_load((REPOSITORY / "crds/sharedlogkvs.sharedlog.dev.yaml").read_text())
-    compare(Spec, crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"])
+    compare(Spec, CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"])

@@ -4,7 +4,6 @@ import copy
 import json
 
 import pytest
-import yaml
 
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_conditions
@@ -12,9 +11,9 @@ from sharedlogkv_operator.core.model.resource import IgnoredFields, Resource, pa
 from sharedlogkv_operator.core.model.saved_spec import ANNOTATION, build_annotation, find_whole_spec
 from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
 from sharedlogkv_operator.manager.watch import ChangeFilter
+from tests.support.operator.crd import CRD
 from tests.support.operator.objects import build_resource, build_resource_body
 from tests.support.operator.world import failing, set_interference, settled
-from tools.project import CRD
 
 RULE = {"prefix": "", "actions": ["read"]}
 NEW = {
@@ -123,7 +122,7 @@ def test_the_operator_knows_each_field_of_its_own_crd():
             return [fill(schema["items"])]
         return {name: fill(field) for name, field in schema.get("properties", {}).items()}
 
-    schema = yaml.safe_load(CRD.read_text())["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
+    schema = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"]
     parsed = build_resource()
     resource = Resource({"spec": fill(schema)}, parsed.identity, parsed.spec, None)
     assert add_ignored_fields(resource, IgnoredFields()).ignored.unknown == ()

@@ -1,14 +1,13 @@
 """A spec may spell its durations, sizes, words and addresses as people type them elsewhere."""
 
 import pytest
-import yaml
 
 from sharedlogkv_operator.core.children.manifests import build_deployment
 from sharedlogkv_operator.core.model.spec_forms import FORMS
+from tests.support.operator.crd import CRD
 from tests.support.operator.objects import build_autoscaling, build_resource
 from tests.support.operator.world import settled
 from tools.generate.tables import list_words
-from tools.project import CRD
 
 
 def list_fields(schema, path=()):
@@ -20,7 +19,7 @@ def list_fields(schema, path=()):
             yield from list_fields(child, (*path, name))
 
 
-SCHEMA = yaml.safe_load(CRD.read_text())["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
+SCHEMA = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]
 FIELDS = dict(list_fields(SCHEMA["properties"]["spec"]))
 
 

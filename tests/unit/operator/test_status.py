@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-import yaml
 
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, Finding, parse_conditions
 from sharedlogkv_operator.core.model.leader import Leader, Leadership
@@ -13,6 +12,7 @@ from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_progressing_status, build_status
+from tests.support.operator.crd import CRD
 from tests.support.operator.objects import Manifest, build_resource
 from tests.support.operator.outcomes import BINDING, BOUND, replicas
 
@@ -59,8 +59,7 @@ def test_long_texts_are_shortened_to_the_limits_of_the_crd() -> None:
     text = "m" * 100_000
     outcome = Outcome(Finding(Reason.TOPIC_INCOMPATIBLE, text), None, plan=(text,) * 100)
     status: Manifest = next_status({}, outcome, now=NOW)
-    crd = yaml.safe_load((REPOSITORY / "crds/sharedlogkvs.sharedlog.dev.yaml").read_text())
-    fields = crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]["properties"]
+    fields = CRD["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["status"]["properties"]
     message = fields["conditions"]["items"]["properties"]["message"]
     assert max(len(item["message"]) for item in status["conditions"]) == message["maxLength"]
     assert [len(change) for change in status["plan"]] == [fields["plan"]["items"]["maxLength"]] * fields["plan"][
