@@ -51,7 +51,7 @@ def judge(suite: Suite) -> None:
     excluded = left_out(suite.name)
     unknown = [case for case in excluded if case.partition("/")[0] not in known]
     assert not unknown, f"left_out.toml names tests that {suite.name} does not have: {unknown}"
-    cases = [case for case in known if case not in excluded]
+    cases = sorted((case for case in known if case not in excluded), key=lambda case: case not in suite.longest)
     selected = [case for case in cases if re.search(os.environ.get("ETCD_CASES", ""), case)]
     shutil.rmtree(LOGS / suite.name, ignore_errors=True)
     verdicts = _run_groups(suite, [[*suite.depends_on.get(case, ()), case] for case in selected])

@@ -25,6 +25,7 @@ class Suite:
         passes: the number of its tests that must pass, without subtests.
         skipped_subtests: the number of its subtests that skip themselves, whatever the server is.
         depends_on: for a test that needs the state which earlier tests leave in the process, the names of these.
+        longest: tests that start first, because they would otherwise run alone at the end.
         tags: the build tags.
         wrapper: words to put before its program.
     """
@@ -34,6 +35,7 @@ class Suite:
     passes: int
     skipped_subtests: int = 0
     depends_on: Mapping[str, Sequence[str]] = field(default_factory=dict)
+    longest: tuple[str, ...] = ()
     tags: str = ""
     wrapper: tuple[str, ...] = ()
 
@@ -49,6 +51,7 @@ KUBERNETES: Final = (
         141,
         skipped_subtests=8,
         depends_on=_CACHER_DEPENDENCIES,
+        longest=("TestConsistencyCheckerDigestMatches",),
     ),
 )
 NEWEST_KUBERNETES: Final = (
