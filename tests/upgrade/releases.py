@@ -91,7 +91,7 @@ def for_each(releases, *, slow=()):
 _WITH_REVISIONS = [release for release in RELEASES if release.has_revisions]
 _JOINING = [*_WITH_REVISIONS, *EARLY_STATES]
 
-each_release = for_each(RELEASES)
+each_release = for_each(RELEASES, slow=RELEASES[:-1])
 each_release_with_revisions = for_each(_WITH_REVISIONS, slow=RELEASES[:-1])
 each_release_without_revisions = for_each(
     [release for release in RELEASES if not release.has_revisions], slow=RELEASES[:-1]
