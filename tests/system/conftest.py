@@ -7,6 +7,7 @@ from collections.abc import Generator, Iterator
 import pytest
 
 from tests.support.cluster.kubectl import Cluster
+from tests.support.cluster.kubernetes import RESOURCES
 from tools.diagnosis import broker_sections
 from tools.environment import Environment
 from tools.project import REPOSITORY
@@ -39,11 +40,16 @@ def _collect_garbage(_frozen_modules: None) -> Iterator[None]:
 
 @pytest.fixture
 def namespace(cluster: Cluster) -> Iterator[str]:
-    """A namespace of the test's own, which takes none but restricted pods; removed afterwards."""
+    """A namespace of the test's own, which takes none but restricted pods.
+
+    The API server needs more CPU time to delete a namespace than for most tests. So a testbed, which is deleted as a
+    whole, only loses the namespace's stores.
+    """
     name = f"slkv-integration-{uuid.uuid4().hex[:8]}"
     cluster.create_namespace(name)
     yield name
-    cluster.request("DELETE", f"/api/v1/namespaces/{name}")
+    path = RESOURCES if cluster.environment.testbed else "/api/v1/namespaces/{namespace}"
+    cluster.request("DELETE", path.format(namespace=name))
 
 
 @pytest.hookimpl(wrapper=True)
