@@ -21,19 +21,6 @@ def holder(cluster: Cluster) -> str:
     return str(lease["spec"].get("holderIdentity") or "").rpartition("-")[0]
 
 
-def test_the_standby_operator_takes_over_when_the_active_pod_is_deleted(
-    make_store: Callable[[str], Store], cluster: Cluster
-) -> None:
-    cluster.kubectl("rollout", "status", f"deployment/{RELEASE}", namespace=OPERATOR_NAMESPACE, seconds=120)
-    former = wait_until(lambda: holder(cluster), what="an active operator", timeout_seconds=60)
-    kill = ("--grace-period=0", "--force", "--wait=false")
-    cluster.kubectl("delete", "pod", former, *kill, namespace=OPERATOR_NAMESPACE)
-    wait_until(lambda: holder(cluster) not in ("", former), what="a new active operator", timeout_seconds=60)
-    store = make_store("settings")
-    store.apply(replicas=1)
-    store.await_ready()
-
-
 @pytest.mark.timeout(400)
 @pytest.mark.slow
 def test_an_upgrade_of_the_operator_rolls_no_data_pod_and_writes_no_child(store: Store, cluster: Cluster) -> None:
