@@ -90,29 +90,25 @@ def _waiting_suites(options: Options) -> Pipeline:
     Only the first lane starts pods, which takes both processors for some seconds. The lanes share no testbed, so no
     fault reaches another suite. The background builds the images and programs of the later stages.
     """
-    e2e_testbed, system_testbed = options.testbed("test", nodes=3), options.testbed("system")
+    system_testbed = options.testbed("system")
     processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
     upgrade = options.pytest("upgrade cluster", 240, "tests/upgrade/cluster", "-m", "not slow")
-    e2e = e2e_testbed.inside(options.pytest("e2e", 600, "tests/e2e", *_SHARED))
+    e2e = options.pytest("e2e", 600, "tests/e2e", "-m", "not slow")
     with_pods = [
         suites.with_broker(processes),
         *_after(builds.NEWEST_RELEASE_IMAGE, *options.testbed("upgrade", nodes=1).around(upgrade)),
         *_after(builds.BROKER_IMAGE, *_getting_started(options)),
-        *_after(builds.ETCDCTL, *e2e_testbed.start(), e2e),
+        *_after(builds.ETCDCTL, *options.testbed("test", nodes=3).around(e2e)),
     ]
     system = system_testbed.inside(options.pytest("system", 840, "tests/system", *_SHARED))
     clients = options.pytest("etcd clients", 360, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
     without_pods = [*system_testbed.start(), system, *_after(builds.ETCD_PROGRAMS[-1], clients)]
     images = (builds.NEWEST_RELEASE_IMAGE, builds.BROKER_IMAGE)
     background = [*images, *builds.ETCD_PROGRAMS, builds.API_SERVER_IMAGE, builds.CHAOS_PROGRAMS]
-    # The test with the marker `last` searches the output of its own session for secrets, so both sessions run it.
-    e2e_exclusive = options.pytest("e2e exclusive", 150, "tests/e2e", "-m", "not slow and (exclusive or last)")
     return [
         SideBySide([with_pods, without_pods], background),
         system_testbed.inside(options.pytest("system exclusive", 90, "tests/system", "-m", "exclusive")),
         *system_testbed.stop(),
-        e2e_testbed.inside(e2e_exclusive),
-        *e2e_testbed.stop(),
     ]
 
 

@@ -118,7 +118,7 @@ def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"chaos", "e2e exclusive", "etcd kubernetes", "system exclusive", "control plane"} <= alone
+    assert {"chaos", "etcd kubernetes", "system exclusive", "control plane"} <= alone
 
 
 def test_lanes_run_at_the_same_time():
@@ -171,7 +171,7 @@ def test_a_failure_stops_what_follows_but_for_the_clean_up():
     results = run_with_failure(plan("test-rest"), "system")
     assert (results["system"], results["system down"]) == ("FAILED", "ok")
     assert ("test up" in results) == ("test down" in results)
-    assert not {"etcd clients", "e2e exclusive", "chaos down"} & results.keys()
+    assert not {"etcd clients", "system exclusive", "chaos down"} & results.keys()
 
 
 def test_a_testbed_that_failed_to_come_up_is_removed():
