@@ -249,10 +249,11 @@ def _read_writes(replica: Replica) -> dict[str, Value]:
 
 def _read_leader_mode(replica: Replica) -> dict[str, Value]:
     """Return the additional metrics of the write mode `Leader`. Other replicas have none."""
-    leader_mode, committer, view = replica.leader_mode, replica.committer, replica.leader_view
-    if leader_mode is None or committer is None:
+    leader_mode, view = replica.leader_mode, replica.leader_view
+    if leader_mode is None:
         return {}
-    election_driver, counters = leader_mode.election_driver, committer.queue.counters
+    election_driver, committer = leader_mode.election_driver, leader_mode.committer
+    counters = committer.queue.counters
     return {
         "leader_role": {role.value: role is view.role for role in Role},
         "leader_term": -1 if view.term is None else view.term,

@@ -18,7 +18,7 @@ The code of each action, below replica/sharedlogkv_replica/:
 | action      | code |
 |-------------|------|
 | WriteRecord | a writer without a leader |
-| WriteBatch  | a leader: replication/commit/committer.py `_commit` |
+| WriteBatch  | a leader: replication/commit/leader_committer.py `_commit` |
 | Read        | core/reads/completeness.py `add`, replication/follow/follower.py `_hold` and `_show_held` |
 | ObserveEnd  | core/reads/completeness.py `observe_end`, replication/follow/follower.py `ask_end` |
 | FailReader  | core/reads/completeness.py `restart`, replication/follow/follower.py `_drop_held` |

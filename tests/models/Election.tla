@@ -31,7 +31,7 @@ The code of each action, below replica/sharedlogkv_replica/:
 |--------------|------|
 | StartClaim   | core/leadership/election.py `_start_claim`, log/fenced_writer.py `_claim` |
 | BecomeLeader | core/leadership/election.py `_continue_term` |
-| SendWrite, SendHeartbeat | replication/commit/committer.py `_commit` |
+| SendWrite, SendHeartbeat | replication/commit/leader_committer.py `_commit` |
 | Resign       | core/leadership/election.py `_resign` |
 | Acknowledge  | core/leadership/election.py `_accept_claim` and `renew_lease`, replication/state/applied_state.py `apply_own_batch` |
 | LoseAnswer   | the error `OutcomeUnknown`, after which core/leadership/election.py gives up the claim |

@@ -111,8 +111,8 @@ class Replica:
     @property
     def has_term(self) -> bool:
         """True if it believes that it leads. Unlike `status`, this needs no answer of the replica."""
-        committer = self.app and self.app.replica.committer
-        return committer is not None and committer.term is not None
+        leader_mode = self.app and self.app.replica.leader_mode
+        return leader_mode is not None and leader_mode.committer.term is not None
 
     def logged(self, text: str) -> list[dict[str, Any]]:
         """Return the fields of the replica's log messages with this text."""

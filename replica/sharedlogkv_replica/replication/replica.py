@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import functools
 import math
 from dataclasses import replace
 from typing import Any, Final
@@ -35,8 +34,10 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.loss_reporter import report_losses
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.commit.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
@@ -172,21 +173,23 @@ class Replica:
         self.watches = self.state.recorder.watches
         self.window = IdempotencyWindow(max_requests=plan.requests)
         self.committer: Committer | None = None
-        self.barrier_committer: Committer | None = None
+        self.barrier_committer: PlainCommitter | None = None
         self.leader_mode: LeaderMode | None = None
         if write_mode is not WriteMode.READ_ONLY:
-            create_committer = functools.partial(
-                Committer,
+            batch_limit_bytes = value_limit_bytes + _VALUE_OVERHEAD_BYTES
+            limits = QueueLimits(size_bytes=plan.write_queue_bytes)
+            self.committer = self.barrier_committer = PlainCommitter(
                 log,
                 self.state,
                 self.window,
-                batch_limit_bytes=value_limit_bytes + _VALUE_OVERHEAD_BYTES,
-                limits=QueueLimits(size_bytes=plan.write_queue_bytes),
+                batch_limit_bytes=batch_limit_bytes,
+                limits=limits,
+                is_writer=leader is None,
             )
-            self.committer = self.barrier_committer = create_committer(needs_term=leader is not None)
-            self.committer.queue.throttle = log.throttle
             if leader is not None:
-                self.barrier_committer = create_committer(needs_term=False, only_barriers=True)
+                self.committer = LeaderCommitter(
+                    log, self.state, self.window, batch_limit_bytes=batch_limit_bytes, limits=limits
+                )
                 self.leader_mode = LeaderMode(
                     self.committer,
                     self.follower,
@@ -196,6 +199,7 @@ class Replica:
                     connect=connect,
                     value_limit_bytes=value_limit_bytes,
                 )
+            self.committer.queue.throttle = log.throttle
 
     def _log_opened(self, description: LogDescription) -> None:
         self._copy_id = description.copy_id
@@ -290,10 +294,10 @@ class Replica:
                 tasks.create_task(reports, name="loss-reporter")
             if self.leader_mode is not None:
                 tasks.create_task(self.leader_mode.run(), name="leader-mode")
-            elif self.committer is not None:
-                tasks.create_task(self._name_owner(self.committer), name="owner")
+            elif self.barrier_committer is not None:
+                tasks.create_task(self._name_owner(self.barrier_committer), name="owner")
 
-    async def _name_owner(self, committer: Committer) -> None:
+    async def _name_owner(self, committer: PlainCommitter) -> None:
         """Without a leader: have the committer name the log's owner, even if there are no writes."""
         while True:
             if self.state.has_map and self.ownership.missing_record() is not None:

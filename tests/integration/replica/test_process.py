@@ -105,10 +105,10 @@ def test_a_port_in_use_ends_it_with_status_1_and_the_reason() -> None:
 def test_a_writer_that_dies_ends_the_process_so_that_it_is_restarted() -> None:
     dying = (
         "from sharedlogkv_replica import __main__ as program\n"
-        "from sharedlogkv_replica.replication.commit.committer import Committer\n"
+        "from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter\n"
         "async def die(*_):\n"
         "    raise RuntimeError('a bug')\n"
-        "Committer._commit = die\n"
+        "LeaderCommitter._commit = die\n"
         "program.main()\n"
     )
     ports = ["--host", "127.0.0.1", "--http-port", "0", "--admin-port", "0"]

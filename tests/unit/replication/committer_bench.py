@@ -4,7 +4,6 @@ import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import cast
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue
@@ -17,14 +16,14 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
     term_of,
 )
-from sharedlogkv_replica.core.leadership.election import Election
 from sharedlogkv_replica.core.records import START, Entry, LogRecord, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
-from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
@@ -33,7 +32,7 @@ from tests.support.replica.app import build_follower
 
 @dataclass
 class RecordingCallbacks:
-    """Records the calls of a `Committer`; implements `CommitterCallbacks` and its part of `Election`.
+    """Records the calls of a `LeaderCommitter`; implements `CommitterCallbacks`.
 
     Attributes:
         end_term: called when the claim is lost, as the election does.
@@ -49,11 +48,10 @@ class RecordingCallbacks:
     lost: list[bool] = field(default_factory=list)
     resigned: list[ReplicaError | None] = field(default_factory=list)
 
-    def may_append(self, now: float) -> bool:
-        del now
+    def may_append(self) -> bool:
         return self.can_append
 
-    def renew_lease(self, sent_at: float) -> None:
+    def on_batch_acknowledged(self, *, sent_at: float) -> None:
         del sent_at
         self.committed += 1
 
@@ -96,18 +94,15 @@ class CommitterBench:
         self.window.window_ms = 600_000
         self.callbacks = RecordingCallbacks()
         self.follower = build_follower(self.log)
-        self.follower.state.subscribe(on_applied=self._on_applied, on_lost=lambda: None)
-        self.committer = Committer(
-            self.log,
-            self.follower.state,
-            self.window,
-            batch_limit_bytes=100_000,
-            needs_term=needs_term,
-            limits=limits,
-        )
+        parts = (self.log, self.follower.state, self.window)
+        sizes = {"batch_limit_bytes": 100_000, "limits": limits or QueueLimits()}
         if needs_term:
-            self.committer.attach_election(cast(Election, self.callbacks), self.callbacks)
+            self.committer = LeaderCommitter(*parts, **sizes)
+            self.committer.attach_election(self.callbacks)
             self.callbacks.end_term = self.committer.end_term
+            self.follower.state.subscribe(on_applied=self._on_applied, on_lost=lambda: None)
+        else:
+            self.committer = PlainCommitter(*parts, **sizes, is_writer=True)
         self._timeout_seconds = timeout_seconds
         self._completions = CompletionQueue()
         self.following = asyncio.create_task(self.follower.run())

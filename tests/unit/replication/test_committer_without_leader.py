@@ -7,7 +7,7 @@ import pytest
 from sharedlogkv_replica.core.records import BARRIER_KEY
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, OutcomeUnknown, RecordTooLarge
-from sharedlogkv_replica.replication.commit.committer import BARRIER_TIMEOUT_SECONDS
+from sharedlogkv_replica.replication.commit.plain_committer import BARRIER_TIMEOUT_SECONDS
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits, WriteCounters
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, MemoryBroker

@@ -10,7 +10,7 @@ import logging
 from typing import Final
 
 from sharedlogkv_replica.errors import ReplicaError
-from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
 
 logger = logging.getLogger(__name__)
@@ -18,8 +18,8 @@ logger = logging.getLogger(__name__)
 RETRY_SECONDS: Final = 0.25
 
 
-async def report_losses(follower: Follower, committer: Committer, *, has_leader: bool) -> None:
-    """Report each loss until cancelled. `committer` appends without a claim.
+async def report_losses(follower: Follower, committer: PlainCommitter, *, has_leader: bool) -> None:
+    """Report each loss until cancelled.
 
     A leader skips the revisions with its next heartbeat. Without a leader, this function also requests these batches.
     """

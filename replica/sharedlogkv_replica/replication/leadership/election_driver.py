@@ -1,7 +1,7 @@
 """Runs the election: passes events to the state machine `Election`, and carries out the effects that it returns.
 
     the map applied a control record ─┐                  ┌─> ask the leader, and read the log to its end
-    a claim or a batch has ended ─────┼─> Election.step ─┼─> send a claim, a heartbeat, a resignation (committer.py)
+    a claim or a batch has ended ─────┼─> Election.step ─┼─> send a claim, a heartbeat, a resignation
     timer, hint, transfer, SIGTERM ───┘                  └─> start or stop accepting writes
 
 The driver gets its events from the follower and the committer. Caller's duty: run `run()` in one supervised task.
@@ -40,7 +40,7 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import Fenced, LogUnavailable, NoLeader, NoStandby, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
-from sharedlogkv_replica.replication.commit.committer import MAX_STANDBYS, Committer
+from sharedlogkv_replica.replication.commit.leader_committer import MAX_STANDBYS, LeaderCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 
@@ -84,7 +84,7 @@ class ElectionDriver:
     def __init__(
         self,
         election: Election,
-        committer: Committer,
+        committer: LeaderCommitter,
         follower: Follower,
         window: IdempotencyWindow,
         *,
@@ -136,7 +136,7 @@ class ElectionDriver:
         self._sent_standbys_at = 0.0
         self._checked_at = self._leader_heard_at = clock.monotonic()
         self._leader_lease_seconds = lease_seconds  # of the newest claim
-        committer.attach_election(election, self)
+        committer.attach_election(self)
         self._state.subscribe(on_applied=self.on_applied, on_lost=self.on_map_lost)
 
     @property
@@ -253,6 +253,14 @@ class ElectionDriver:
         self._dispatch(events.MapLost())
 
     # --- events of the committer ---
+
+    def may_append(self) -> bool:
+        """See `CommitterCallbacks`."""
+        return self._election.may_append(clock.monotonic())
+
+    def on_batch_acknowledged(self, *, sent_at: float) -> None:
+        """See `CommitterCallbacks`."""
+        self._election.renew_lease(sent_at)
 
     def on_claimed(self, claimed: AcknowledgedClaim, *, sent_at: float) -> None:
         """See `CommitterCallbacks`."""

@@ -2,7 +2,7 @@
 
 The path of a write, and the path of a change of the leader:
 
-    write ─> WriteRouter ─┬─> this replica leads: LocalLeader ─> WriteQueue ─> Committer ─> log
+    write ─> WriteRouter ─┬─> this replica leads: LocalLeader ─> WriteQueue ─> LeaderCommitter ─> log
                           └─> a peer leads: RemoteLeader ─> LocalLeader of the peer
     log ─> Follower ─> ElectionDriver ─> Election ─> WriteRouter.set_leader
 """
@@ -21,7 +21,8 @@ from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
-from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
+from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
@@ -62,6 +63,7 @@ class LeaderMode:
     """The parts of one replica that only `writeMode: Leader` needs.
 
     Attributes:
+        committer: appends this replica's claims, and its batches as the leader.
         election_driver: runs the election.
         write_router: sends writes to the leader.
         local_leader: this replica as a leader, for the peer server.
@@ -69,12 +71,12 @@ class LeaderMode:
 
     def __init__(
         self,
-        committer: Committer,
+        committer: LeaderCommitter,
         follower: Follower,
         window: IdempotencyWindow,
         settings: LeaderSettings,
         *,
-        barrier_committer: Committer,
+        barrier_committer: PlainCommitter,
         connect: ConnectLeader | None,
         value_limit_bytes: int,
     ) -> None:
@@ -89,6 +91,7 @@ class LeaderMode:
             connect: connects to a leader on another replica; None if there are no peers.
             value_limit_bytes: size of the largest value that the HTTP API accepts.
         """
+        self.committer = committer
         self._state = follower.state
         self._value_limit_bytes = value_limit_bytes
         self.election_driver = ElectionDriver(

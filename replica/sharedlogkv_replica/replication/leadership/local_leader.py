@@ -8,7 +8,7 @@ from typing import Final
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.errors import ReplicaError
-from sharedlogkv_replica.replication.commit.committer import Committer
+from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
@@ -24,7 +24,7 @@ class LocalLeader:
     open_writes: Final = 0
     connection_failure: Final = None
 
-    def __init__(self, committer: Committer, election_driver: ElectionDriver, state: AppliedState) -> None:
+    def __init__(self, committer: LeaderCommitter, election_driver: ElectionDriver, state: AppliedState) -> None:
         self._committer = committer
         self._election_driver = election_driver
         self._state = state

@@ -1,0 +1,247 @@
+"""The committer of a leader: appends each batch under the leader's claim (`FencedWriter`).
+
+Claims and resignations are appended between two batches. Writes are accepted only from `start_term` to `end_term`.
+
+Caller's duties, beside those of `committer.py`: call `attach_election` before `run`, `record_applied` for each control
+record that the map applies, and `map_lost` when the map is dropped.
+"""
+
+import contextlib
+import secrets
+from collections.abc import Awaitable, Callable, Collection, Sequence
+from typing import Final, Protocol
+
+from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.control_records import (
+    ControlRecord,
+    ProducerIdentity,
+    Resignation,
+    Term,
+    encode_control_record,
+)
+from sharedlogkv_replica.core.records import Entry, Offset
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.errors import Fenced, NoLeader, OutcomeUnknown, ReplicaError
+from sharedlogkv_replica.log.base import SharedLog
+from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim
+from sharedlogkv_replica.replication.commit.committer import APPEND_ERRORS, APPEND_TIMEOUT_SECONDS, Committer
+from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
+from sharedlogkv_replica.replication.commit.write_queue import QueueLimits
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
+
+MAX_STANDBYS: Final = 8
+"""Maximum number of standbys in a batch header. A name has up to 63 bytes."""
+
+TERM_CHECK_SECONDS: Final = 0.25
+"""Interval at which the committer checks whether the term has ended, while it waits for the map."""
+
+_NOT_LEADING: Final = NoLeader("this replica does not lead; nothing was written")
+
+
+class CommitterCallbacks(Protocol):
+    """The part of the `ElectionDriver` that the committer uses."""
+
+    def read_lease_holds(self) -> bool:
+        """Return whether this replica leads, and no other replica can lead now."""
+        ...
+
+    def may_append(self) -> bool:
+        """Return False if the log has acknowledged no batch of this term for too long."""
+        ...
+
+    def on_batch_acknowledged(self, *, sent_at: float) -> None:
+        """A batch was acknowledged. `sent_at` is the time before it was sent (monotonic clock, seconds)."""
+        ...
+
+    def on_append_deadline(self) -> None:
+        """The log has not acknowledged a batch for so long that this leader may append no more."""
+        ...
+
+    def on_claimed(self, claimed: AcknowledgedClaim, *, sent_at: float) -> None:
+        """A claim was acknowledged. `sent_at` is the time before it was sent (monotonic clock, seconds)."""
+        ...
+
+    def on_claim_failed(self, error: ReplicaError) -> None:
+        """A claim failed with one of the errors of `FencedWriter.claim`."""
+        ...
+
+    def on_claim_lost(self, *, fenced: bool) -> None:
+        """The claim no longer holds: another replica has claimed (`fenced`), or the outcome of a batch is unknown."""
+        ...
+
+    def on_resigned(self, error: ReplicaError | None) -> None:
+        """The resignation is in the log, or it failed with `error`."""
+        ...
+
+
+class LeaderCommitter(Committer):
+    """Appends writes, heartbeats, claims and resignations. `Committer` describes the arguments.
+
+    Attributes:
+        term: the term in which this replica accepts writes as the leader; None while it does not lead.
+        heartbeats: number of acknowledged heartbeats, for the metrics.
+        resignations: number of acknowledged resignations, for the metrics.
+    """
+
+    _election: CommitterCallbacks
+
+    def __init__(
+        self,
+        log: SharedLog,
+        state: AppliedState,
+        window: IdempotencyWindow,
+        *,
+        batch_limit_bytes: int,
+        limits: QueueLimits,
+    ) -> None:
+        super().__init__(log, state, window, batch_limit_bytes=batch_limit_bytes, limits=limits)
+        self.queue.refusal = _NOT_LEADING
+        self.term: Term | None = None
+        self.heartbeats = self.resignations = 0
+        self._fenced_writer = log.fenced_writer()
+        self._heartbeat_term: Term | None = None  # None unless a heartbeat is due
+
+    def attach_election(self, election: CommitterCallbacks) -> None:
+        """Connect the committer to the election."""
+        self._election = election
+
+    @property
+    def committed_offset(self) -> Offset:
+        """Offset of the last record acknowledged in this term. A read index is never below it."""
+        return self._builder.committed_offset
+
+    @property
+    def standbys(self) -> tuple[str, ...]:
+        """Names of the standbys for the next batch header; empty if there is nothing new."""
+        return self._builder.standbys
+
+    @standbys.setter
+    def standbys(self, names: tuple[str, ...]) -> None:
+        self._builder.standbys = names
+
+    # --- requests of the election driver ---
+
+    def claim(
+        self, build_batch: Callable[[ProducerIdentity], Sequence[Entry]], *, open_producer_ids: Collection[int]
+    ) -> None:
+        """Queue a claim. The callbacks report its result."""
+        self._append_first(lambda: self._claim(build_batch, open_producer_ids))
+
+    def resign(self, record: Resignation) -> None:
+        """Queue a resignation, after `end_term`. The callbacks report its result."""
+        self._append_first(lambda: self._resign(encode_control_record(record)))
+
+    def start_term(self, term: Term) -> None:
+        """Accept writes from now on, in the term of the last claim."""
+        self.term = term
+        state = self._state
+        epoch = state.checkpoint_epoch.find(
+            intact_from=state.completeness.intact_from, is_take_over=state.ownership.missing_record() is not None
+        )
+        if state.has_skipped_records or state.lost.pending:  # a missing record may have removed a checkpoint
+            epoch = 0
+        state.store.leases.start_timers(epoch or 1 + secrets.randbits(48))  # a term may recur in a copy of the log
+        self.queue.refusal = None
+        self._wake.set()
+
+    def end_term(self, reason: str) -> None:
+        """Accept no more writes. Writes that were not sent yet fail with `NoLeader`."""
+        self.term = self._heartbeat_term = None
+        self._log.own_batches.withdraw()
+        self._state.store.leases.stop_timers()
+        self.queue.refusal = _NOT_LEADING
+        self.queue.fail_waiting(NoLeader(f"{reason}; nothing was written"))
+
+    def send_heartbeat(self, term: Term) -> None:
+        """Send a heartbeat, even if writes are not accepted yet. A batch with writes serves as a heartbeat too."""
+        self._heartbeat_term = term
+        self._wake.set()
+
+    # --- events of the log ---
+
+    def record_applied(self, offset: Offset, record: ControlRecord) -> None:
+        """Process a control record that the map has applied. It may show the outcome of a batch."""
+        self.in_doubt.record_applied(offset, record, gapless_from=self._state.completeness.gapless_from)
+
+    def map_lost(self) -> None:
+        """Fail all batches in doubt, because the log that could show their outcome is gone."""
+        self.in_doubt.fail_all("the log was replaced or lost records")
+
+    # --- appending ---
+
+    async def _claim(
+        self, build_batch: Callable[[ProducerIdentity], Sequence[Entry]], open_producer_ids: Collection[int]
+    ) -> None:
+        sent_at = self._busy_since = clock.monotonic()
+        try:
+            claimed = await self._fenced_writer.claim(
+                build_batch, open_producer_ids=open_producer_ids, timeout_seconds=APPEND_TIMEOUT_SECONDS
+            )
+        except APPEND_ERRORS as error:
+            self._election.on_claim_failed(error)
+        else:
+            self._in_flight.failure = None
+            self._builder.note_claim(claimed.offset, claimed.producer.producer_id)
+            self._election.on_claimed(claimed, sent_at=sent_at)
+        finally:
+            self._busy_since = None
+
+    async def _resign(self, entry: Entry) -> None:
+        self._busy_since = clock.monotonic()
+        try:
+            await self._fenced_writer.append([entry], timeout_seconds=APPEND_TIMEOUT_SECONDS)
+        except APPEND_ERRORS as error:
+            self._election.on_resigned(error)
+        else:
+            self.resignations += 1
+            self._election.on_resigned(None)
+        finally:
+            self._busy_since = None
+
+    def _is_batch_due(self) -> bool:
+        return self._heartbeat_term is not None
+
+    def _lease_holds(self) -> bool:
+        return self._election.read_lease_holds()
+
+    async def _commit(self) -> None:
+        if self._builder.is_map_behind:
+            await self._wait_applied()
+        is_leading = self.term is not None
+        if is_leading and not self._election.may_append():
+            self._election.on_append_deadline()
+            return
+        term = self.term if is_leading else self._heartbeat_term  # a new leader sends heartbeats before `start_term`
+        batch = self._builder.build(term, is_writer=is_leading, is_due=self._is_batch_due())
+        if batch is None:
+            return
+        self._heartbeat_term = None
+        sent_at = clock.monotonic()
+        try:
+            await self._send(batch, sent_at=sent_at, is_leading=is_leading)
+        except (Fenced, OutcomeUnknown) as error:
+            self._election.on_claim_lost(fenced=isinstance(error, Fenced))
+        except APPEND_ERRORS as error:
+            await self._pause_after(batch, error)
+        else:
+            self.heartbeats += not batch.writes
+            self._election.on_batch_acknowledged(sent_at=sent_at)
+
+    async def _wait_applied(self) -> None:
+        """Wait until the map has applied the last batch, because the next plan depends on it.
+
+        The wait also ends with the term, or when a heartbeat is due. An open transaction of another program may hold up
+        the map for minutes, and heartbeats keep the term meanwhile.
+        """
+        while self.term is not None and self._heartbeat_term is None and self._builder.is_map_behind:
+            with contextlib.suppress(ReplicaError):
+                await self._state.offset_waiters.wait(self.committed_offset, timeout_seconds=TERM_CHECK_SECONDS)
+
+    def _append(self, batch: SentBatch) -> Awaitable[Offset]:
+        assert batch.header is not None, "a leader appends nothing without a term"
+        return self._fenced_writer.append(batch.entries, timeout_seconds=APPEND_TIMEOUT_SECONDS)
+
+    async def _stop(self) -> None:
+        self.term = self._heartbeat_term = None
+        self._refuse_writes(_NOT_LEADING)
+        await self._fenced_writer.close()
