@@ -38,9 +38,9 @@ class LateLog:
     def __getattr__(self, name: str) -> Any:
         return getattr(self._log, name)
 
-    async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
-        """See `SharedLog.read`."""
-        async with aclosing(self._log.read(start)) as batches:
+    async def read_remaining(self, start: Position, *, may_skip: Callable[[], bool]) -> AsyncGenerator[Batch, None]:
+        """See `SharedLog.read_remaining`."""
+        async with aclosing(self._log.read_remaining(start, may_skip=may_skip)) as batches:
             async for batch in batches:
                 for begin in range(0, max(len(batch.records), 1), PART_RECORDS):
                     await asyncio.sleep(LATE_SECONDS)

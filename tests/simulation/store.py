@@ -27,10 +27,7 @@ _OPTIONS: Final = {
     "owner": "simulation/default/store",
     "drain-seconds": 0,
     "console": "false",
-    "max-bytes": "256Mi",
-    "history-bytes": "16Mi",
 }
-"""The sizes are set because their defaults depend on the machine."""
 
 
 class _PatientClient(Client):

@@ -33,7 +33,7 @@ from sharedlogkv_operator.core.model.kafka_login import NO_LOGIN, Login, build_l
 from sharedlogkv_operator.core.model.resource import Resource
 from sharedlogkv_operator.core.reasons import Reason
 
-CLIENTS_LIMIT: Final = 32
+CLIENTS_LIMIT: Final = 32  # unused ones; each needs 0.4 MiB and four threads
 IDLE_SECONDS: Final = 120.0
 PAUSE_SECONDS: Final = 3.0
 BORROW_SECONDS: Final = 40.0

@@ -23,6 +23,17 @@ class Stuck(AssertionError):
     """Everybody waits, and no timer is set."""
 
 
+class _Task(asyncio.Task):
+    """A task whose place in a set does not depend on its address. A `TaskGroup` cancels its tasks in this order."""
+
+    def __init__(self, coro: Coroutine[Any, Any, Any], serial: int, **options: Any) -> None:
+        self._serial = serial
+        super().__init__(coro, **options)
+
+    def __hash__(self) -> int:
+        return self._serial
+
+
 class Scheduler:
     """The true time, and all that waits for it.
 
@@ -112,6 +123,7 @@ class Process(asyncio.AbstractEventLoop):
         self._clock_rate = clock_rate
         self._booted_seconds = booted_seconds
         self._ready: list[asyncio.Handle] = []
+        self._task_serials = itertools.count()
         self._has_turn = False
         scheduler.processes.append(self)
 
@@ -178,7 +190,7 @@ class Process(asyncio.AbstractEventLoop):
         return asyncio.Future(loop=self)
 
     def create_task(self, coro: Coroutine[Any, Any, Any], **options: Any) -> asyncio.Task[Any]:
-        task = asyncio.Task(coro, loop=self, **options)
+        task = _Task(coro, next(self._task_serials), loop=self, **options)
         self.tasks[task] = None
         task.add_done_callback(self.tasks.pop)
         return task
