@@ -16,12 +16,14 @@ from sharedlogkv_replica.errors import ReplicaError
 from tests.simulation.store import MAX_CLOCK_RATE, Replica, Store
 from tests.simulation.world.log import BROKER_HOST
 from tests.simulation.world.network import Link
+from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 
 _DURATIONS_SECONDS: Final = (0.05, 0.5, 2.0, 6.0)
 """A fault lasts up to one of these. A request that is held up for longer could outlast its `Idempotency-Key`."""
 
 _WALL_CLOCK_ERRORS_SECONDS: Final = (-900, -2, 2, 900)
+_OVERTAKE_SECONDS: Final = 0.15  # half the default read lease
 _ENABLED_SHARE: Final = 0.6
 _LEADER_SHARE: Final = 0.7
 
@@ -31,12 +33,14 @@ class Nemesis:
 
     Attributes:
         counts: number of the faults so far, by name.
+        on_fault: called with the name of the victim when a fault begins.
     """
 
     def __init__(self, store: Store, chance: random.Random) -> None:
         self.store = store
         self.chance = chance
         self.counts: Counter[str] = Counter()
+        self.on_fault: Callable[[str], None] = lambda _: None
         self._faults = [fault for fault in FAULTS if chance.random() < _ENABLED_SHARE] or [kill]
         self._victims: list[Replica] = []
 
@@ -60,6 +64,7 @@ class Nemesis:
                 fault = self.chance.choice(self._faults)
                 self.counts[fault.__name__] += 1
                 self.store.world.note(f"{fault.__name__} {victim.name}")
+                self.on_fault(victim.name)
                 with self.holding(victim):
                     await fault(self, victim)
                 self.store.world.note(f"end of {fault.__name__} {victim.name}")
@@ -201,6 +206,21 @@ async def slow_down(nemesis: Nemesis, victim: Replica) -> None:
         slow.pop(link, None)
 
 
+async def overtake(nemesis: Nemesis, victim: Replica) -> None:
+    """A peer claims while the victim is paused. The victim renews its lease just before, and never reads the claim."""
+    broker, slow, peers = nemesis.store.broker, nemesis.store.world.network.slow, nemesis.peers(victim)
+    epochs = broker.epochs
+    slow |= {(peer, BROKER_HOST): _OVERTAKE_SECONDS for peer in peers}
+    with victim.paused(), suppress(AssertionError):
+        await eventually(lambda: broker.epochs > epochs, timeout_seconds=_DURATIONS_SECONDS[-1], every_seconds=0.01)
+    nemesis.on_fault(victim.name)
+    await asyncio.sleep(_OVERTAKE_SECONDS * nemesis.chance.uniform(0.5, 1))
+    for peer in peers:
+        slow.pop((peer, BROKER_HOST), None)
+    with nemesis.cut([(host, victim.address) for host in (BROKER_HOST, *peers)]):
+        await nemesis.wait()
+
+
 async def reset_connections(_: Nemesis, victim: Replica) -> None:
     """All connections of the victim break, with their requests in progress."""
     for socket in list(victim.process.sockets):
@@ -259,6 +279,6 @@ async def abort_foreign_transaction(nemesis: Nemesis, _: Replica) -> None:
 
 FAULTS: Final[tuple[Callable[[Nemesis, Replica], Awaitable[None]], ...]] = (
     *(kill, power_off, kill_all, stop, pause, transfer, set_clock),
-    *(cut_peers, cut_log, isolate, slow_down, reset_connections, fall_behind_compaction),
+    *(cut_peers, cut_log, isolate, slow_down, overtake, reset_connections, fall_behind_compaction),
     *(compact, compact_and_kill, lose_appends, break_broker, forget_producer, abort_foreign_transaction),
 )

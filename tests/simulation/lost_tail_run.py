@@ -41,7 +41,7 @@ class _Run:
         self._clients = Clients(openers, store.world.seed, slowdown=settings.slowdown)
         self._seen = self._clients.seen
         self._changes: list[tuple[int, Change]] = []  # by offset, also those that compaction has removed
-        store.broker.on_record = self._add_record
+        store.broker.listeners.append(self._add_record)
 
     @property
     def _topic(self) -> list[Change]:

@@ -1,11 +1,14 @@
 """A run in which the log keeps all that it has acknowledged: the clients and checks of the chaos run, and locks."""
 
 import asyncio
+from contextlib import nullcontext
 from functools import partial
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.core.control_records import Claim, decode_control_record
+from sharedlogkv_replica.core.keys import is_reserved
+from sharedlogkv_replica.core.records import Entry, LogRecord
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.answers import check_answers
 from tests.chaos.final_state import Map, check_all_logged, check_maps, check_nothing_lost
@@ -23,6 +26,7 @@ from tests.chaos.samples import Samples
 from tests.chaos.workload import SharedState, Workload
 from tests.simulation.clients.etcd import EtcdLeaseHolder, EtcdTransactor, EtcdWatcher
 from tests.simulation.clients.locks import LockHolder
+from tests.simulation.clients.probes import Probes
 from tests.simulation.faults import Nemesis
 from tests.simulation.settings import Settings
 from tests.simulation.store import MAX_CLOCK_RATE, Store
@@ -87,7 +91,8 @@ async def run_without_loss(nemesis: Nemesis, settings: Settings, report: Report)
         async with traffic as seen, workload, in_background(*collectors):
             # Before a store's first write, each claim raises its revision. etcd's model has no such step.
             await _await_progress(workload)
-            await nemesis.run(seconds=settings.fault_seconds, at_once=settings.nemeses)
+            async with _connect_probes(nemesis, shared).running() if abilities.linearizable else nullcontext():
+                await nemesis.run(seconds=settings.fault_seconds, at_once=settings.nemeses)
             world.note("the calm phase begins")
             await _await_progress(workload)
         await workload.read_all()
@@ -122,10 +127,28 @@ def _watch_log(store: Store, settings: Settings) -> LogContents:
     """Return the contents of the log, which get each record at the very moment of its append."""
     log = LogContents()
     log.history.effect_delay_ns = int(settings.lease_seconds * 1e9)
-    store.broker.on_record = lambda record: log.add(record, read_at=int(store.world.scheduler.now * 1e9))
+
+    def add(record: LogRecord) -> None:
+        log.add(record, read_at=int(store.world.scheduler.now * 1e9))
+
     for record in store.broker.records:
-        store.broker.on_record(record)
+        add(record)
+    store.broker.listeners.append(add)
     return log
+
+
+def _connect_probes(nemesis: Nemesis, shared: SharedState) -> Probes:
+    probes = Probes(shared)
+
+    def notice_claim(record: LogRecord) -> None:
+        _, key, value, _ = record
+        claim = decode_control_record(key, value) if is_reserved(key) else None
+        if isinstance(claim, Claim):
+            probes.on_claim(claim.replica)
+
+    nemesis.store.broker.listeners.append(notice_claim)
+    nemesis.on_fault = probes.on_fault
+    return probes
 
 
 async def _await_progress(workload: Workload) -> None:

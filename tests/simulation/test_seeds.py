@@ -12,10 +12,10 @@ from tests.simulation.run import simulate
 
 pytestmark = pytest.mark.timeout(900)  # the time of a run depends on the machine, but its result does not
 
-SEEDS = (1, 3, 4, 5, 6, 11, 13, 18)
+SEEDS = (6, 12, 14, 16, 17, 21, 25, 26, 34, 36, 39, 45)
 """Together they have every write mode, a lost tail, and every fault."""
 
-BUSY_SEED = 5
+BUSY_SEED = 6
 """A store with a leader and several replicas."""
 
 

@@ -25,23 +25,23 @@ class Broker(MemoryBroker):
     """A broker that all processes of a simulation share. Other arguments are those of `MemoryPartition`.
 
     Attributes:
-        on_record: called for each appended record.
-        wall_offset_seconds: error of the clock that sets the timestamps.
+        listeners: called for each appended record.
         losses: the log's end after each `lose_from`.
+        epochs: number of the epochs that claims have asked for.
     """
 
     def __init__(self, network: Network, **settings: Any) -> None:
         super().__init__(**settings)
-        self.on_record: Callable[[LogRecord], None] = lambda _: None
-        self.wall_offset_seconds = 0.0
+        self.listeners: list[Callable[[LogRecord], None]] = []
         self.losses: list[Position] = []
+        self.epochs = 0
         self._network = network
         self._waiters: list[asyncio.Future[None]] = []
         self._batches: list[tuple[Position, ProducerIdentity]] = []  # the end of each batch under a claim
         self._out_of_sequence: set[ProducerIdentity] = set()
 
         def now() -> float:
-            return EPOCH_SECONDS + network.scheduler.now + self.wall_offset_seconds
+            return EPOCH_SECONDS + network.scheduler.now
 
         self._clock = clock.Source(monotonic=now, unix_seconds=now, slice_time=now)
 
@@ -49,6 +49,11 @@ class Broker(MemoryBroker):
     def records(self) -> Sequence[LogRecord]:
         """The records that the log has now."""
         return self._records
+
+    def next_epoch(self) -> ProducerIdentity:
+        """See `MemoryPartition.next_epoch`."""
+        self.epochs += 1
+        return super().next_epoch()
 
     def append(self, entries: Iterable[Entry], producer: ProducerIdentity | None = None) -> Offset:
         """See `MemoryPartition.append`. Raises `OutOfSequence` if the log has lost the producer's previous batch."""
@@ -61,7 +66,8 @@ class Broker(MemoryBroker):
         appended = self._records[len(self._records) - (self.end - first) :]
         self._network.trace.update(repr(appended).encode())
         for record in appended:
-            self.on_record(record)
+            for listener in self.listeners:
+                listener(record)
         return first
 
     def compact_below(self, end: Position) -> None:
