@@ -130,7 +130,7 @@ def _parser() -> argparse.ArgumentParser:
     check.set_defaults(act=_check)
     start = actions.add_parser("run", help="run the nemeses, and check the results")
     start.add_argument("--seed", type=int, help="seed of an earlier run, to repeat it (default: a random one)")
-    start.add_argument("--seconds", type=float, help="duration (default: run each quick nemesis once)")
+    start.add_argument("--seconds", type=float, help="duration (default: run each nemesis of the short run once)")
     start.add_argument(
         "--nemesis",
         action="append",

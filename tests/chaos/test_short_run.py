@@ -1,4 +1,4 @@
-"""A short run with a random seed and each quick nemesis. `make chaos` makes a long run.
+"""A short run with a random seed and some quick nemeses. `make chaos` makes a long run.
 
 Other tests show that the checks find faults: replicas that break a promise on purpose, and a nemesis that does nothing.
 `make test-long` runs them.
