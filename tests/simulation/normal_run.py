@@ -54,6 +54,7 @@ class _Producer:
 async def run_without_loss(nemesis: Nemesis, settings: Settings, report: Report) -> None:
     """Run the clients during the faults and a calm phase, and add the results of all checks to `report`."""
     store, world = nemesis.store, nemesis.store.world
+    has_leader = settings.write_mode is WriteMode.LEADER
     log, samples, lock_holders = _watch_log(store, settings), Samples(), list[LockHolder]()
 
     def build_clients(context: Context) -> Clients:
@@ -91,7 +92,8 @@ async def run_without_loss(nemesis: Nemesis, settings: Settings, report: Report)
         async with traffic as seen, workload, in_background(*collectors):
             # Before a store's first write, each claim raises its revision. etcd's model has no such step.
             await _await_progress(workload)
-            async with _connect_probes(nemesis, shared).running() if abilities.linearizable else nullcontext():
+            probes = _connect_probes(nemesis, shared, has_leader=has_leader)
+            async with probes.running() if abilities.linearizable else nullcontext():
                 await nemesis.run(seconds=settings.fault_seconds, at_once=settings.nemeses)
             world.note("the calm phase begins")
             await _await_progress(workload)
@@ -100,7 +102,6 @@ async def run_without_loss(nemesis: Nemesis, settings: Settings, report: Report)
 
     history = operations(recorder.events)
     verdict = check_linearizability(recorder.path)
-    has_leader = settings.write_mode is WriteMode.LEADER
     judgement = judge(
         seen, log.history, report.folder, replicas=list(hosts), has_leader=has_leader, clock_rate=MAX_CLOCK_RATE
     )
@@ -137,8 +138,8 @@ def _watch_log(store: Store, settings: Settings) -> LogContents:
     return log
 
 
-def _connect_probes(nemesis: Nemesis, shared: SharedState) -> Probes:
-    probes = Probes(shared)
+def _connect_probes(nemesis: Nemesis, shared: SharedState, *, has_leader: bool) -> Probes:
+    probes = Probes(shared, has_leader=has_leader)
 
     def notice_claim(record: LogRecord) -> None:
         _, key, value, _ = record
