@@ -33,15 +33,15 @@ def _test(_: Options) -> Pipeline:
     """Return the checks and tests that need no root. Work without deadlines fills the time in which the tests wait."""
     simulation = replace(make("simulation", 120), after=(builds.CHECKERS.name,))
     tests = [make("unit", 150), make("property", 130), make("fuzz-short", 80), make("integration", 360), simulation]
-    background = [builds.KAFKA, builds.CHECKERS, make("types", 360), make("models", 360)]
+    background = [builds.KAFKA, builds.CHECKERS, make("types", 240), make("models", 480)]
     checks = (make(target, 10) for target in ("format-check", "lint", "layers"))
     return [builds.VENV, *checks, SideBySide([tests], background)]
 
 
 def _check_compiled(options: Options) -> list[Stage]:
     """Return the stages of `test-rest` that need nothing but `COMPILED`, and have no deadlines."""
-    generate = python("generate", 30, "tools.generate", "--fail-if-changed")
-    return [generate, suites.compiled(options.pytest("compiled unit", 90, *COMPILED_TESTS, "-n", "2"))]
+    unit = suites.compiled(options.pytest("compiled unit", 90, *COMPILED_TESTS, "-n", "2"))
+    return [unit, python("generate", 60, "tools.generate", "--fail-if-changed")]  # may wait for the testbed's helm
 
 
 def _local_suites(options: Options) -> list[Stage]:
