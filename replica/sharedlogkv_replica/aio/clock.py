@@ -1,4 +1,4 @@
-"""The replica's only source of time. A test or a simulation replaces it with `use`.
+"""The replica's source of time, outside its Kafka client. A test or a simulation replaces it with `use`.
 
 | function | for |
 |---|---|

@@ -164,7 +164,7 @@ class Guard:
     def is_still_admitted(self, call: Call) -> bool:
         """Return whether the policy is certainly the one that admitted `call`, and the credentials are still valid.
 
-        No two policies share a `Caller`, so the caller's identity tells the policy.
+        No two policies of one guard share a `Caller`, so the caller's identity tells the policy.
         """
         return call.caller is (self.unlimited_caller or self._find_cached(self._credentials_of(call)))
 

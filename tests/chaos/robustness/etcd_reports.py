@@ -124,10 +124,6 @@ class _Translator:
             {"ClientID": number, "Call": sent_at, "Return": ended_at, "Input": request, "Output": response}
         )
 
-    def _add_logged(self, sent_at: int, read_at: int, request: Document, response: Document) -> None:
-        """Add an operation whose outcome is known only from its record in the topic."""
-        self._add_operation(None, sent_at, read_at + self._topic.effect_delay_ns, request, response)
-
     def _add_requests(self, grant_sent_at: dict[str, int]) -> None:
         """Add the linearizable reads, the transactions, and the grant and the end of each lease that a put names."""
         for snapshot in self._group.snapshots:
@@ -142,11 +138,13 @@ class _Translator:
                     leases.setdefault(put.lease, grant_sent_at.get(put.lease, txn.sent_at))
         for lease, sent_at in leases.items():
             grant = {"Type": "leaseGrant", "LeaseGrant": {"LeaseID": encode_lease(lease)}}
-            self._add_logged(sent_at, self._topic.granted_at[lease], grant, {"Persisted": True})
+            self._add_operation(None, sent_at, self._topic.granted_at[lease], grant, {"Persisted": True})
         for commit in self._group.commits:
             if commit.ended_lease in leases:
                 revoke = {"Type": "leaseRevoke", "LeaseRevoke": {"LeaseID": encode_lease(commit.ended_lease)}}
-                self._add_logged(leases[commit.ended_lease], commit.read_at, revoke, self._persisted(commit.revision))
+                self._add_operation(
+                    None, leases[commit.ended_lease], commit.read_at, revoke, self._persisted(commit.revision)
+                )
 
     def _resolve_new_lease(self, txn: Txn) -> Txn:
         """Return `txn` with `NEW_LEASE` replaced by the lease that its put has in the topic."""
@@ -173,7 +171,7 @@ class _Translator:
             # request persisted if any other request has deleted one of the same keys.
             commits = (self._commit_by_value.get(put.value) for put in txn.puts)
             if commit := next(filter(None, commits), None):
-                self._add_logged(txn.sent_at, commit.read_at, request, self._persisted(commit.revision))
+                self._add_operation(None, txn.sent_at, commit.read_at, request, self._persisted(commit.revision))
             return
         steps = txn.then if answer.succeeded else txn.otherwise or ()
         has_written = any(isinstance(step, PutStep) for step in steps)

@@ -72,8 +72,6 @@ class TopicHistory:
     """All changes of a topic that was empty at first.
 
     Attributes:
-        effect_delay_ns: longest time from the reading of a record until linearizable reads must show it. A leader
-            that got no acknowledgement for a batch may answer without it, until its read lease ends.
         commits: the transactions, in log order.
         granted_at: time at which the record of each lease was read, in ns.
         lease_ends: the leases that have ended.
@@ -84,7 +82,6 @@ class TopicHistory:
         breaches: descriptions of gaps and repetitions in a leader's revisions.
     """
 
-    effect_delay_ns: int = 0
     commits: list[Commit] = field(default_factory=list)
     granted_at: dict[str, int] = field(default_factory=dict)
     lease_ends: dict[str, LeaseEnd] = field(default_factory=dict)

@@ -117,6 +117,7 @@ class BatchBuilder:
             return None
         if term is not None:
             return self._build_with_header(term, planner, writes)
+        # Without a leader, the service (`writes.py`, `backups.py`) lets only a plain put or deletion through.
         assert not writes or len(writes) == len(planner.entries), "without a leader, each write takes one offset"
         entries = planner.entries or [self.barrier_entry]
         self.barrier_entry = BARRIER

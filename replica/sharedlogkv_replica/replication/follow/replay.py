@@ -94,16 +94,11 @@ class ReplayTimeCheck:
         logger.warning("deletions may be missing", extra={"detail": problem})
 
 
-async def free_garbage(garbage: Garbage) -> None:
-    """Free all of `garbage`, as long work."""
-    while garbage:
-        await long_work.take_turn()
-        garbage.free_slice()
-
-
 async def release_map(garbage: Garbage, meter: Meter) -> None:
     """Free a dropped map, so that its memory can go back to the kernel."""
     if garbage:
-        await free_garbage(garbage)
+        while garbage:
+            await long_work.take_turn()
+            garbage.free_slice()
         # This also empties Python's lists of free tuples, which would keep nearly all arenas in use.
         meter.collect_garbage()

@@ -9,14 +9,13 @@ import itertools
 import logging
 from typing import Final
 
-from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio import clock, long_work
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.core.lease.leases import Leases
 from sharedlogkv_replica.core.writes.transactions import CheckpointLease, ExpireLease, Transaction
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
 from sharedlogkv_replica.replication.commit.committer import APPEND_TIMEOUT_SECONDS, Committer
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
-from sharedlogkv_replica.replication.follow.replay import free_garbage
 
 logger = logging.getLogger(__name__)
 
@@ -43,8 +42,11 @@ async def expire_leases(leases: Leases, committer: Committer) -> None:
                 next_checkpoints_at = now + CHECK_SECONDS
                 operations += map(CheckpointLease, timers.poll_checkpoints(now, limit=CHECKPOINTS_PER_CHECK))
             await _carry_out(operations, committer, completions)
-        await free_garbage(leases.garbage)
-        await asyncio.sleep(0 if timers is not None and timers.is_behind else CHECK_SECONDS)
+        if leases.garbage:  # one slice at a time, so that no expiry waits for all of them
+            await long_work.take_turn()
+            leases.garbage.free_slice()
+        is_busy = bool(leases.garbage) or (timers is not None and timers.is_behind)
+        await asyncio.sleep(0 if is_busy else CHECK_SECONDS)
 
 
 async def _carry_out(

@@ -1,6 +1,6 @@
 """Keeps the history in step with the map, and tells the watches. `core/changes/history.py` has the rules.
 
-The follower makes these calls for each batch:
+`AppliedState` makes these calls for each batch:
 
 1. `note_gap_and_find_restart`. If it returns a position, the follower applies the records before it, and calls
    `restart`.
