@@ -3,12 +3,13 @@
     python -m tests.simulation --seconds 600     random seeds for ten minutes, on all processors
     python -m tests.simulation --seed 7          the run of one seed; its files stay in build/simulation/7/
 
-The same seed gives the same run, byte for byte, until the code changes.
+The same seed gives the same run, byte for byte, until the code or the version of Python changes.
 """
 
 import argparse
 import itertools
 import os
+import platform
 import random
 import shutil
 import sys
@@ -72,7 +73,8 @@ def _tell(outcome: Outcome) -> None:
     for breach in outcome.breaches[:_SHOWN_BREACHES]:
         print(f"  BREACH: {breach[:_SHOWN_CHARACTERS]}")
     if outcome.breaches:
-        print(f"  `{outcome.command}` repeats this run; its files are in {outcome.folder}", flush=True)
+        print(f"  `{outcome.command}` repeats this run, with Python {platform.python_version()}")
+        print(f"  its files are in {outcome.folder}", flush=True)
 
 
 def _parser() -> argparse.ArgumentParser:

@@ -1,7 +1,7 @@
 """The faults of a run. Each one is a function that breaks something, waits, and repairs it.
 
 A seed enables only some kinds of fault, because rare orders of events hide among too many kinds (Groce et al., "Swarm
-Testing", 2012). Several faults may overlap.
+Testing", 2012). Several faults may overlap, each with a victim of its own.
 """
 
 import asyncio
@@ -20,7 +20,8 @@ from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
 
 _DURATIONS_SECONDS: Final = (0.05, 0.5, 2.0, 6.0)
-"""A fault lasts up to one of these. A request that is held up for longer could outlast its `Idempotency-Key`."""
+"""A fault lasts up to one of these times. They are far below the shortest time for which the log remembers an
+`Idempotency-Key`. Otherwise a replica could rightly carry out a delayed request twice."""
 
 _WALL_CLOCK_ERRORS_SECONDS: Final = (-900, -2, 2, 900)
 _OVERTAKE_SECONDS: Final = 0.15  # half the default read lease
@@ -32,7 +33,8 @@ class Nemesis:
     """Chooses faults and their victims.
 
     Attributes:
-        counts: number of the faults so far, by name.
+        enabled: the kinds of fault in this run.
+        counts: number of the faults so far, by name. Some have no effect, such as a cut of peers without any peer.
         on_fault: called with the name of the victim when a fault begins.
     """
 
@@ -41,7 +43,7 @@ class Nemesis:
         self.chance = chance
         self.counts: Counter[str] = Counter()
         self.on_fault: Callable[[str], None] = lambda _: None
-        self._faults = [fault for fault in FAULTS if chance.random() < _ENABLED_SHARE] or [kill]
+        self.enabled = [fault for fault in FAULTS if chance.random() < _ENABLED_SHARE] or [kill]
         self._victims: list[Replica] = []
 
     async def run(self, *, seconds: float, at_once: int) -> None:
@@ -55,13 +57,14 @@ class Nemesis:
             await asyncio.sleep(self.chance.uniform(0, 4))
             if self.chance.random() < 0.5:  # strike between an append and its acknowledgement
                 with suppress(TimeoutError):
-                    await asyncio.wait_for(self.store.broker.changed(), 1)
+                    async with asyncio.timeout(1):
+                        await self.store.broker.changed()
             if self.store.world.scheduler.now > until:
                 return
             if self.chance.random() < 0.5:
                 self.store.broker.deliver_late()
             if victim := self.choose_victim():
-                fault = self.chance.choice(self._faults)
+                fault = self.chance.choice(self.enabled)
                 self.counts[fault.__name__] += 1
                 self.store.world.note(f"{fault.__name__} {victim.name}")
                 self.on_fault(victim.name)
@@ -207,7 +210,12 @@ async def slow_down(nemesis: Nemesis, victim: Replica) -> None:
 
 
 async def overtake(nemesis: Nemesis, victim: Replica) -> None:
-    """A peer claims while the victim is paused. The victim renews its lease just before, and never reads the claim."""
+    """A peer claims the leadership while the victim still has a read lease.
+
+    1. The victim is paused until a peer begins to claim. The peers' link to the log is slow, so the claim is late.
+    2. The victim continues, and renews its lease with a write before the claim arrives.
+    3. The victim gets no more packets, so it does not learn of the claim.
+    """
     broker, slow, peers = nemesis.store.broker, nemesis.store.world.network.slow, nemesis.peers(victim)
     epochs = broker.epochs
     slow |= {(peer, BROKER_HOST): _OVERTAKE_SECONDS for peer in peers}
@@ -228,10 +236,14 @@ async def reset_connections(_: Nemesis, victim: Replica) -> None:
 
 
 async def fall_behind_compaction(nemesis: Nemesis, victim: Replica) -> None:
-    """The victim gets no records until compaction has removed some that it has not read."""
-    with nemesis.cut([(BROKER_HOST, victim.address)]):
+    """The victim gets no records until compaction has removed some that it has not read. Then it gets them slowly."""
+    link, slow = (BROKER_HOST, victim.address), nemesis.store.world.network.slow
+    with nemesis.cut([link]):
         await asyncio.sleep(nemesis.chance.uniform(35, 55))
         await compact(nemesis, victim)
+    slow[link] = 0.3
+    await asyncio.sleep(_DURATIONS_SECONDS[-1])
+    slow.pop(link, None)
 
 
 # --- the log ---------------------------------------------------------------------------------------------------------
@@ -261,6 +273,8 @@ async def break_broker(nemesis: Nemesis, _: Replica) -> None:
 
 async def _break_broker(nemesis: Nemesis, *faults: Fault) -> None:
     broker = nemesis.store.broker
+    if broker.fault is not None:
+        return
     broker.fault = nemesis.chance.choice(faults)
     nemesis.store.world.note(broker.fault.name)
     await nemesis.wait()

@@ -52,7 +52,7 @@ class Settings:
             lease_seconds=chance.choice((1, 3, 3, 10)),
             write_timeout_seconds=chance.choice((1, 5, 5)),
             history_bytes=chance.choice((64 << 10, 1 << 20, 16 << 20)),
-            compaction_lag_seconds=chance.choice((30, 30, 600)),
+            compaction_lag_seconds=chance.choice((30, 30, 30, 600)),
             tombstone_seconds=chance.choice((15, 600, 600)),
             delay_seconds=chance.choice((0.0002, 0.001, 0.001, 0.005)),
             slowdown=chance.choice((4, 8, 16, 16)),

@@ -30,9 +30,12 @@ _OPTIONS: Final = {
 }
 
 
-class _PatientClient(Client):
+class _Client(Client):
+    """Waits for an answer as long as any request of a scenario may take."""
+
     async def reply(self, *, method: str = "GET") -> Reply:
-        return await asyncio.wait_for(read_reply(self.reader, method=method), RECOVERY_SECONDS)
+        async with asyncio.timeout(RECOVERY_SECONDS):
+            return await read_reply(self.reader, method=method)
 
 
 class Replica:
@@ -118,7 +121,7 @@ class Replica:
 
     async def connect(self, port: int = HTTP_PORT) -> Client:
         """Open a connection."""
-        client = _PatientClient(*await asyncio.open_connection(self.address, port, limit=1 << 26))
+        client = _Client(*await asyncio.open_connection(self.address, port, limit=1 << 26))
         self._store.clients.append(client)
         return client
 

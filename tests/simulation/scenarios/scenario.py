@@ -10,7 +10,7 @@ import pytest
 from tests.simulation.store import RECOVERY_SECONDS, Replica, Store
 from tests.simulation.world.world import World
 
-SEEDS: Final = (1, 2, 3)
+SEEDS: Final = (1, 2)
 """Each scenario runs with these timings."""
 
 

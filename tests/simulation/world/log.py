@@ -1,7 +1,11 @@
-"""The log of a simulation: the log in memory, which passes Kafka's contract tests, behind a simulated network."""
+"""The log of a simulation: the log in memory, behind the simulated network.
+
+It adds what Kafka does after a loss of records: readers notice the loss, and producers are out of sequence.
+"""
 
 import asyncio
-from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Sequence
+import random
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import aclosing, asynccontextmanager, suppress
 from typing import Any, Final
 
@@ -12,12 +16,13 @@ from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, OutcomeUnkn
 from sharedlogkv_replica.log.fenced_writer import OutOfSequence
 from sharedlogkv_replica.log.own_batches import REST_SECONDS
 from tests.simulation.world.network import Network
-from tests.simulation.world.scheduler import EPOCH_SECONDS
+from tests.simulation.world.scheduler import Process
 from tests.support.log.memory import FaultyLog, MemoryBroker
 
 BROKER_HOST: Final = "kafka"
 
-_SPLIT_SHARE: Final = 0.1  # of the fetches end at a random record, also within a transaction
+_SPLIT_SHARE: Final = 0.1
+_PART_RECORDS: Final = 60  # at most
 _RECONNECT_SECONDS: Final = 0.1
 
 
@@ -25,6 +30,7 @@ class Broker(MemoryBroker):
     """A broker that all processes of a simulation share. Other arguments are those of `MemoryPartition`.
 
     Attributes:
+        process: carries out the appends.
         listeners: called for each appended record.
         losses: the log's end after each `lose_from`.
         epochs: number of the epochs that claims have asked for.
@@ -35,14 +41,12 @@ class Broker(MemoryBroker):
         self.listeners: list[Callable[[LogRecord], None]] = []
         self.losses: list[Position] = []
         self.epochs = 0
+        self.process = Process(network.scheduler, BROKER_HOST)
         self._network = network
         self._waiters: list[asyncio.Future[None]] = []
         self._batches: list[tuple[Position, ProducerIdentity]] = []  # the end of each batch under a claim
         self._out_of_sequence: set[ProducerIdentity] = set()
-
-        def now() -> float:
-            return EPOCH_SECONDS + network.scheduler.now
-
+        now = self.process.unix_seconds
         self._clock = clock.Source(monotonic=now, unix_seconds=now, slice_time=now)
 
     @property
@@ -119,12 +123,9 @@ class RemoteLog(FaultyLog):
                 if batch is None:
                     return
                 self._check_losses(start)
-                await self._network.travel(self._back)
-                if len(batch.records) > 1 and chance.random() < _SPLIT_SHARE:
-                    first, batch = batch.split(Position(chance.choice(batch.records[1:])[0]))
-                    yield first
+                for part in _split(batch, chance):
                     await self._network.travel(self._back)
-                yield batch
+                    yield part
                 start = batch.position
                 if self.own_batches.end >= start:
                     await asyncio.sleep(REST_SECONDS)
@@ -165,18 +166,47 @@ class RemoteLog(FaultyLog):
         self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
     ) -> Offset:
         await self._connect(deadline)
-        has_arrived = False
-        with suppress(TimeoutError):
-            async with asyncio.timeout_at(deadline), self._exchange():
-                has_arrived = True
-                return await super()._append_batch(entries, producer, deadline)
-        self._is_connected = False
-        if not has_arrived and producer is not None:
-            self._broker.hold_back(entries, producer)
-        raise OutcomeUnknown("the batch was sent, and no answer came in time")
+        loop = asyncio.get_running_loop()
+        answer: asyncio.Future[Offset | ReplicaError] = loop.create_future()
+        request = self._broker.process.create_task(self._deliver(entries, producer, deadline - loop.time(), answer))
+        try:
+            async with asyncio.timeout_at(deadline):
+                result = await answer
+        except TimeoutError:
+            self._is_connected = False
+            raise OutcomeUnknown("the batch was sent, and no answer came in time") from None
+        finally:
+            request.cancel()
+        if isinstance(result, ReplicaError):
+            raise result
+        return result
+
+    async def _deliver(
+        self,
+        entries: Sequence[Entry],
+        producer: ProducerIdentity | None,
+        timeout_seconds: float,
+        answer: asyncio.Future[Offset | ReplicaError],
+    ) -> None:
+        """Take a batch to the broker, and its answer back. This goes on if the sender is paused or killed."""
+        has_arrived, deadline = False, asyncio.get_running_loop().time() + timeout_seconds
+        try:
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(deadline), self._exchange():
+                    has_arrived = True
+                    try:
+                        result = await super()._append_batch(entries, producer, deadline)
+                    except ReplicaError as error:
+                        result = error
+                if not answer.done():
+                    answer.set_result(result)
+        finally:
+            if not has_arrived and producer is not None:
+                self._broker.hold_back(entries, producer)
 
     async def _connect(self, deadline: float) -> None:
-        while not self._is_connected and (self._network.is_cut(self._there) or self._network.is_cut(self._back)):
+        is_cut = self._network.is_cut
+        while not self._is_reachable() or (not self._is_connected and (is_cut(self._there) or is_cut(self._back))):
             if asyncio.get_running_loop().time() + _RECONNECT_SECONDS >= deadline:
                 raise LogUnavailable("the log could not be reached in time")
             await asyncio.sleep(_RECONNECT_SECONDS)
@@ -192,3 +222,11 @@ class RemoteLog(FaultyLog):
             await self._network.travel(self._back)
             raise
         await self._network.travel(self._back)
+
+
+def _split(batch: Batch, chance: random.Random) -> Iterator[Batch]:
+    """Yield a long batch, and some short ones, in parts. A part may end within a transaction."""
+    while len(batch.records) > _PART_RECORDS or (len(batch.records) > 1 and chance.random() < _SPLIT_SHARE):
+        part, batch = batch.split(Position(chance.choice(batch.records[1 : _PART_RECORDS + 1])[0]))
+        yield part
+    yield batch

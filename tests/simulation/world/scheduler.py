@@ -41,7 +41,8 @@ class Scheduler:
         chance: the source of all decisions about timing.
         now: seconds since the start.
         processes: all processes, also killed ones.
-        errors: the exceptions that callbacks have raised, and that nobody has taken from a task.
+        errors: the exceptions of callbacks. `end_all` adds those that nobody has taken from a task.
+        failed_tasks: the tasks with an exception. They are kept, so that no report depends on the garbage collector.
     """
 
     def __init__(self, chance: random.Random) -> None:
@@ -49,6 +50,7 @@ class Scheduler:
         self.now = 0.0
         self.processes: list[Process] = []
         self.errors: list[str] = []
+        self.failed_tasks: list[asyncio.Task[Any]] = []
         self._timers: list[tuple[float, int, Callable[[Any], None], Any]] = []
         self._order = itertools.count()
         self._runnable: deque[Process] = deque()
@@ -82,6 +84,9 @@ class Scheduler:
 
     def end_all(self) -> None:
         """Cancel the tasks of all processes, also of killed ones, and let them clean up. Their errors do not count."""
+        for task in self.failed_tasks:
+            if task._log_traceback:
+                task.get_loop().call_exception_handler({"message": "a task has failed", "exception": task.exception()})
         errors, self.errors = self.errors, []
         tasks = [task for process in self.processes for task in process.tasks]
         for task in tasks:
@@ -192,8 +197,13 @@ class Process(asyncio.AbstractEventLoop):
     def create_task(self, coro: Coroutine[Any, Any, Any], **options: Any) -> asyncio.Task[Any]:
         task = _Task(coro, next(self._task_serials), loop=self, **options)
         self.tasks[task] = None
-        task.add_done_callback(self.tasks.pop)
+        task.add_done_callback(self._forget)
         return task
+
+    def _forget(self, task: asyncio.Task[Any]) -> None:
+        del self.tasks[task]
+        if task._log_traceback:
+            self.scheduler.failed_tasks.append(task)
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
         error = context.get("exception")

@@ -73,11 +73,11 @@ class World(logging.Handler):
             task = HostProcess(self.network, CLIENT_HOST).create_task(main())
             try:
                 self.scheduler.run_until(task.done)
+                return task.result()
             finally:
                 message_count = len(self.messages)
                 self.scheduler.end_all()
                 del self.messages[message_count:]
-            return task.result()
 
     def emit(self, record: logging.LogRecord) -> None:
         """Keep a log message of the running process."""

@@ -110,7 +110,8 @@ class Responses:
 
     async def receive(self):
         """Return the next response. Raises `StatusError` at the end of the call, also if its code is 0."""
-        item = await asyncio.wait_for(self.queue.get(), _SECONDS)
+        async with asyncio.timeout(_SECONDS):
+            item = await self.queue.get()
         if isinstance(item, Exception):
             raise item
         return item
