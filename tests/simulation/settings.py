@@ -55,7 +55,7 @@ class Settings:
             compaction_lag_seconds=chance.choice((30, 30, 30, 600)),
             tombstone_seconds=chance.choice((15, 600, 600)),
             delay_seconds=chance.choice((0.0002, 0.001, 0.001, 0.005)),
-            slowdown=chance.choice((4, 8, 16, 16)),
+            slowdown=chance.choice((4, 16, 16, 32)),
             fault_seconds=60,
             nemeses=chance.choice((1, 2, 2, 3)),
         )

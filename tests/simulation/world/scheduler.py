@@ -69,11 +69,11 @@ class Scheduler:
         Raises:
             Stuck: nothing can happen any more.
         """
-        timers, runnable = self._timers, self._runnable
+        timers, runnable, draw = self._timers, self._runnable, self.chance.random
         while not is_done():
             if runnable:
                 runnable.popleft().take_turn()
-                self.now += self.chance.random() * _TURN_SECONDS
+                self.now += draw() * _TURN_SECONDS
             elif timers:
                 self.now = max(self.now, timers[0][0])
             else:
@@ -158,13 +158,13 @@ class Process(asyncio.AbstractEventLoop):
         asyncio._set_running_loop(self)
         try:
             for handle in ready:
-                if not handle.cancelled():
+                if not handle._cancelled:
                     handle._run()
         finally:
             asyncio._set_running_loop(None)
 
     def _add_ready(self, handle: asyncio.Handle) -> None:
-        if not handle.cancelled():
+        if not handle._cancelled:
             self._ready.append(handle)
             self._ask_for_turn()
 
@@ -180,7 +180,9 @@ class Process(asyncio.AbstractEventLoop):
 
     def call_soon(self, callback, *args, context=None) -> asyncio.Handle:
         handle = asyncio.Handle(callback, args, self, context)
-        self._add_ready(handle)
+        self._ready.append(handle)
+        if not self._has_turn:
+            self._ask_for_turn()
         return handle
 
     def call_later(self, delay, callback, *args, context=None) -> asyncio.TimerHandle:
