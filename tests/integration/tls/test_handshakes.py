@@ -194,11 +194,13 @@ async def test_in_a_crowd_each_new_connection_first_advances_the_oldest_handshak
 async def test_a_bug_after_a_handshake_ends_only_its_connection(
     port: TlsPort, clients: Clients, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
+    context = client_context(port.ca)
+    context.options &= ~ssl.OP_IGNORE_UNEXPECTED_EOF  # Debian 12's Python sets it by default
     with monkeypatch.context() as patch:
         patch.setattr(Recorder, "connection_made", lambda *_: 1 / 0)
         patch.setattr(Recorder, "connection_lost", lambda *_: None)
-        client = await clients.shake_hands(clients.open_tcp(port), client_context(port.ca))
-        with pytest.raises(ssl.SSLEOFError):
+        client = await clients.shake_hands(clients.open_tcp(port), context)
+        with pytest.raises(ssl.SSLError, match="EOF"):  # SSLEOFError only in later Pythons than 3.11.2
             await read_all(client)
     assert caplog.messages == ["a connection failed"]
     await clients.connect(port)
