@@ -118,8 +118,8 @@ unit: venv ## Run the unit tests
 property: venv ## Run the property tests
 	$(PYTEST) tests/property $(PARALLEL) $(ARGS)
 
-.PHONY: simulation
-simulation: checkers ## Run whole replicas in virtual time: the scenarios and the fixed seeds
+.PHONY: test-simulator
+test-simulator: checkers ## Run whole replicas in virtual time: the scenarios and the fixed seeds
 	$(PYTEST) tests/simulation -n 2 $(ARGS)
 
 .PHONY: simulate-replicas

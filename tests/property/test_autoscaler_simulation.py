@@ -17,7 +17,7 @@ from tests.autoscaler.world import RECORD_COST, REPLAY_RECORDS, REQUEST_COST
 
 pytestmark = pytest.mark.slow
 
-SIMULATION = Path(__file__).parents[1] / "simulation"
+SIMULATION = Path(__file__).parents[1] / "autoscaler"
 OTHERS = tuple(scaler for scaler in SCALERS if scaler != OURS)
 BY_LAG = ("KEDA, sum of lag", "HPA, greatest lag")
 NAMES = {scenario.name: scenario for scenario in SCENARIOS}

@@ -31,7 +31,7 @@ COMPILED_TESTS: Final = tuple(
 
 def _test(_: Options) -> Pipeline:
     """Return the checks and tests that need no root. Work without deadlines fills the time in which the tests wait."""
-    simulation = replace(make("simulation", 120), after=(builds.CHECKERS.name,))
+    simulation = replace(make("test-simulator", 120), after=(builds.CHECKERS.name,))
     tests = [make("unit", 150), make("property", 130), make("fuzz-short", 80), make("integration", 360), simulation]
     background = [builds.KAFKA, builds.CHECKERS, make("types", 240), make("models", 480)]
     checks = (make(target, 10) for target in ("format-check", "lint", "layers"))

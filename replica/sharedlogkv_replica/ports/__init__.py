@@ -1,1 +1,1 @@
-"""What the servers of all protocols share: limits, counters, and the accounts of their connections' memory."""
+"""The common parts of all servers: limits, counters, and the accounts of their connections' memory."""

@@ -47,7 +47,9 @@ def test_the_tests_for_newcomers_need_no_testbed():
     found = list(list_stages(plan("test")))
     assert {stage.testbed for stage in found} == {None}
     checks = {"format-check", "lint", "layers", "types", "models"}
-    assert {*checks, "fuzz-short", "unit", "property", "integration", "simulation"} <= {stage.name for stage in found}
+    assert {*checks, "fuzz-short", "unit", "property", "integration", "test-simulator"} <= {
+        stage.name for stage in found
+    }
 
 
 def test_each_suite_is_in_a_target_of_the_pipeline():
