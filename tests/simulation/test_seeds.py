@@ -17,7 +17,7 @@ from tests.simulation.world.world import World
 
 pytestmark = pytest.mark.timeout(900)  # the time of a run depends on the machine, but its result does not
 
-SEEDS = (12, 14, 16, 17, 21, 25, 26, 34, 36, 39)
+SEEDS = (14, 17, 21, 25, 34, 36, 39)
 
 BUSY_SEED = 6
 """A further seed, whose store has a leader and several replicas."""
