@@ -135,11 +135,11 @@ async def test_a_read_that_has_waited_for_the_leader_follows_the_new_rules(store
 async def test_a_call_that_has_waited_for_memory_follows_the_new_rules(store, method, fields):
     shop, transfers = await log_in(store, "shop"), store.server.state.transfers
     await shop.call("Put", key=b"shop/large", value=bytes(100_000))
-    limit_bytes, transfers.budget.transfer_limit_bytes = transfers.budget.transfer_limit_bytes, 0
+    limit_bytes = store.limit_transfers(0)
     waiting = asyncio.ensure_future(refused(shop.call(method, **fields)))
     await eventually(lambda: count_jobs(transfers, Room.TRANSFER) + count_jobs(transfers, Room.RESERVATION) == 1)
     store.set_policy(build_policy(build_user("shop", "read", "write", prefix="blog/")))
-    transfers.budget.transfer_limit_bytes = limit_bytes
+    store.limit_transfers(limit_bytes)
     transfers.resume()
     assert await waiting == DENIED
 
@@ -213,11 +213,11 @@ async def test_commands_that_affect_all_users_and_backups_are_logged(store, capl
 async def test_a_write_of_the_http_api_that_has_waited_for_memory_follows_the_new_rules(store):
     transfers, shop = store.server.state.transfers, bearer("shop")
     await store.ask("PUT", "/v1/kv/shop/large", body=b"x" * 100_000, authorization=shop)
-    limit_bytes, transfers.budget.transfer_limit_bytes = transfers.budget.transfer_limit_bytes, 0
+    limit_bytes = store.limit_transfers(0)
     body = b'{"then": [{"get": "shop/large"}, {"delete": "shop/a"}]}'
     waiting = asyncio.ensure_future(store.ask("POST", "/v1/txn", body=body, authorization=shop))
     await eventually(lambda: count_jobs(transfers, Room.RESERVATION) == 1)
     store.set_policy(build_policy(build_user("shop", "read", "write", prefix="blog/")))
-    transfers.budget.transfer_limit_bytes = limit_bytes
+    store.limit_transfers(limit_bytes)
     transfers.resume()
     assert ((await waiting).status, len(store.replica.store)) == (403, 2)

@@ -118,7 +118,7 @@ async def test_a_response_may_be_larger_than_the_memory_for_transfers():
 
 
 async def test_a_deletion_that_exceeds_a_batch_has_several_revisions(store, client):
-    store.server.state.transfers.budget.transfer_limit_bytes = 4 << 20  # less than the first part reserves
+    store.limit_transfers(4 << 20)  # less than the first part reserves
     keys = [key for prefix in b"abcde" for key in await fill(client, 128, prefix=bytes([prefix]) * 4000)]
     revision = store.replica.revision
     too_large = 3, "etcdserver: request is too large"

@@ -209,6 +209,13 @@ class Service:
         assert self.broker.log_id is not None
         return self.broker.log_id
 
+    def limit_transfers(self, limit_bytes: int) -> int:
+        """Change the memory that all transfers may hold, and return the previous limit."""
+        budget = self.replica.budget
+        previous_bytes, budget.max_transfer_bytes = budget.max_transfer_bytes, limit_bytes
+        budget.update(budget.used_bytes)
+        return previous_bytes
+
     def set_policy(self, policy: AccessPolicy) -> None:
         """Apply the content of an access file to both ports."""
         self.server.state.handler.guard.set_policy(policy)

@@ -119,6 +119,7 @@ class MemoryBudget:
 
     Attributes:
         limit_bytes: memory that the process may use. A change applies from the next `update` on.
+        max_transfer_bytes: the same holds for a change of this limit.
         used_bytes: memory of the process at the last measurement.
         shortage: the shortage at the last measurement.
         transfer_bytes: memory of the transfers. Connections add and subtract their own bytes.
@@ -130,7 +131,7 @@ class MemoryBudget:
         self.used_bytes = self.transfer_bytes = 0
         self.shortage = Shortage.NONE
         self.transfer_limit_bytes = max_transfer_bytes
-        self._max_transfer_bytes = max_transfer_bytes
+        self.max_transfer_bytes = max_transfer_bytes
         self._users: dict[int, int] = {}  # number of connections that hold a shared part, by its `id`
 
     @property
@@ -164,7 +165,7 @@ class MemoryBudget:
         used_quarters = -(4 * spare_bytes // self._reserve_bytes)  # of the reserve, rounded up
         self.shortage = Shortage(max(0, min(used_quarters, Shortage.EXHAUSTED.value)))
         affordable_bytes = max(MIN_TRANSFER_BYTES, self.transfer_bytes + spare_bytes)
-        self.transfer_limit_bytes = min(self._max_transfer_bytes, affordable_bytes)
+        self.transfer_limit_bytes = min(self.max_transfer_bytes, affordable_bytes)
 
     def has_room(self) -> bool:
         """Return whether another transfer may begin."""

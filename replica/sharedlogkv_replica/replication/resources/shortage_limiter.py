@@ -47,6 +47,7 @@ class ShortageLimiter:
         self._window = window
         self._max_bytes, self._history_bytes = store.max_bytes, history.limit_bytes
         self._max_requests = window.max_requests
+        self._was_critical = False
         self._least_uncounted_bytes = 0  # since the last trim; see `_give_back`
         self._next_trim_at = self._next_log_at = 0.0
 
@@ -72,7 +73,9 @@ class ShortageLimiter:
         if budget.shortage >= Shortage.CRITICAL:
             store.max_bytes = min(store.max_bytes, max(1, store.size_bytes))
             window.max_requests = min(window.max_requests, max(MIN_REQUESTS, len(window)))
-        else:
+            self._was_critical = True
+        elif self._was_critical:
+            self._was_critical = False
             store.max_bytes, window.max_requests = self._max_bytes, self._max_requests
         if budget.shortage is not Shortage.NONE or not budget.has_room():
             self._log_shortage()
