@@ -25,7 +25,7 @@ JARS_FILE: Final = FOLDER / "jgo.toml"
 JARS: Final = layout.CACHE / "tlc"
 
 TIMEOUT_SECONDS: Final = 1800.0
-"""A check takes less than a minute on two processors. In `make test` it may have to wait for other stages."""
+"""A check takes less than a minute on two processors. In the pipeline it may have to wait for other stages."""
 
 NO_FAULT: Final = "no fault"
 FAULT: Final = "a fault"

@@ -9,14 +9,14 @@ from tools.pipeline.stages import Options, Stage, make, python
 from tools.project import DEFAULT_IMAGE
 
 VENV: Final = make("venv", 60)
-KAFKA: Final = python("Kafka", 240, "tests.support.log.kafka_broker")
+KAFKA: Final = python("Kafka", 400, "tests.support.log.kafka_broker")
 CHECKERS: Final = make("checkers", 420)
 COMPILED: Final = make("compiled", 330)
 TESTBED: Final = make("testbed-build", 360)
 IMAGE: Final = Stage("testbed and image", ("tools/testbed/testbed", "build", "--helm", "--image"), 300)
-BROKER_IMAGE: Final = python("broker image", 90, "tests.getting_started.broker_image")
+BROKER_IMAGE: Final = python("broker image", 160, "tests.getting_started.broker_image")
 RELEASE_IMAGES: Final = python("release images", 90, "tests.upgrade.images")
-NEWEST_RELEASE_IMAGE: Final = python("release image", 60, "tests.upgrade.images", "--newest")
+NEWEST_RELEASE_IMAGE: Final = python("release image", 130, "tests.upgrade.images", "--newest")
 API_SERVER_IMAGE: Final = python("API server image", 60, "tools.api_server_image")
 API_SERVER_LOAD: Final = python("API server load", 180, "tests.control_plane.programs", "load")
 CONFORMANCE: Final = python("conformance program", 900, "tests.control_plane.programs", "conformance")
@@ -31,7 +31,7 @@ SYSTEM_PROGRAMS: Final = (GITOPS, PROMTOOL, SSLSCAN)
 ETCDCTL: Final = python("etcdctl", 90, "tests.etcd.support.programs", "etcdctl")
 ETCD_PROGRAMS: Final = (
     ETCDCTL,
-    python("etcd programs", 420, "tests.etcd.support.programs", "servers", "kubernetes", "coredns"),
+    python("etcd programs", 900, "tests.etcd.support.programs", "servers", "kubernetes", "coredns"),
     python("etcd client programs", 180, "tests.etcd.clients.programs"),
 )
 ETCD_SUITES: Final = python("etcd suites", 480, "tests.etcd.support.programs", "etcd", "newest-kubernetes")

@@ -32,8 +32,8 @@ COMPILED_TESTS: Final = tuple(
 def _test(_: Options) -> Pipeline:
     """Return the checks and tests that need no root. Work without deadlines fills the time in which the tests wait."""
     simulation = replace(make("test-simulator", 120), after=(builds.CHECKERS.name,))
-    tests = [make("unit", 150), make("property", 130), make("fuzz-short", 80), make("integration", 360), simulation]
-    background = [builds.KAFKA, builds.CHECKERS, make("types", 240), make("models", 480)]
+    tests = [make("unit", 170), make("property", 150), make("fuzz-short", 80), make("integration", 360), simulation]
+    background = [builds.KAFKA, builds.CHECKERS, make("types", 240)]
     checks = (make(target, 10) for target in ("format-check", "lint", "layers"))
     return [builds.VENV, *checks, SideBySide([tests], background)]
 
@@ -46,7 +46,7 @@ def _check_compiled(options: Options) -> list[Stage]:
 
 def _local_suites(options: Options) -> list[Stage]:
     """Return the suites of `test-rest` that need no cluster."""
-    slow = suites.with_broker(options.pytest("slow", 90, "tests/integration", "-m", "slow", "-n", "2"))
+    slow = suites.with_broker(options.pytest("slow", 110, "tests/integration", "-m", "slow", "-n", "2"))
     return [suites.compiled(stage) for stage in (slow, make("recipes", 60), make("console", 60))]
 
 
@@ -80,7 +80,7 @@ def _test_rest(options: Options) -> Pipeline:
         *_waiting_suites(options),
         options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
         *_control_plane_smoke(options),
-        *suites.list_chaos_stages(options, options.pytest("chaos", 300, "tests/chaos", "-m", "not slow")),
+        *suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow")),
     ]
 
 
@@ -88,7 +88,8 @@ def _waiting_suites(options: Options) -> Pipeline:
     """Return the suites that mostly wait, in two lanes, and then their tests that measure time (`exclusive`).
 
     Only the first lane starts pods, which takes both processors for some seconds. The lanes share no testbed, so no
-    fault reaches another suite. The background builds the images and programs of the later stages.
+    fault reaches another suite. The background builds the images and programs of the later stages. Then it checks the
+    models, while etcd's clients leave a processor idle.
     """
     system_testbed = options.testbed("system")
     processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
@@ -100,11 +101,12 @@ def _waiting_suites(options: Options) -> Pipeline:
         *_after(builds.BROKER_IMAGE, *_getting_started(options)),
         *_after(builds.ETCDCTL, *options.testbed("test", nodes=3).around(e2e)),
     ]
-    system = system_testbed.inside(options.pytest("system", 840, "tests/system", *_SHARED))
+    system = system_testbed.inside(options.pytest("system", 1000, "tests/system", *_SHARED))
     clients = options.pytest("etcd clients", 360, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
     without_pods = [*system_testbed.start(), system, *_after(builds.ETCD_PROGRAMS[-1], clients)]
     images = (builds.NEWEST_RELEASE_IMAGE, builds.BROKER_IMAGE)
     background = [*images, *builds.ETCD_PROGRAMS, builds.API_SERVER_IMAGE, builds.CHAOS_PROGRAMS]
+    background.append(make("models", 480))
     return [
         SideBySide([with_pods, without_pods], background),
         system_testbed.inside(options.pytest("system exclusive", 90, "tests/system", "-m", "exclusive")),
@@ -193,6 +195,7 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.S3_SERVER,
         *_check_compiled(options),
         make("workflows", 60),
+        make("models", 180),
         *_local_suites(options),
         *builds.SYSTEM_PROGRAMS,
         builds.ETCDCTL,

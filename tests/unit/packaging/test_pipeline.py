@@ -46,10 +46,14 @@ def run_with_failure(pipeline, failing, *, status=1, keep_going=False):
 def test_the_tests_for_newcomers_need_no_testbed():
     found = list(list_stages(plan("test")))
     assert {stage.testbed for stage in found} == {None}
-    checks = {"format-check", "lint", "layers", "types", "models"}
+    checks = {"format-check", "lint", "layers", "types"}
     assert {*checks, "fuzz-short", "unit", "property", "integration", "test-simulator"} <= {
         stage.name for stage in found
     }
+
+
+def test_ci_checks_the_models():
+    assert commands_of(plan("test-rest"))["models"][-2:] == ("make", "models")
 
 
 def test_each_suite_is_in_a_target_of_the_pipeline():
