@@ -217,6 +217,8 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
     3. The victim gets no more packets, so it does not learn of the claim.
     """
     broker, slow, peers = nemesis.store.broker, nemesis.store.world.network.slow, nemesis.peers(victim)
+    if not victim.has_term:
+        return
     epochs = broker.epochs
     slow |= {(peer, BROKER_HOST): _OVERTAKE_SECONDS for peer in peers}
     with victim.paused(), suppress(AssertionError):
@@ -226,7 +228,7 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
     for peer in peers:
         slow.pop((peer, BROKER_HOST), None)
     with nemesis.cut([(host, victim.address) for host in (BROKER_HOST, *peers)]):
-        await nemesis.wait()
+        await asyncio.sleep(1)
 
 
 async def reset_connections(_: Nemesis, victim: Replica) -> None:

@@ -52,7 +52,8 @@ class Probes:
         """
 
         async def probe() -> None:
-            await self._send("put", claimant)
+            # Without an `Idempotency-Key`, the write could wait for the answer of the old leader.
+            await self._send("put", claimant, idempotent=True)
             await asyncio.gather(*(self._send("get", name, "linearizable") for name in self._shared.hosts))
 
         self._start(probe())
@@ -101,7 +102,7 @@ class Probes:
         else:
             self._tasks.append(self._loop.create_task(probe))
 
-    async def _send(self, kind: Kind, replica: str, level: Level | None = None) -> None:
+    async def _send(self, kind: Kind, replica: str, level: Level | None = None, *, idempotent: bool = False) -> None:
         place = list(self._shared.hosts).index(replica)
         with closing(Client(self._shared, next(self._numbers))) as client:
-            await client.do(PlannedRequest(kind=kind, key=0, replica=place, level=level))
+            await client.do(PlannedRequest(kind=kind, key=0, replica=place, level=level, idempotent=idempotent))
