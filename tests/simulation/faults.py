@@ -214,7 +214,7 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
 
     1. The victim is paused until a peer begins to claim. The peers' link to the log is slow, so the claim is late.
     2. The victim continues, and renews its lease with a write before the claim arrives.
-    3. The victim gets no more packets, so it does not learn of the claim.
+    3. From the claim on, the victim gets no packets, so it does not learn of the claim.
     """
     broker, slow, peers = nemesis.store.broker, nemesis.store.world.network.slow, nemesis.peers(victim)
     if not victim.has_term:
@@ -224,9 +224,14 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
     with victim.paused(), suppress(AssertionError):
         await eventually(lambda: broker.epochs > epochs, timeout_seconds=_DURATIONS_SECONDS[-1], every_seconds=0.01)
     nemesis.on_fault(victim.name)
-    await asyncio.sleep(_OVERTAKE_SECONDS * nemesis.chance.uniform(0.5, 1))
+    producer = broker.last_producer
+    await asyncio.sleep(_OVERTAKE_SECONDS / 2)
     for peer in peers:
         slow.pop((peer, BROKER_HOST), None)
+    with suppress(TimeoutError):
+        async with asyncio.timeout(_OVERTAKE_SECONDS):
+            while broker.last_producer == producer:
+                await broker.changed()
     with nemesis.cut([(host, victim.address) for host in (BROKER_HOST, *peers)]):
         await asyncio.sleep(1)
 

@@ -54,6 +54,11 @@ class Broker(MemoryBroker):
         """The records that the log has now."""
         return self._records
 
+    @property
+    def last_producer(self) -> ProducerIdentity | None:
+        """The producer of the last batch under a claim; None if there is none."""
+        return self._batches[-1][1] if self._batches else None
+
     def next_epoch(self) -> ProducerIdentity:
         """See `MemoryPartition.next_epoch`."""
         self.epochs += 1
