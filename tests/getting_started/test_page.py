@@ -70,4 +70,5 @@ def test_the_commands_of_the_page_lead_to_a_store_that_serves(tmp_path: Path) ->
     shown = log.read_text()
     assert shell.returncode == 0, f"{shown}\n{diagnose()}"
     assert re.search(r"^first-store +3/3 +Serving +first-store-", shown, re.MULTILINE), shown
-    assert "hello+ kill %1" in shown, shown
+    # The value has no line end, and `kubectl port-forward` may print anything after it.
+    assert re.search(r"^hello", shown, re.MULTILINE), shown
