@@ -54,7 +54,8 @@ def run(pipeline: Pipeline, *, execute: Execute, clock: Callable[[], float], kee
     def run_stage(stage: Stage, *, is_alone: bool) -> Outcome:
         for name in stage.after:
             ended[name].wait()
-        if is_stopping.is_set() and stage.cleans_up not in started:
+        must_clean_up = stage.cleans_up in started
+        if is_stopping.is_set() and not must_clean_up:
             return Outcome(stage, "not run")
         _write(f"\n==> {stage.name}: {shlex.join(stage.command)}\n".encode())
         started.add(stage.name)
@@ -97,11 +98,14 @@ def execute_stage(stage: Stage, *, is_alone: bool, signals: Sequence[int]) -> in
         stage: The stage.
         is_alone: True to copy the output as it comes. Otherwise it is copied at the end, in one piece.
         signals: The list of `collect_signals`. For each new signal, all processes of the stage get SIGINT, so that
-            tests can clean up.
+            tests can clean up. After a signal, only a stage that cleans up starts.
     """
     stage.log.parent.mkdir(parents=True, exist_ok=True)
     signals_before = forwarded = len(signals)
+    stage.log.unlink(missing_ok=True)  # another run in this checkout may still be copying the old file
     with stage.log.open("wb") as log, stage.log.open("rb") as output:
+        if signals_before and not stage.cleans_up:
+            return INTERRUPTED
         # Not a new session: Linux schedules each session as a group, and `nice` would have no effect on other stages.
         process = subprocess.Popen(
             stage.command, stdin=subprocess.DEVNULL, stdout=log, stderr=subprocess.STDOUT, process_group=0
@@ -119,14 +123,16 @@ def execute_stage(stage: Stage, *, is_alone: bool, signals: Sequence[int]) -> in
 
 
 def collect_signals() -> list[int]:
-    """Return a list to which Ctrl-C and `kill` append from now on, instead of ending this process."""
+    """Return a list to which Ctrl-C, `kill` and a closed terminal append, instead of ending this process."""
     signals: list[int] = []
-    for number in (signal.SIGINT, signal.SIGTERM):
+    is_under_nohup = signal.getsignal(signal.SIGHUP) == signal.SIG_IGN
+    for number in (signal.SIGINT, signal.SIGTERM, *([] if is_under_nohup else [signal.SIGHUP])):
         signal.signal(number, lambda number, _: signals.append(number))
     return signals
 
 
 def _write(data: bytes) -> None:
-    with _output_lock:
+    # Ctrl-C also ends the `tee` of `make e2e | tee log`. The testbed must be removed all the same.
+    with _output_lock, suppress(OSError):
         sys.stdout.buffer.write(data)
         sys.stdout.flush()

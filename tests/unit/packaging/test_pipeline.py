@@ -271,15 +271,24 @@ def test_the_output_of_a_stage_is_shown_and_kept(tmp_path, monkeypatch, capfd, i
     assert capfd.readouterr().out == (tmp_path / "some-tests.log").read_text() == "one\ntwo\n"
 
 
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupted_stage_ends_before_its_clean_up_begins(tmp_path: Path, number: signal.Signals) -> None:
-    traps = tmp_path / "traps.sh"
+def test_after_a_signal_between_two_stages_only_a_clean_up_starts(tmp_path, monkeypatch):
+    monkeypatch.setattr(stages, "LOGS", tmp_path)
+    stage = Stage("next", ("echo", "ran"), 1)
+    assert execute_stage(stage, is_alone=True, signals=[signal.SIGINT]) == INTERRUPTED
+    assert stage.log.read_text() == ""
+    assert execute_stage(replace(stage, cleans_up="up"), is_alone=True, signals=[signal.SIGINT]) == 0
+
+
+def start_waiting_pipeline(folder):
+    """Return a process whose first stage waits for SIGINT. Its second stage cleans up."""
+    traps = folder / "traps.sh"
     traps.write_text("trap 'echo caught; exit 1' INT; echo waiting; while :; do sleep 0.05; done")
     program = f"""if True:
-        import functools, time
+        import functools, signal, time
         from pathlib import Path
         from tools.pipeline import runner, stages
-        stages.LOGS = Path({str(tmp_path)!r})
+        signal.signal(signal.SIGHUP, signal.SIG_DFL)  # pytest may run under nohup
+        stages.LOGS = Path({str(folder)!r})
         execute = functools.partial(runner.execute_stage, signals=runner.collect_signals())
         begun = stages.Stage("begun", ("sh", {str(traps)!r}), 1)
         clean = stages.Stage("clean", ("echo", "cleaned"), 1, cleans_up="begun")
@@ -287,10 +296,23 @@ def test_an_interrupted_stage_ends_before_its_clean_up_begins(tmp_path: Path, nu
         for outcome in outcomes:
             print(outcome.stage.name, outcome.result)
     """
-    with subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True) as process:
-        log = tmp_path / "begun.log"
-        wait_until(lambda: log.exists() and "waiting" in log.read_text(), what="the stage", timeout_seconds=30)
+    process = subprocess.Popen([sys.executable, "-c", program], stdout=subprocess.PIPE, text=True)
+    log = folder / "begun.log"
+    wait_until(lambda: log.exists() and "waiting" in log.read_text(), what="the stage", timeout_seconds=30)
+    return process
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])
+def test_an_interrupted_stage_ends_before_its_clean_up_begins(tmp_path: Path, number: signal.Signals) -> None:
+    with start_waiting_pipeline(tmp_path) as process:
         process.send_signal(number)
         output, _ = process.communicate(timeout=30)
     assert output.splitlines()[-2:] == ["begun interrupted", "clean ok"]
-    assert log.read_text() == "waiting\ncaught\n"
+    assert (tmp_path / "begun.log").read_text() == "waiting\ncaught\n"
+
+
+def test_the_clean_up_runs_although_nobody_reads_the_output(tmp_path):
+    with start_waiting_pipeline(tmp_path) as process:
+        process.stdout.close()
+        process.send_signal(signal.SIGINT)
+    assert (tmp_path / "clean.log").read_text() == "cleaned\n"
