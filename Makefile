@@ -1,7 +1,7 @@
 # Everything that a developer types; `make help` lists it. What is more than a few lines is in tools/.
 #
-# The targets below "On a cluster" start a testbed. To use your own cluster instead, set KUBECONFIG, SLKV_KAFKA and IMAGE
-# (see CONTRIBUTING.md).
+# The targets below "On a cluster" start a testbed. `demo`, `test-rest`, `system`, `e2e` and `bench` use your own cluster
+# instead if you set KUBECONFIG, SLKV_KAFKA and IMAGE (see CONTRIBUTING.md).
 
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
@@ -25,7 +25,8 @@ export KEEP ?=
 export KEEP_GOING ?=
 # The parts of `make test-long` to run, as in STAGES="e2e chaos". STAGES=pending runs those that have not passed.
 export STAGES ?=
-# SECONDS is the duration of `make chaos`, `make fuzz` and `make simulate-replicas`. SEED repeats an earlier run.
+# SECONDS is the duration of `make chaos`, `make fuzz` and `make simulate-replicas`. The last one has a default of its
+# own, one minute. SEED repeats an earlier run.
 SECONDS ?= 1800
 export SEED ?=
 
@@ -174,7 +175,7 @@ simulate: venv ## Run the autoscaler's simulation, and update tests/autoscaler/R
 
 .PHONY: test-all
 test-all: ## Run `make test` and `make test-rest`, as CI does (needs root)
-	$(MAKE) --jobs=1 $(if $(KEEP_GOING),--keep-going) test test-rest
+	$(MAKE) --jobs=1 $(if $(filter-out 0,$(KEEP_GOING)),--keep-going) test test-rest
 
 .PHONY: test-rest
 test-rest: ## Run the checks and tests that `make test` leaves out, with the compiled replica (needs root)

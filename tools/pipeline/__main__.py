@@ -24,9 +24,7 @@ from tools.testbed_reservation import TestbedInUse, reserve_testbeds
 def main() -> int:
     """Run the target that the command line names, and return the exit status."""
     target, environ = sys.argv[1], os.environ
-    options = Options(
-        shlex.split(environ.get("ARGS", "")), environ.get("IMAGE") or DEFAULT_IMAGE, bool(environ.get("KEEP"))
-    )
+    options = Options(shlex.split(environ.get("ARGS", "")), environ.get("IMAGE") or DEFAULT_IMAGE, _is_on("KEEP"))
     if target == "test-long-status":
         print(long_run.Results().format_table(list_long_stages(options)))
         return 0
@@ -34,9 +32,7 @@ def main() -> int:
     execute = partial(execute_stage, signals=collect_signals())
 
     def run_pipeline(pipeline: Pipeline) -> list[Outcome]:
-        keep_going = bool(environ.get("KEEP_GOING"))
-        with reserve_testbeds({stage.testbed for stage in list_stages(pipeline) if stage.testbed}):
-            return run(pipeline, execute=execute, clock=lambda: time.monotonic() - begin, keep_going=keep_going)
+        return run(pipeline, execute=execute, clock=lambda: time.monotonic() - begin, keep_going=_is_on("KEEP_GOING"))
 
     try:
         is_own_cluster = target not in ("test", "test-etcd") and has_own_cluster(environ)
@@ -46,7 +42,9 @@ def main() -> int:
         if target == "test-long":
             outcomes = _run_long(environ.get("STAGES", ""), options, run_pipeline)
         else:
-            outcomes = run_pipeline((OWN_CLUSTER_TARGETS if is_own_cluster else TARGETS)[target](options))
+            pipeline = (OWN_CLUSTER_TARGETS if is_own_cluster else TARGETS)[target](options)
+            with reserve_testbeds(_list_testbeds(pipeline)):
+                outcomes = run_pipeline(pipeline)
     except (EnvironmentIncomplete, TestbedInUse, long_run.UnknownStage) as error:
         print(error, file=sys.stderr)
         return 2
@@ -64,8 +62,19 @@ def main() -> int:
 def _run_long(selection: str, options: Options, run_pipeline: Callable[[Pipeline], list[Outcome]]) -> list[Outcome]:
     results = long_run.Results()
     chosen = long_run.select(list_long_stages(options), selection, results)
-    # With further arguments, pytest may run only a part of a stage.
-    return long_run.run_stages(chosen, run_pipeline, results=None if options.arguments else results)
+    if options.arguments:
+        print("The results are not saved: with ARGS, pytest may leave tests out.", flush=True)
+    # Reserve all at the start: a testbed that is in use must not end the run after hours.
+    with reserve_testbeds(_list_testbeds([step for stage in chosen for step in stage.tests])):
+        return long_run.run_stages(chosen, run_pipeline, results=None if options.arguments else results)
+
+
+def _list_testbeds(pipeline: Pipeline) -> set[str]:
+    return {stage.testbed for stage in list_stages(pipeline) if stage.testbed}
+
+
+def _is_on(variable: str) -> bool:
+    return os.environ.get(variable, "") not in ("", "0")
 
 
 if __name__ == "__main__":

@@ -28,10 +28,10 @@ class UnknownStage(Exception):
 
 @dataclass(frozen=True, slots=True)
 class LongStage:
-    """A part of `make test-long`. It needs no other part, and takes at most about half an hour.
+    """What one name of `STAGES=` runs: a pipeline that needs no other one, and takes at most about half an hour.
 
     Attributes:
-        name: The name in `STAGES=`.
+        name: The name.
         builds: The downloads and builds that it needs. A run makes each of them once.
         tests: The tests, with the stages that start and remove their testbeds.
     """

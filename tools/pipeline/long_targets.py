@@ -1,4 +1,4 @@
-"""The parts of `make test-long`. Each has a testbed of its own name, so that several runs can share a machine."""
+"""The stages of `make test-long`. No two use the same testbed, so runs of different stages can share a machine."""
 
 from dataclasses import replace
 from typing import Final
@@ -8,11 +8,11 @@ from tools.pipeline.long_run import LongStage
 from tools.pipeline.stages import Options, SideBySide, Stage, make
 
 _LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
-_HALF_AN_HOUR: Final = "SECONDS=1800"
+_HALF_AN_HOUR: Final = ("ARGS=", "SECONDS=1800")  # the run's ARGS are for pytest
 
 
 def list_long_stages(options: Options) -> list[LongStage]:
-    """Return all parts, in the order of a whole run."""
+    """Return all stages, in the order of a whole run."""
     local = (builds.VENV, builds.COMPILED)
     cluster = builds.list_cluster_builds(options)
     chaos = (*local, builds.CHAOS_PROGRAMS, builds.TESTBED)
@@ -41,8 +41,8 @@ def list_long_stages(options: Options) -> list[LongStage]:
         ),
         LongStage("chaos-checks", chaos, options.testbed("checks", brokers=3, hosts=4).around(chaos_checks)),
         LongStage("chaos", chaos, suites.list_chaos_stages(options, suites.run_all_nemeses(()))),
-        LongStage("fuzz", (), [make("fuzz", 2000, _HALF_AN_HOUR)]),
-        LongStage("simulation", (), [make("simulate-replicas", 2100, _HALF_AN_HOUR)]),
+        LongStage("fuzz", (), [make("fuzz", 2000, *_HALF_AN_HOUR)]),
+        LongStage("simulation", (), [make("simulate-replicas", 2100, *_HALF_AN_HOUR)]),
     ]
 
 
