@@ -13,9 +13,18 @@ from sharedlogkv_replica.replication.replica import COMPILED
 from tests.support.log.kafka import KafkaCluster, KafkaSite
 from tests.support.log.secured_kafka import SecuredKafka
 from tools.environment import Environment, EnvironmentIncomplete, parse_environment, parse_kafka
-from tools.replica_program import is_compiled
+from tools.replica_program import NotCompiled, is_compiled, require_compiled
 
 CRASH_CHARACTERS: Final = 200
+
+
+def pytest_configure() -> None:
+    """Refuse to test the compiled replica of older sources."""
+    if COMPILED:
+        try:
+            require_compiled()
+        except NotCompiled as error:
+            raise pytest.UsageError(str(error)) from None
 
 
 def pytest_report_header() -> str:

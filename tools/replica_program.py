@@ -3,8 +3,8 @@
     python -m tools.replica_program     build `build/compiled/` unless it is current (`make compiled`)
 
 A replica runs from `build/compiled/` if that is the build of the present sources, and else from the sources. With
-`UNCOMPILED=1`, which `make test` sets, it runs from the sources. So does a replica that is altered on purpose, since
-compiled code cannot be replaced from outside.
+`UNCOMPILED=1`, which `make test` sets, it runs from the sources. Tests that patch the replica also use the sources,
+because compiled code cannot be patched.
 """
 
 import fcntl
@@ -44,10 +44,10 @@ def is_compiled() -> bool:
 
 
 def require_compiled(folder: Path = COMPILED) -> None:
-    """Does nothing when a folder holds the compiled replica of the sources as they are.
+    """Check that `folder` has the compiled replica of the present sources.
 
     Raises:
-        NotCompiled: It is not.
+        NotCompiled: The build is missing or outdated.
     """
     if not _holds(folder, digest_of_sources()):
         raise NotCompiled(f"{folder} does not hold the replica of these sources: run `make compiled`")
@@ -58,6 +58,7 @@ def compile_replica() -> None:
 
     Raises:
         subprocess.CalledProcessError: What the compilation needs is missing, or mypyc refuses the sources.
+        NotCompiled: The sources have changed during the compilation.
     """
     COMPILED.parent.mkdir(exist_ok=True)
     with COMPILED.with_suffix(".lock").open("w") as lock:
@@ -73,6 +74,8 @@ def _build(digest: str) -> None:
     shutil.copytree(_PACKAGE, new / _PACKAGE.name, ignore=shutil.ignore_patterns("__pycache__"))
     command = [sys.executable, "setup.py", "--quiet", "build_ext", "--build-lib", str(new)]
     subprocess.run(command, cwd=REPOSITORY, env={**os.environ, "SHAREDLOGKV_COMPILE": "1"}, check=True)
+    if digest_of_sources() != digest:
+        raise NotCompiled("the replica's sources have changed during the compilation: run `make compiled` again")
     (new / DIGEST).write_text(digest)
     shutil.rmtree(COMPILED, ignore_errors=True)
     new.rename(COMPILED)
@@ -104,3 +107,5 @@ if __name__ == "__main__":
         compile_replica()
     except subprocess.CalledProcessError as error:
         sys.exit(error.returncode)
+    except NotCompiled as error:
+        sys.exit(str(error))

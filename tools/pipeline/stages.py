@@ -97,9 +97,9 @@ class Testbed:
     storage: str = "etcd"
 
     def start(self) -> list[Stage]:
-        """Return the stages that start it. An instance of an earlier run goes first: its operator would interfere."""
+        """Return the stages that start it. They first remove a leftover instance, whose operator would interfere."""
         size = ("--nodes", str(self.nodes), "--brokers", str(self.brokers), "--hosts", str(self.hosts))
-        load = [self._stage("load", 60, "load", self.image)] if self.nodes else []
+        load = [self._stage("load", 60, "load", "--current", self.image)] if self.nodes else []
         up = self._stage("up", 90, "up", *size, "--storage", self.storage)
         return [self._stage("clear", 30, "down"), up, *load]
 

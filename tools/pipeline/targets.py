@@ -24,13 +24,14 @@ VERSION_TESTS: Final = (
 """The tests that depend most on the versions of Kafka and of the API server."""
 
 COMPILED_TESTS: Final = tuple(
-    f"tests/unit/{name}" for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "peers", "replication")
+    f"tests/unit/{name}"
+    for name in ("aio", "core", "etcd_api", "grpc_server", "http_api", "log/kafka", "peers", "replication")
 )
 """The quick tests of the modules that mypyc compiles. Only compiled code checks types at run time."""
 
 
 def _test(_: Options) -> Pipeline:
-    """Return the checks and tests that need no root. Work without deadlines fills the time in which the tests wait."""
+    """Return the checks and tests that need no root. Downloads, builds and mypy run beside them at low priority."""
     simulation = replace(make("test-simulator", 120), after=(builds.CHECKERS.name,))
     tests = [make("unit", 170), make("property", 150), make("fuzz-short", 80), make("integration", 360), simulation]
     background = [builds.KAFKA, builds.CHECKERS, make("types", 240)]

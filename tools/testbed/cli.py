@@ -98,6 +98,11 @@ def _down(instance: Instance, _: argparse.Namespace) -> int:
 
 
 def _load(instance: Instance, options: argparse.Namespace) -> int:
+    if options.current and not images.step(layout.REPOSITORY, options.image, base=steps.base_image()).is_current():
+        raise TestbedError(
+            f"the image {options.image} was not built from the files of this checkout. They have changed, or another "
+            "checkout has built the same tag: run `make image`"
+        )
     lifecycle.load(instance, options.image)
     return 0
 
@@ -156,6 +161,7 @@ def _parser() -> argparse.ArgumentParser:
     load = add("load", _load, "Import an image on every node")
     text = f"an OCI archive, or the tag of an image that `image` has built (default: {DEFAULT_IMAGE})"
     load.add_argument("image", nargs="?", default=DEFAULT_IMAGE, help=text)
+    load.add_argument("--current", action="store_true", help="refuse a tag that was built from other files")
     sh = add("sh", _sh, "Run a command where the cluster and Kafka can be reached", _SH_EPILOG)
     sh.add_argument("--host", default=layout.CLIENT, help="where: client (the default) or a plain host, such as host1")
     sh.add_argument("command", nargs=argparse.REMAINDER, metavar="CMD", help="the command (default: bash)")
