@@ -51,7 +51,8 @@ def broker(sasl: SaslListener | None = None, *, host: str | None = None) -> Iter
     host = host or "127." + ".".join(str(1 + secrets.randbelow(254)) for _ in range(3))
     port, controller_port = _free_ports(host, 2)
     log_file.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(prefix="sharedlogkv-kafka-") as folder, log_file.open("wb") as log:
+    log_file.unlink(missing_ok=True)  # the broker of another run may write to the old file
+    with tempfile.TemporaryDirectory(prefix="sharedlogkv-kafka-") as folder, log_file.open("w+b") as log:
         data, settings = Path(folder, "data"), Path(folder, "broker.properties")
         kafka.write_storage(data, 1)
         more = f",SASL_SSL://{host}:{sasl.port}\n{sasl.configure(host)}" if sasl else ""
@@ -69,7 +70,7 @@ def broker(sasl: SaslListener | None = None, *, host: str | None = None) -> Iter
         def started() -> bool:
             if process.poll() is not None:
                 raise TestbedError("the Kafka broker ended as it started")
-            return kafka.STARTED in log_file.read_bytes()
+            return kafka.STARTED in os.pread(log.fileno(), os.fstat(log.fileno()).st_size, 0)
 
         try:
             wait_for("the Kafka broker to start", started, timeout_seconds=START_SECONDS)
