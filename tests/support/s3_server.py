@@ -1,6 +1,7 @@
 """A real S3 server: SeaweedFS, from PATH or from conda-forge. `python -m tests.support.s3_server` fetches it."""
 
 import json
+import os
 import secrets
 import shutil
 import socket
@@ -136,13 +137,15 @@ def fetch_seaweedfs() -> None:
     """Install `weed` from conda-forge as `PROGRAM`, unless it exists."""
     if PROGRAM.exists():
         return
-    if shutil.which("micromamba") is None:
-        raise SystemExit(f"Please put `weed` of SeaweedFS {VERSION} on PATH, or `micromamba`, which then fetches it.")
+    installer = shutil.which("micromamba") or shutil.which("conda")
+    if installer is None:
+        raise SystemExit(f"Please put `weed` of SeaweedFS {VERSION} on PATH, or `micromamba` or `conda` to fetch it.")
     PROGRAM.parent.mkdir(parents=True, exist_ok=True)
     with tempfile.TemporaryDirectory(dir=PROGRAM.parent) as folder:
         # This is a Go program, which needs no library of conda-forge.
-        options = ("--yes", "--no-deps", "--override-channels", "--channel=conda-forge", f"--root-prefix={folder}")
-        run("micromamba", "create", *options, f"--prefix={folder}/env", f"seaweedfs={VERSION}", timeout_seconds=600)
+        options = ("--yes", "--no-deps", "--override-channels", "--channel=conda-forge", f"--prefix={folder}/env")
+        environ = {**os.environ, "MAMBA_ROOT_PREFIX": folder, "CONDA_PKGS_DIRS": f"{folder}/pkgs"}
+        run(installer, "create", *options, f"seaweedfs={VERSION}", environ=environ, timeout_seconds=600)
         Path(folder, "env/bin/weed").rename(PROGRAM)
 
 
