@@ -10,6 +10,7 @@ from tools.pipeline.stages import Options, Pipeline, SideBySide, Stage, make, py
 
 _SHARED: Final = ("-m", "not slow and not exclusive")
 _KUBERNETES_TESTS: Final = "tests/etcd/test_kubernetes.py"
+_GENERATE: Final = python("generate", 60, "tools.generate", "--fail-if-changed")  # may wait for the testbed's helm
 
 VERSION_TESTS: Final = (
     "tests/integration/log/test_kafka.py",
@@ -39,10 +40,8 @@ def _test(_: Options) -> Pipeline:
     return [builds.VENV, *checks, SideBySide([tests], background)]
 
 
-def _check_compiled(options: Options) -> list[Stage]:
-    """Return the stages of `test-rest` that need nothing but `COMPILED`, and have no deadlines."""
-    unit = suites.compiled(options.pytest("compiled unit", 90, *COMPILED_TESTS, "-n", "2"))
-    return [unit, python("generate", 60, "tools.generate", "--fail-if-changed")]  # may wait for the testbed's helm
+def _compiled_unit_tests(options: Options) -> Stage:
+    return suites.compiled(options.pytest("compiled unit", 90, *COMPILED_TESTS, "-n", "2"))
 
 
 def _local_suites(options: Options) -> list[Stage]:
@@ -70,9 +69,11 @@ def _after(build: Stage, *stages: Stage) -> list[Stage]:
 def _test_rest(options: Options) -> Pipeline:
     """Return all tests that `make test` leaves out, except those of `make test-long`.
 
-    Kubernetes' storage tests, the control plane on a store and the chaos run have short deadlines, so they run alone.
+    Kubernetes' storage tests and the control plane on a store have short deadlines, so they run alone. The chaos run
+    leaves a processor idle, on which the models are checked.
     """
-    with_compiler = [builds.COMPILED, *_check_compiled(options)]
+    chaos = suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow"))
+    with_compiler = [builds.COMPILED, _compiled_unit_tests(options), _GENERATE]
     with_apt = [builds.TESTBED, builds.SSLSCAN, builds.PROMTOOL, builds.RECIPE_PROGRAMS, make("workflows", 60)]
     return [
         builds.VENV,
@@ -81,7 +82,7 @@ def _test_rest(options: Options) -> Pipeline:
         *_waiting_suites(options),
         options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
         *_control_plane_smoke(options),
-        *suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow")),
+        SideBySide([chaos], background=[make("models", 330)]),
     ]
 
 
@@ -89,8 +90,7 @@ def _waiting_suites(options: Options) -> Pipeline:
     """Return the suites that mostly wait, in two lanes, and then their tests that measure time (`exclusive`).
 
     Only the first lane starts pods, which takes both processors for some seconds. The lanes share no testbed, so no
-    fault reaches another suite. The background builds the images and programs of the later stages. Then it checks the
-    models, while etcd's clients leave a processor idle.
+    fault reaches another suite. The background builds the images and programs of the later stages.
     """
     system_testbed = options.testbed("system")
     processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
@@ -107,7 +107,6 @@ def _waiting_suites(options: Options) -> Pipeline:
     without_pods = [*system_testbed.start(), system, *_after(builds.ETCD_PROGRAMS[-1], clients)]
     images = (builds.NEWEST_RELEASE_IMAGE, builds.BROKER_IMAGE)
     background = [*images, *builds.ETCD_PROGRAMS, builds.API_SERVER_IMAGE, builds.CHAOS_PROGRAMS]
-    background.append(make("models", 480))
     return [
         SideBySide([with_pods, without_pods], background),
         system_testbed.inside(options.pytest("system exclusive", 90, "tests/system", "-m", "exclusive")),
@@ -194,7 +193,8 @@ OWN_CLUSTER_TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.VENV,
         builds.COMPILED,
         builds.S3_SERVER,
-        *_check_compiled(options),
+        _compiled_unit_tests(options),
+        _GENERATE,
         make("workflows", 60),
         make("models", 180),
         *_local_suites(options),

@@ -118,13 +118,15 @@ def test_stages_have_names_of_their_own_and_each_testbed_is_cleared_started_and_
         assert (actions[:2], actions[-1]) == (["down", "up"], "down")
 
 
-def test_suites_side_by_side_share_no_testbed_and_chaos_and_exclusive_tests_run_alone():
+def test_suites_side_by_side_share_no_testbed_and_tests_with_short_deadlines_run_alone():
     pipeline = plan("test-rest")
     for part in (part for part in pipeline if isinstance(part, SideBySide)):
         testbeds = [name for lane in part.lanes for name in {stage.testbed for stage in lane} - {None}]
         assert len(testbeds) == len(set(testbeds))
     alone = {part.name for part in pipeline if isinstance(part, Stage)}
-    assert {"chaos", "etcd kubernetes", "system exclusive", "control plane"} <= alone
+    assert {"etcd kubernetes", "system exclusive", "control plane"} <= alone
+    [[chaos_lane]] = [part.lanes for part in pipeline if "chaos" in commands_of([part])]
+    assert {stage.testbed for stage in chaos_lane} == {"chaos"}
 
 
 def test_lanes_run_at_the_same_time():
