@@ -26,7 +26,7 @@ class Nemesis:
             clients don't notice. After None, the run requires that clients or the election were disturbed.
         write_modes: the write modes in which the nemesis works, and in which all promises hold.
         in_short_run: whether every test run has it. That run has one kill and one cut of a replica, and the quick
-            nemeses that need real brokers or real clocks.
+            nemeses that need real brokers.
         is_last: whether it must come after all others, because it stops the compaction of the topic.
         needs_present_release: whether it needs a promise or a timing that earlier releases do not have.
     """
@@ -67,8 +67,8 @@ _TABLE: Final = (
     ),
     Nemesis("stall-watchers", resources.stall_watchers, WRITERS, in_short_run=False, needs_present_release=True),
     Nemesis("write-from-outside", log.write_from_outside),
-    Nemesis("copy-log", log.copy_log),
-    Nemesis("set-replica-clocks", clocks.set_replica_clocks),
+    Nemesis("copy-log", log.copy_log, in_short_run=False),
+    Nemesis("set-replica-clocks", clocks.set_replica_clocks, in_short_run=False),
     Nemesis("set-broker-clock", clocks.set_broker_clock, in_short_run=False, is_last=True),
 )
 
