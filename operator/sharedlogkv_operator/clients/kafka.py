@@ -210,9 +210,18 @@ class ConfluentAdmin:
         return await self._read_offset(name, OffsetSpec.latest())
 
     async def _read_offset(self, name: str, which: OffsetSpec) -> int | None:
-        partition = TopicPartition(name, 0)
+        partition, topics = TopicPartition(name, 0), TopicCollection([name])
         request = {partition: which}
         try:
+            # Unless the client knows the leader, `list_offsets` of librdkafka 2.16 looks for it in two threads at once.
+            # Metadata that arrives at that moment, for any store, crashes the process.
+            topic: TopicDescription = await self._call(
+                "find_leader",
+                lambda client: client.describe_topics(topics, request_timeout=OFFSET_SECONDS)[name],
+                topic=name,
+            )
+            if not any(each.id == 0 and getattr(each.leader, "host", None) for each in topic.partitions):
+                return None
             answer = await self._call(
                 "list_offsets",
                 lambda client: client.list_offsets(request, request_timeout=OFFSET_SECONDS)[partition],

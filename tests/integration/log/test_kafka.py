@@ -128,12 +128,13 @@ async def test_a_deleted_topic_is_refused_by_every_call_and_stays_deleted(
 
 
 @pytest.mark.asyncio
-async def test_a_query_that_is_repeated_does_not_create_a_missing_topic(
+async def test_a_refresh_of_the_metadata_does_not_create_a_missing_topic(
     site: KafkaSite, kafka_cluster: KafkaCluster
 ) -> None:
     await site.delete()
     queries = TopicQueries(kafka_cluster.bootstrap_servers, site.topic, security=PLAINTEXT, timeout_seconds=30)
-    answers = iter([False, False, True])  # each repetition refreshes the topic's metadata
-    await queries._ask(lambda client: client.describe_cluster(), right="Describe", is_answer=lambda _: next(answers))
+    for _ in range(2):
+        with pytest.raises(LogRefused, match="there is no topic"):
+            await queries.find_beginning()  # begins with a refresh
     queries.close()
     await site.create()  # fails if the topic exists

@@ -248,8 +248,10 @@ class KafkaCluster:
         """Return the last stable offset: consumers that read only committed records can read everything below it."""
         partition = TopicPartition(topic, 0)
         committed = IsolationLevel.READ_COMMITTED
-        # `list_offsets` asks the cached leader and does not retry. So use a new client, which has no cache.
+        # `list_offsets` asks the cached leader and does not retry. So use a new client. It must know the leader
+        # beforehand, or librdkafka may crash (see `topic_queries.py`).
         admin = AdminClient(self._properties)
+        self._answer(admin.describe_topics(TopicCollection([topic]))[topic])
         listed = admin.list_offsets({partition: OffsetSpec.latest()}, isolation_level=committed)
         return int(self._answer(listed[partition]).offset)
 

@@ -151,6 +151,20 @@ async def test_an_unresolvable_broker_name_is_reported() -> None:
     await admin.close()
 
 
+@pytest.mark.asyncio
+async def test_no_offset_is_requested_for_a_topic_without_a_known_leader(environment: Environment) -> None:
+    metrics = Metrics()
+    admin = ConfluentAdmin(environment.kafka, metrics=metrics)
+    offsets = await asyncio.gather(*(admin.read_first_offset(f"missing-{number}") for number in range(20)))
+    await admin.close()
+    assert offsets == [None] * 20
+    counts = [
+        metrics.registry.get_sample_value("slkv_operator_kafka_requests_total", {"operation": operation})
+        for operation in ("find_leader", "list_offsets")
+    ]
+    assert counts == [20, None]
+
+
 def kafka_threads() -> set[str]:
     """Librdkafka's threads in this process; clients of other tests may have some."""
     gc.collect()  # a failed test before this one may hold a client by its traceback

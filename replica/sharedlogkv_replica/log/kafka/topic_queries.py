@@ -2,12 +2,15 @@
 
 A query is repeated until there is an answer or the caller's time is up. The client is replaced after a failed query if
 the credentials have changed since it was created.
+
+Offsets are requested only while the client knows the partition's leader. Otherwise `list_offsets` of librdkafka 2.16
+looks for the leader in two threads at once, and metadata that arrives at that moment crashes the process.
 """
 
 import asyncio
 import concurrent.futures
 import contextlib
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final, TypeVar
 
 from confluent_kafka import IsolationLevel, KafkaError, KafkaException, TopicCollection, TopicPartition
@@ -63,6 +66,7 @@ class TopicQueries:
         self._attempt_seconds = timeout_seconds / ATTEMPTS
         self._client: AdminClient | None = None  # kept, because without a reference its futures end with _DESTROY
         self._credentials = KafkaCredentials()  # the credentials of `_client`
+        self._led_partitions: set[int] = set()  # those whose leader `_client` knows
         self._last_error = ""  # last error of the current query
         self._refusal = ""  # reason why a broker refused the connection during the current query
         self._has_timed_out = False  # the credentials must be compared before the next query
@@ -72,16 +76,22 @@ class TopicQueries:
     async def describe(self) -> TopicDescription:
         """Return the topic's id and partitions."""
         topics = TopicCollection([self._topic])
-        return await self._ask(
-            lambda client: client.describe_topics(topics, request_timeout=self._attempt_seconds)[self._topic],
+        topic: TopicDescription = await self._ask(
+            lambda client: _wait_for(
+                client.describe_topics(topics, request_timeout=self._attempt_seconds)[self._topic]
+            ),
             right="Describe",
         )
+        self._led_partitions = {each.id for each in topic.partitions if getattr(each.leader, "host", None)}
+        return topic
 
     async def describe_config(self) -> Mapping[str, str | None]:
         """Return the topic's configuration."""
         resource = ConfigResource(ResourceType.TOPIC, self._topic)
         config = await self._ask(
-            lambda client: client.describe_configs([resource], request_timeout=self._attempt_seconds)[resource],
+            lambda client: _wait_for(
+                client.describe_configs([resource], request_timeout=self._attempt_seconds)[resource]
+            ),
             right="DescribeConfigs",
         )
         return {name: entry.value for name, entry in config.items()}
@@ -107,38 +117,38 @@ class TopicQueries:
         self, number: int, spec: OffsetSpec, isolation_level: IsolationLevel = IsolationLevel.READ_UNCOMMITTED
     ) -> Position:
         partition = TopicPartition(self._topic, number)
-        answer = await self._ask(
-            lambda client: client.list_offsets(
-                {partition: spec}, isolation_level=isolation_level, request_timeout=self._attempt_seconds
-            )[partition],
-            right="Describe",
-            # If the partition's leader does not answer, librdkafka returns OFFSET_INVALID instead of an error.
-            is_answer=lambda answer: answer.offset >= 0,
-        )
-        return Position(answer.offset)
 
-    async def _ask(
-        self,
-        request: Callable[[AdminClient], "concurrent.futures.Future[T]"],
-        *,
-        right: str,
-        is_answer: Callable[[T], bool] = lambda _: True,
-    ) -> T:
-        """Send a query until there is an answer; return it.
+        async def ask_leader(client: AdminClient) -> Position:
+            if number not in self._led_partitions:
+                await self._refresh_metadata(client)
+            if number not in self._led_partitions:
+                raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE, "the partition has no leader"))
+            try:
+                answers = client.list_offsets(
+                    {partition: spec}, isolation_level=isolation_level, request_timeout=self._attempt_seconds
+                )
+                offset = (await _wait_for(answers[partition])).offset
+                if offset < 0:  # librdkafka returns OFFSET_INVALID instead of an error
+                    raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "the partition's leader does not answer"))
+            except KafkaException:
+                self._led_partitions.discard(number)
+                raise
+            return Position(offset)
+
+        return await self._ask(ask_leader, right="Describe")
+
+    async def _ask(self, attempt: Callable[[AdminClient], Awaitable[T]], *, right: str) -> T:
+        """Repeat a query until there is an answer; return it.
 
         Args:
-            request: sends the query.
+            attempt: sends the query once. It returns the answer, or raises `KafkaException`.
             right: the ACL on the topic that the query needs.
-            is_answer: returns False for a result that means that no broker has answered.
         """
         self._last_error, self._refusal = "no answer in time", ""
         while True:
             client = await self._open_client()
             try:
-                answer = await _wait_for(request(client))
-                if is_answer(answer):
-                    return answer
-                self._last_error = "the leader of the partition does not answer"
+                return await attempt(client)
             except KafkaException as exception:
                 error = exception.args[0]
                 if error.code() in ABSENT:
@@ -148,11 +158,25 @@ class TopicQueries:
                     raise LogRefused(f"the {what} is denied: {error.str()}; {missing_acl(right, what)}") from exception
                 self._last_error = error.str()
             await asyncio.sleep(ASK_AGAIN_SECONDS)
-            # Refresh the client's metadata. Otherwise it uses old metadata as long as a broker is dead, or for minutes:
-            # describe_* waits for the broker that was the controller, list_offsets for the broker that led the
-            # partition.
-            with contextlib.suppress(KafkaException, RuntimeError):  # RuntimeError: the client was dropped
-                await asyncio.to_thread(client.list_topics, self._topic, timeout=self._attempt_seconds / 2)
+            # The client would use old metadata as long as a broker is dead, or for minutes: describe_* waits for the
+            # broker that was the controller, list_offsets for the broker that led the partition.
+            with contextlib.suppress(KafkaException):
+                await self._refresh_metadata(client)
+
+    async def _refresh_metadata(self, client: AdminClient) -> None:
+        """Make the client ask any broker for the topic's leaders.
+
+        Raises:
+            KafkaException: no broker has answered, or the answer is an error for the topic.
+        """
+        try:
+            cluster = await asyncio.to_thread(client.list_topics, self._topic, timeout=self._attempt_seconds / 2)
+        except RuntimeError as error:  # the client was dropped
+            raise KafkaException(KafkaError(KafkaError._DESTROY)) from error
+        topic = cluster.topics[self._topic]
+        self._led_partitions = {each.id for each in topic.partitions.values() if each.leader in cluster.brokers}
+        if topic.error is not None:
+            raise KafkaException(topic.error)
 
     async def _open_client(self) -> AdminClient:
         async with self._opening:
@@ -173,6 +197,7 @@ class TopicQueries:
         The garbage collector must not do this: if it runs in a thread of the client, librdkafka aborts the process.
         """
         client, self._client = self._client, None
+        self._led_partitions = set()
         if client is not None:
             asyncio.get_running_loop().run_in_executor(None, client.__exit__, None, None, None)
 

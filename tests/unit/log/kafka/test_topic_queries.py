@@ -7,37 +7,67 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
-from confluent_kafka import OFFSET_INVALID, IsolationLevel, KafkaException, TopicPartition
+from confluent_kafka import OFFSET_INVALID, IsolationLevel, KafkaError, KafkaException, TopicPartition
 
+from sharedlogkv_replica.errors import LogRefused
 from sharedlogkv_replica.log.kafka.security import PLAINTEXT, KafkaCredentials, KafkaSecurity
 from sharedlogkv_replica.log.kafka.topic_queries import TopicQueries
 
 
 class FakeClient:
-    """Returns the given offsets as the end of the partition, one after the other."""
+    """Gives the answers one after the other: each is the name of a method, and its leader, offset or error."""
 
-    def __init__(self, *offsets: int) -> None:
-        self._offsets = list(offsets)
-        self.refreshes = 0
+    def __init__(self, *answers):
+        self.answers = list(answers)
+
+    def _take(self, method):
+        expected, answer = self.answers.pop(0)
+        assert method == expected
+        return answer
 
     def list_offsets(self, partitions: dict[TopicPartition, object], **_: object) -> dict[TopicPartition, Any]:
         answer: Future[object] = Future()
-        answer.set_result(SimpleNamespace(offset=self._offsets.pop(0)))
+        answer.set_result(SimpleNamespace(offset=self._take("list_offsets")))
         return dict.fromkeys(partitions, answer)
 
-    def list_topics(self, _topic: str, **_: object) -> None:
-        self.refreshes += 1
+    def list_topics(self, name, **_):
+        leader = self._take("list_topics")
+        if isinstance(leader, KafkaError):
+            topic = SimpleNamespace(partitions={}, error=leader)
+        else:
+            topic = SimpleNamespace(partitions={0: SimpleNamespace(id=0, leader=leader)}, error=None)
+        return SimpleNamespace(topics={name: topic}, brokers={1: "broker"})
+
+
+def open_queries(client):
+    queries = TopicQueries("broker:9092", "topic", security=PLAINTEXT, timeout_seconds=1.0)
+    queries._client = client
+    return queries
 
 
 @pytest.mark.asyncio
-async def test_an_unreachable_leader_of_the_partition_does_not_tell_the_end_of_the_log(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    client = FakeClient(OFFSET_INVALID, OFFSET_INVALID, 7)
-    queries = TopicQueries("broker:9092", "topic", security=PLAINTEXT, timeout_seconds=1.0)
-    monkeypatch.setattr(queries, "_client", client)
-    assert await queries.find_end(IsolationLevel.READ_UNCOMMITTED) == 7
-    assert client.refreshes == 2
+async def test_an_unreachable_leader_of_the_partition_does_not_tell_the_end_of_the_log() -> None:
+    client = FakeClient(("list_topics", 1), ("list_offsets", OFFSET_INVALID), ("list_topics", 1), ("list_offsets", 7))
+    assert await open_queries(client).find_end(IsolationLevel.READ_UNCOMMITTED) == 7
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize("leader", [-1, 2, KafkaError(KafkaError.LEADER_NOT_AVAILABLE)], ids=["none", "dead", "error"])
+async def test_offsets_are_requested_only_while_the_client_knows_the_leader(leader) -> None:
+    outage = [("list_offsets", OFFSET_INVALID), *[("list_topics", leader)] * 3]
+    client = FakeClient(("list_topics", 1), ("list_offsets", 7), *outage, ("list_topics", 1), ("list_offsets", 8))
+    queries = open_queries(client)
+    assert [await queries.find_end(IsolationLevel.READ_UNCOMMITTED) for _ in range(2)] == [7, 8]
+
+
+@pytest.mark.asyncio
+@pytest.mark.parametrize(
+    ("code", "message"),
+    [(KafkaError.UNKNOWN_TOPIC_OR_PART, "there is no topic"), (KafkaError.TOPIC_AUTHORIZATION_FAILED, "ACL Describe")],
+)
+async def test_a_missing_or_denied_topic_has_no_offsets(code, message) -> None:
+    with pytest.raises(LogRefused, match=message):
+        await open_queries(FakeClient(("list_topics", KafkaError(code)))).find_beginning()
 
 
 @pytest.mark.asyncio
