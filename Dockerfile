@@ -37,7 +37,7 @@ RUN /build/pip/bin/pip --python /app/bin/python install --no-compile -r requirem
 RUN [ "$COMPILE" != 0 ] || exit 0; \
     /build/pip/bin/pip install mypy setuptools types-protobuf -c constraints.txt \
     && realpath /app/lib/python3*/site-packages > "$(realpath /build/pip/lib/python3*/site-packages)/app.pth"
-# Compiling takes minutes. This layer stays cached when only the operator or the client changes.
+# Compiling takes minutes. This layer stays cached when only the operator changes.
 COPY setup.py ./
 COPY client/sharedlogkv/*.py client/sharedlogkv/
 COPY client/sharedlogkv/inputs client/sharedlogkv/inputs
