@@ -19,6 +19,8 @@ Manifest = dict[str, Any]
 LONG_RESYNC_SECONDS: Final = 3600
 """A resync interval longer than any test, so that only watches cause passes of settled stores."""
 
+SHOWN_LINES: Final = 20
+
 TOPIC_PREFIXES: Final = ("{namespace}.", "operator-")
 """Allows the topic of the fixture `topic` in every namespace."""
 
@@ -85,10 +87,13 @@ async def running(kubeconfig: Path | str, **variables: object) -> AsyncIterator[
     try:
         yield operator
     finally:
-        if process.returncode is None:
+        status = process.returncode
+        if status is None:
             process.kill()
         await process.wait()
         await reading
+        if status:  # pytest shows this if the test fails
+            print(f"The operator has ended with status {status}:", *operator.lines[-SHOWN_LINES:], sep="\n")
 
 
 async def read_lines(stream: asyncio.StreamReader, lines: list[Manifest]) -> None:
