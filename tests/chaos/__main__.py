@@ -30,7 +30,7 @@ from tests.chaos.lost_writes.run import run_losses
 from tests.chaos.nemeses.table import NEMESES
 from tests.chaos.nemesis_runner import Report
 from tests.chaos.robustness import validator
-from tests.chaos.run import Options, run
+from tests.chaos.run import Options, choose, run
 from tests.upgrade.releases import Release
 from tools.replica_program import replica_program
 
@@ -84,22 +84,39 @@ def _run(options: argparse.Namespace) -> int:
         earlier_program=options.beside.replica_program() if options.beside else (),
         say=say,
     )
-    losses = [name for name in options.nemesis if name in LOSS_NEMESES]
-    others = [name for name in options.nemesis if name in NEMESES]
-    if common.write_mode is WriteMode.LEADER and not options.beside:
-        losses = losses if options.nemesis else choose_losses(is_short_run=options.seconds is None)
-    elif losses:
-        print(f"chaos: {losses[0]} needs the write mode Leader, and no --beside", file=sys.stderr)
+    try:
+        others, losses = split_nemeses(common)
+    except ValueError as error:
+        print(f"chaos: {error}", file=sys.stderr)
         return 2
 
     def finish(report: Report) -> int:
         say(f"seed {seed}; history, drawings and output of the replicas are in {report.folder}")
         return conclude(report, say=say)
 
-    status = finish(asyncio.run(run(replace(common, nemeses=others)))) if others or not losses else 0
+    status = finish(asyncio.run(run(replace(common, nemeses=others)))) if others else 0
     if losses and not status:  # after a breach, a broker may still be broken
         status = finish(asyncio.run(run_losses(replace(common, nemeses=losses))))
     return status
+
+
+def split_nemeses(options: Options) -> tuple[list[str], list[str]]:
+    """Return the names of the nemeses that lose no write, and of those that do. Each kind has a run of its own.
+
+    Raises:
+        ValueError: a nemesis that `options` names does not work with the other options.
+    """
+    may_lose = options.write_mode is WriteMode.LEADER and not options.earlier_program
+    if not options.nemeses:
+        losses = choose_losses(is_short_run=options.seconds is None) if may_lose else []
+        return [nemesis.name for nemesis in choose(options)], list(losses)
+    for name in options.nemeses:
+        if name in LOSS_NEMESES and not may_lose:
+            raise ValueError(f"{name} needs the write mode Leader, and no --beside")
+        if name in NEMESES and options.write_mode not in NEMESES[name].write_modes:
+            raise ValueError(f"{name} does not work in the write mode {options.write_mode.value}")
+    others = [name for name in options.nemeses if name in NEMESES]
+    return others, [name for name in options.nemeses if name in LOSS_NEMESES]
 
 
 def conclude(report: Report, *, say: Callable[[str], None]) -> int:
