@@ -53,7 +53,9 @@ async def stall_watchers(scene: Scene) -> str:
     resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     scene.note(f"restart {replica.name} with {_MEMORY_LIMIT_BYTES >> 20} MiB, and stall {_WATCHERS} watchers at it")
     await asyncio.to_thread(replica.signal, signal.SIGTERM)
-    with memory_limit(_MEMORY_LIMIT_BYTES) as limit:
+    with ExitStack() as stack:
+        stack.callback(replica.start)  # also without an effect: the run reads from all replicas before it reports
+        limit = stack.enter_context(memory_limit(_MEMORY_LIMIT_BYTES))
         replica.start(launcher=limit.launcher)
         try:
             await asyncio.to_thread(replica.await_ready)
@@ -65,7 +67,6 @@ async def stall_watchers(scene: Scene) -> str:
             if limit.count_kills():
                 scene.breaches.append(f"{replica.name} was killed for lack of memory")
             await asyncio.to_thread(replica.end)
-    replica.start()
     await scene.until_steady()
     return f"{replica.name} ended {ended:.0f} slow clients, and was not killed"
 
@@ -91,7 +92,8 @@ async def _overload(scene: Scene, replica: Replica) -> float:
             written += 1
             with ReplicaClient(replica.address, HTTP_PORT) as client:
                 client.request("PUT", key_path(key.encode()), body=b"%d" % written * _VALUE_BYTES)
-        return replica.metric("slkv_replica_http_overloads_total")
+        # The watchers share the bytes of an event. So they may reach the stall timeout before the memory is short.
+        return sum(replica.metric(f"slkv_replica_http_{why}_total") for why in ("overloads", "slow_client_aborts"))
 
     with ExitStack() as stack:
         await asyncio.to_thread(stack.enter_context, stalled_clients((replica.address, HTTP_PORT), watches))
