@@ -221,7 +221,7 @@ class ConfluentAdmin:
                 topic=name,
             )
             if not any(each.id == 0 and getattr(each.leader, "host", None) for each in topic.partitions):
-                return None
+                return None  # a missing or dead leader has no host
             answer = await self._call(
                 "list_offsets",
                 lambda client: client.list_offsets(request, request_timeout=OFFSET_SECONDS)[partition],

@@ -66,7 +66,7 @@ class TopicQueries:
         self._attempt_seconds = timeout_seconds / ATTEMPTS
         self._client: AdminClient | None = None  # kept, because without a reference its futures end with _DESTROY
         self._credentials = KafkaCredentials()  # the credentials of `_client`
-        self._led_partitions: set[int] = set()  # those whose leader `_client` knows
+        self._partitions_with_leader: set[int] = set()  # as far as `_client` knows
         self._last_error = ""  # last error of the current query
         self._refusal = ""  # reason why a broker refused the connection during the current query
         self._has_timed_out = False  # the credentials must be compared before the next query
@@ -76,14 +76,15 @@ class TopicQueries:
     async def describe(self) -> TopicDescription:
         """Return the topic's id and partitions."""
         topics = TopicCollection([self._topic])
-        topic: TopicDescription = await self._ask(
-            lambda client: _wait_for(
-                client.describe_topics(topics, request_timeout=self._attempt_seconds)[self._topic]
-            ),
-            right="Describe",
-        )
-        self._led_partitions = {each.id for each in topic.partitions if getattr(each.leader, "host", None)}
-        return topic
+
+        async def attempt(client: AdminClient) -> TopicDescription:
+            answers = client.describe_topics(topics, request_timeout=self._attempt_seconds)
+            topic: TopicDescription = await _wait_for(answers[self._topic])
+            # A missing or dead leader has no host.
+            self._note_leaders(client, {each.id for each in topic.partitions if getattr(each.leader, "host", None)})
+            return topic
+
+        return await self._ask(attempt, right="Describe")
 
     async def describe_config(self) -> Mapping[str, str | None]:
         """Return the topic's configuration."""
@@ -119,9 +120,9 @@ class TopicQueries:
         partition = TopicPartition(self._topic, number)
 
         async def ask_leader(client: AdminClient) -> Position:
-            if number not in self._led_partitions:
+            if number not in self._partitions_with_leader:
                 await self._refresh_metadata(client)
-            if number not in self._led_partitions:
+            if number not in self._partitions_with_leader:
                 raise KafkaException(KafkaError(KafkaError.LEADER_NOT_AVAILABLE, "the partition has no leader"))
             try:
                 answers = client.list_offsets(
@@ -131,7 +132,7 @@ class TopicQueries:
                 if offset < 0:  # librdkafka returns OFFSET_INVALID instead of an error
                     raise KafkaException(KafkaError(KafkaError._TIMED_OUT, "the partition's leader does not answer"))
             except KafkaException:
-                self._led_partitions.discard(number)
+                self._partitions_with_leader.discard(number)
                 raise
             return Position(offset)
 
@@ -151,6 +152,8 @@ class TopicQueries:
                 return await attempt(client)
             except KafkaException as exception:
                 error = exception.args[0]
+                if error.code() in ABSENT | DENIED:
+                    self._partitions_with_leader.clear()  # the client keeps the error in place of the leaders
                 if error.code() in ABSENT:
                     raise LogRefused(f"there is no topic {self._topic} at {self._bootstrap_servers}") from exception
                 if error.code() in DENIED:
@@ -174,9 +177,13 @@ class TopicQueries:
         except RuntimeError as error:  # the client was dropped
             raise KafkaException(KafkaError(KafkaError._DESTROY)) from error
         topic = cluster.topics[self._topic]
-        self._led_partitions = {each.id for each in topic.partitions.values() if each.leader in cluster.brokers}
+        self._note_leaders(client, {each.id for each in topic.partitions.values() if each.leader in cluster.brokers})
         if topic.error is not None:
             raise KafkaException(topic.error)
+
+    def _note_leaders(self, client: AdminClient, partitions: set[int]) -> None:
+        if client is self._client:  # a client that has replaced it knows nothing yet
+            self._partitions_with_leader = partitions
 
     async def _open_client(self) -> AdminClient:
         async with self._opening:
@@ -197,7 +204,7 @@ class TopicQueries:
         The garbage collector must not do this: if it runs in a thread of the client, librdkafka aborts the process.
         """
         client, self._client = self._client, None
-        self._led_partitions = set()
+        self._partitions_with_leader = set()
         if client is not None:
             asyncio.get_running_loop().run_in_executor(None, client.__exit__, None, None, None)
 

@@ -30,6 +30,11 @@ class FakeClient:
         answer.set_result(SimpleNamespace(offset=self._take("list_offsets")))
         return dict.fromkeys(partitions, answer)
 
+    def describe_topics(self, topics, **_):
+        answer = Future()
+        answer.set_exception(KafkaException(self._take("describe_topics")))
+        return dict.fromkeys(topics.topic_names, answer)
+
     def list_topics(self, name, **_):
         leader = self._take("list_topics")
         if isinstance(leader, KafkaError):
@@ -66,8 +71,12 @@ async def test_offsets_are_requested_only_while_the_client_knows_the_leader(lead
     [(KafkaError.UNKNOWN_TOPIC_OR_PART, "there is no topic"), (KafkaError.TOPIC_AUTHORIZATION_FAILED, "ACL Describe")],
 )
 async def test_a_missing_or_denied_topic_has_no_offsets(code, message) -> None:
-    with pytest.raises(LogRefused, match=message):
-        await open_queries(FakeClient(("list_topics", KafkaError(code)))).find_beginning()
+    refusals = [("describe_topics", KafkaError(code)), ("list_topics", KafkaError(code))]
+    queries = open_queries(FakeClient(("list_topics", 1), ("list_offsets", 7), *refusals))
+    assert await queries.find_beginning() == 7
+    for query in (queries.describe, queries.find_beginning):
+        with pytest.raises(LogRefused, match=message):
+            await query()
 
 
 @pytest.mark.asyncio
