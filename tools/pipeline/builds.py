@@ -38,7 +38,10 @@ ETCD_SUITES: Final = python("etcd suites", 480, "tests.etcd.support.programs", "
 
 
 def list_image_builds(options: Options) -> list[Stage]:
-    """Return the stages that build the testbed and the image from `COMPILED`. Another IMAGE is built in addition."""
+    """Return the stages that build the testbed and the image from `COMPILED`.
+
+    If the user sets another name for the image, a second stage builds that image.
+    """
     return [IMAGE, *([] if options.image == DEFAULT_IMAGE else [make("image", 60)])]
 
 

@@ -28,10 +28,10 @@ class UnknownStage(Exception):
 
 @dataclass(frozen=True, slots=True)
 class LongStage:
-    """What one name of `STAGES=` runs: a pipeline that needs no other one, and takes at most about half an hour.
+    """An independent part of `make test-long`, at most about half an hour long.
 
     Attributes:
-        name: The name.
+        name: The name in `STAGES=`.
         builds: The downloads and builds that it needs. A run makes each of them once.
         tests: The tests, with the stages that start and remove their testbeds.
     """

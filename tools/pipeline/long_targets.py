@@ -1,4 +1,4 @@
-"""The stages of `make test-long`. No two use the same testbed, so runs of different stages can share a machine."""
+"""The stages of `make test-long`. Only `oldest` and `newest` share a testbed, so other stages can run at once."""
 
 from dataclasses import replace
 from typing import Final

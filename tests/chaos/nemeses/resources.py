@@ -54,7 +54,7 @@ async def stall_watchers(scene: Scene) -> str:
     scene.note(f"restart {replica.name} with {_MEMORY_LIMIT_BYTES >> 20} MiB, and stall {_WATCHERS} watchers at it")
     await asyncio.to_thread(replica.signal, signal.SIGTERM)
     with ExitStack() as stack:
-        stack.callback(replica.start)  # also without an effect: the run reads from all replicas before it reports
+        stack.callback(replica.start)  # even if the nemesis fails, because the final checks read from all replicas
         limit = stack.enter_context(memory_limit(_MEMORY_LIMIT_BYTES))
         replica.start(launcher=limit.launcher)
         try:
