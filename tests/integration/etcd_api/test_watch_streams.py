@@ -164,8 +164,8 @@ async def test_previous_values_that_exceed_the_memory_budget_end_the_watch_as_co
         await stream.open(b"", b"\0", prev_kv=True)
         await stream.open(b"", b"\0")
         revision = await store.write(Delete(b"", is_prefix=True))
-        assert (await stream.next()).compact_revision == revision + 1
-        assert len((await stream.next()).events) == 150
+        responses = {response.watch_id: response for response in [await stream.next() for _ in range(2)]}
+        assert (responses[0].compact_revision, len(responses[1].events)) == (revision + 1, 150)
 
 
 @pytest.mark.asyncio
