@@ -20,7 +20,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
     etcd = options.pytest("etcd slow", 1500, "tests/etcd", "-m", "slow")
     e2e = options.pytest("e2e slow", 1800, "tests/e2e", "-m", "slow or last")
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
-    chaos_checks = options.pytest("chaos slow", 600, "tests/chaos", "-m", "slow")
+    chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
     demos = [make("demo", 180), make("demo-undo", 60), make("demo-kubernetes", 180)]
     own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
     return [

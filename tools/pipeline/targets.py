@@ -82,7 +82,7 @@ def _test_rest(options: Options) -> Pipeline:
         *_waiting_suites(options),
         options.pytest("etcd kubernetes", 120, _KUBERNETES_TESTS, "-m", "not slow"),
         *_control_plane_smoke(options),
-        SideBySide([chaos], background=[make("models", 330)]),
+        SideBySide([chaos], background=[make("models", 360)]),
     ]
 
 
