@@ -66,7 +66,7 @@ class TopicQueries:
         self._attempt_seconds = timeout_seconds / ATTEMPTS
         self._client: AdminClient | None = None  # kept, because without a reference its futures end with _DESTROY
         self._credentials = KafkaCredentials()  # the credentials of `_client`
-        self._partitions_with_leader: set[int] = set()  # as far as `_client` knows
+        self._partitions_with_leader: set[int] = set()  # `_client` knows the leaders of these partitions.
         self._last_error = ""  # last error of the current query
         self._refusal = ""  # reason why a broker refused the connection during the current query
         self._has_timed_out = False  # the credentials must be compared before the next query
