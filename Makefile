@@ -25,8 +25,8 @@ export KEEP ?=
 export KEEP_GOING ?=
 # The parts of `make test-long` to run, as in STAGES="e2e chaos". STAGES=pending runs those that have not passed.
 export STAGES ?=
-# SECONDS is the duration of `make chaos`, `make fuzz` and `make simulate-replicas`. The last one has a default of its
-# own, one minute. SEED repeats an earlier run.
+# SECONDS is the duration of `make chaos`, `make fuzz` and `make simulate-replicas`. Without it, `make simulate-replicas`
+# runs for one minute. SEED repeats an earlier run.
 SECONDS ?= 1800
 export SEED ?=
 

@@ -64,7 +64,7 @@ def _run_long(selection: str, options: Options, run_pipeline: Callable[[Pipeline
     chosen = long_run.select(list_long_stages(options), selection, results)
     if options.arguments:
         print("The results are not saved: with ARGS, pytest may leave tests out.", flush=True)
-    # Reserve them at the start, so that a testbed in use does not end the run after hours.
+    # Reserve the testbeds at the start, so that one in use does not end the run after hours.
     with reserve_testbeds(_list_testbeds([step for stage in chosen for step in stage.tests])):
         return long_run.run_stages(chosen, run_pipeline, results=None if options.arguments else results)
 
