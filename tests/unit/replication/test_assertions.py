@@ -23,6 +23,7 @@ from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import BARRIER, Batch, Entry
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
+from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Delete, Get, Put, RaiseRevision, RevokeLease, Transaction
 from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
@@ -120,6 +121,21 @@ async def test_the_queue_notices_a_wrong_size():
         queue.take_batch(plan_after(9), leader_lease_holds=lambda: True)
 
 
+async def test_the_queue_notices_a_wrong_count():
+    queue = SentBatches().queue
+    queue._waiting_writes += 1
+    with pytest.raises(AssertionError, match="each waiting write is queued or held"):
+        queue.take_batch(plan_after(9), leader_lease_holds=lambda: True)
+
+
+async def test_the_idempotency_window_notices_a_request_that_never_expires():
+    window = IdempotencyWindow()
+    window.add(BatchHeader(1, 1, 0, 9, (RecordedRequest(9, "id", "print"),)), timestamp_ms=0, now=0.0)
+    window._seconds.clear()
+    with pytest.raises(AssertionError, match="each remembered request has a time to expire"):
+        window.forget_expired(0, now=0.0)
+
+
 @pytest.mark.parametrize(
     ("batch", "message"),
     [
@@ -142,6 +158,16 @@ async def test_a_history_that_is_out_of_step_ends_the_follower():
         made.follower.state.recorder.history.revision = 7
         made.broker.append([BARRIER])
         assert await await_failure(made.following) == "the history is in step with the map"
+
+
+async def test_a_revision_that_falls_without_a_restart_of_the_history_ends_the_follower(monkeypatch):
+    async with bench() as made:
+        state = made.follower.state
+        made.broker.append([header(9)])
+        await eventually(lambda: state.revisions.revision == 9)
+        monkeypatch.setattr(state.recorder, "record", lambda *_: None)
+        made.broker.append([header(3)])
+        assert await await_failure(made.following) == "the revision falls only with a restart of the history"
 
 
 async def test_a_write_outside_a_term_ends_the_committer():
