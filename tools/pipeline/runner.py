@@ -10,6 +10,7 @@ from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from pathlib import Path
 from typing import Final, Literal, Protocol
 
 from tools.pipeline.stages import Pipeline, SideBySide, Stage, list_stages
@@ -132,7 +133,11 @@ def collect_signals() -> list[int]:
 
 
 def _write(data: bytes) -> None:
-    # Ctrl-C also ends the `tee` of `make e2e | tee log`. The testbed must be removed all the same.
-    with _output_lock, suppress(OSError):
-        sys.stdout.buffer.write(data)
-        sys.stdout.flush()
+    with _output_lock:
+        try:
+            sys.stdout.buffer.write(data)
+            sys.stdout.flush()
+        except OSError:
+            # Ctrl-C also ends the `tee` of `make e2e | tee log`. Discard all further output, and go on to clean up.
+            with Path(os.devnull).open("wb") as nowhere:
+                os.dup2(nowhere.fileno(), sys.stdout.fileno())
