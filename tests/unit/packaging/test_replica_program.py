@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from tools import replica_program
 from tools.replica_program import DIGEST, NotCompiled, digest_of_sources, require_compiled
 
 REPOSITORY = Path(__file__).parents[3]
@@ -65,3 +66,15 @@ def test_the_compiled_replica_of_other_sources_is_not_run(tmp_path: Path) -> Non
         require_compiled(tmp_path)
     (tmp_path / DIGEST).write_text(digest_of_sources())
     require_compiled(tmp_path)
+
+
+def test_a_build_is_discarded_if_the_sources_change_during_the_compilation(tmp_path, monkeypatch):
+    digests = ["before"]
+    monkeypatch.setattr(replica_program, "COMPILED", tmp_path / "compiled")
+    monkeypatch.setattr(replica_program, "digest_of_sources", lambda: digests[-1])
+    monkeypatch.setattr(subprocess, "run", lambda *_, **__: digests.append("after"))
+    with pytest.raises(NotCompiled, match="have changed during the compilation"):
+        replica_program.compile_replica()
+    assert not (tmp_path / "compiled").exists()
+    replica_program.compile_replica()
+    assert (tmp_path / "compiled" / DIGEST).read_text() == "after"
