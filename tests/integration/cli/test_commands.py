@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import pty
+import select
 import signal
 import subprocess
 import sys
@@ -133,6 +134,8 @@ def test_keepalive_renews_a_lease_until_it_is_revoked(settings: dict[str, str], 
     with start(settings, "lease", "keepalive", lease) as keepalive:
         assert keepalive.stdout
         try:
+            while not select.select([keepalive.stdout], [], [], 1)[0]:  # a slow start must not outlast the lease
+                assert slkv("lease", "keepalive", "--once", lease).status is ExitStatus.OK
             assert keepalive.stdout.readline() == b"renewed for 9s\n"
             assert slkv("lease", "revoke", lease).status is ExitStatus.OK
             assert keepalive.wait(timeout=30) == ExitStatus.NOT_FOUND
