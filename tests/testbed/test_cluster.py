@@ -171,6 +171,8 @@ CMD ["/app/bin/python", "/app/hello.py"]
     built = bed.call("image", "--tag", tag, str(tmp_path), seconds=200)
     assert f"image {tag}: built" in built
     assert "Everything is built" in bed.call("image", "--tag", tag, str(tmp_path))
+    with pytest.raises(CommandFailed, match="was not built from the files of this checkout"):
+        bed.call("load", "--current", tag)  # the image was built from `tmp_path`
     bed.call("load", tag)
     container = {"name": "hello", "image": tag, "imagePullPolicy": "Never"}
     for node in ("node1", "node3"):
