@@ -55,7 +55,8 @@ def main() -> int:
     if target == "test-long":
         print(f"\n{long_run.Results().format_table(list_long_stages(options))}", flush=True)
     failures = list(describe_failures(target, outcomes))
-    print(*failures, sep="\n", file=sys.stderr)
+    for line in failures:
+        print(line, file=sys.stderr)
     return 1 if failures else 0
 
 

@@ -1,5 +1,6 @@
 """Runs stages. After a failure, no further stage starts, except for the stages that clean up."""
 
+import errno
 import os
 import shlex
 import signal
@@ -137,7 +138,8 @@ def _write(data: bytes) -> None:
         try:
             sys.stdout.buffer.write(data)
             sys.stdout.flush()
-        except OSError:
-            # Ctrl-C also ends the `tee` of `make e2e | tee log`. Discard all further output, and go on to clean up.
-            with Path(os.devnull).open("wb") as nowhere:
-                os.dup2(nowhere.fileno(), sys.stdout.fileno())
+        except OSError as error:  # the testbed must be removed all the same
+            # Ctrl-C also ends the `tee` of `make e2e | tee log`. Without a reader, each later `print` would fail.
+            if error.errno in (errno.EPIPE, errno.EIO):
+                with Path(os.devnull).open("wb") as devnull:
+                    os.dup2(devnull.fileno(), sys.stdout.fileno())

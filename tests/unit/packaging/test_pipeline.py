@@ -318,4 +318,4 @@ def test_the_clean_up_runs_although_nobody_reads_the_output(tmp_path):
         process.stdout.close()
         process.send_signal(signal.SIGINT)
     assert (tmp_path / "clean.log").read_text() == "cleaned\n"
-    assert process.returncode == 0, "the last lines were printed without an error"
+    assert process.returncode == 0, "printing to the closed pipe must not fail the pipeline"
