@@ -29,6 +29,7 @@ from tests.support.replica.http import serving_in_a_thread
 from tests.support.replica.led_store import HTTP_PORT
 from tests.support.replica.tls_store import TlsStore
 from tests.support.saved_forms import SAVED_FORMS
+from tests.support.waiting import wait_until
 
 CLOSED_URL = "http://127.0.0.1:1"
 PROBLEM_TYPE = "application/problem+json"
@@ -131,11 +132,15 @@ def test_a_watch_prints_at_once_and_ends_silently(settings: dict[str, str], slkv
 
 def test_keepalive_renews_a_lease_until_it_is_revoked(settings: dict[str, str], slkv: Slkv) -> None:
     lease = slkv("lease", "grant", "9").output.strip()
+
+    def renew_and_look_for_output():  # the start of the process may take longer than the TTL
+        assert slkv("lease", "keepalive", "--once", lease).status is ExitStatus.OK
+        return select.select([keepalive.stdout], [], [], 1)[0]
+
     with start(settings, "lease", "keepalive", lease) as keepalive:
         assert keepalive.stdout
         try:
-            while not select.select([keepalive.stdout], [], [], 1)[0]:  # a slow start must not outlast the lease
-                assert slkv("lease", "keepalive", "--once", lease).status is ExitStatus.OK
+            wait_until(renew_and_look_for_output, what="the first line", timeout_seconds=60)
             assert keepalive.stdout.readline() == b"renewed for 9s\n"
             assert slkv("lease", "revoke", lease).status is ExitStatus.OK
             assert keepalive.wait(timeout=30) == ExitStatus.NOT_FOUND

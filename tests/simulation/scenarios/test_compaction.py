@@ -6,17 +6,18 @@ from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.world.log import BROKER_HOST
 
 KEYS = [f"count/{number:02}" for number in range(80)]
-"""More keys than the log delivers at once."""
+"""More keys than the simulated log delivers at once, so the follower gets the new values in several parts."""
 
 
 @scenario(replicas=0)
 async def test_a_follower_that_catches_up_shows_only_states_that_existed(store):
-    store.broker.compaction_lag_seconds = 10
+    store.broker.compaction_lag_seconds = 10  # replicas read this setting at their start
     store.add_replica()
     store.add_replica()
     await store.start()
     leader, follower = await find_roles(store)
-    writer, network, from_log = await leader.connect(), store.world.network, (BROKER_HOST, follower.address)
+    writer, network = await leader.connect(), store.world.network
+    broker_to_follower = (BROKER_HOST, follower.address)
 
     async def write_all(value):
         for key in KEYS:
@@ -24,18 +25,20 @@ async def test_a_follower_that_catches_up_shows_only_states_that_existed(store):
 
     await write_all(b"old")
     await store.until(lambda: follower.app.replica.revision == leader.app.replica.revision, "the old values")
-    network.cut(from_log)
-    await write_all(b"removed by compaction")
+    network.cut(broker_to_follower)
+    await write_all(b"intermediate")  # so no state has both an old and a new value
     await write_all(b"new")
     await asyncio.sleep(store.broker.compaction_lag_seconds + 1)
     store.broker.compact_below(store.broker.end)
-    network.slow[from_log] = 0.3
-    network.heal(from_log)
+    assert b"intermediate" not in {value for _, _, value, _ in store.broker.records}
+    network.slow[broker_to_follower] = 0.3  # so the reads below fall between the parts
+    network.heal(broker_to_follower)
 
     async with asyncio.timeout(60):
         values = set()
         while values != {"new"}:
             await asyncio.sleep(0.1)
-            listing = await follower.ask("GET", "/v1/kv?prefix=count/&consistency=eventual")
-            values = {item["value"] for item in listing.json["items"]}
-            assert not {"old", "new"} <= values, "the last old value was replaced before the first new one was written"
+            items = (await follower.ask("GET", "/v1/kv?prefix=count/&consistency=eventual")).json["items"]
+            values = {item["value"] for item in items}
+            assert [item["key"] for item in items] == KEYS
+            assert not {"old", "new"} <= values, "the follower shows a state that never existed"

@@ -68,8 +68,8 @@ def test_the_compiled_replica_of_other_sources_is_not_run(tmp_path: Path) -> Non
     require_compiled(tmp_path)
 
 
-def test_a_build_is_discarded_if_the_sources_change_during_the_compilation(tmp_path, monkeypatch):
-    digests = ["before"]
+def test_a_build_is_not_used_if_the_sources_change_during_the_compilation(tmp_path, monkeypatch):
+    digests = ["before"]  # only the first compilation changes the last digest
     monkeypatch.setattr(replica_program, "COMPILED", tmp_path / "compiled")
     monkeypatch.setattr(replica_program, "digest_of_sources", lambda: digests[-1])
     monkeypatch.setattr(subprocess, "run", lambda *_, **__: digests.append("after"))

@@ -121,7 +121,7 @@ async def test_the_queue_notices_a_wrong_size():
         queue.take_batch(plan_after(9), leader_lease_holds=lambda: True)
 
 
-async def test_the_queue_notices_a_wrong_count():
+async def test_the_queue_notices_a_wrong_count_of_waiting_writes():
     queue = SentBatches().queue
     queue._waiting_writes += 1
     with pytest.raises(AssertionError, match="each waiting write is queued or held"):
@@ -130,7 +130,8 @@ async def test_the_queue_notices_a_wrong_count():
 
 async def test_the_idempotency_window_notices_a_request_that_never_expires():
     window = IdempotencyWindow()
-    window.add(BatchHeader(1, 1, 0, 9, (RecordedRequest(9, "id", "print"),)), timestamp_ms=0, now=0.0)
+    requests = (RecordedRequest(9, "id", "fingerprint"),)
+    window.add(BatchHeader(term=1, batch=1, records=0, revision=9, requests=requests), timestamp_ms=0, now=0.0)
     window._seconds.clear()
     with pytest.raises(AssertionError, match="each remembered request has a time to expire"):
         window.forget_expired(0, now=0.0)
@@ -165,7 +166,7 @@ async def test_a_revision_that_falls_without_a_restart_of_the_history_ends_the_f
         state = made.follower.state
         made.broker.append([header(9)])
         await eventually(lambda: state.revisions.revision == 9)
-        monkeypatch.setattr(state.recorder, "record", lambda *_: None)
+        monkeypatch.setattr(state.recorder, "record", lambda *_: None)  # it would restart the history
         made.broker.append([header(3)])
         assert await await_failure(made.following) == "the revision falls only with a restart of the history"
 
