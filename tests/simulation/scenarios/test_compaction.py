@@ -26,12 +26,12 @@ async def test_a_follower_that_catches_up_shows_only_states_that_existed(store):
     await write_all(b"old")
     await store.until(lambda: follower.app.replica.revision == leader.app.replica.revision, "the old values")
     network.cut(broker_to_follower)
-    await write_all(b"intermediate")  # so no state has both an old and a new value
+    await write_all(b"intermediate")  # no state of the store has both an old and a new value
     await write_all(b"new")
     await asyncio.sleep(store.broker.compaction_lag_seconds + 1)
     store.broker.compact_below(store.broker.end)
     assert b"intermediate" not in {value for _, _, value, _ in store.broker.records}
-    network.slow[broker_to_follower] = 0.3  # so the reads below fall between the parts
+    network.slow[broker_to_follower] = 0.3  # the test reads between two parts
     network.heal(broker_to_follower)
 
     async with asyncio.timeout(60):

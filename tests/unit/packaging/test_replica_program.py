@@ -69,7 +69,7 @@ def test_the_compiled_replica_of_other_sources_is_not_run(tmp_path: Path) -> Non
 
 
 def test_a_build_is_not_used_if_the_sources_change_during_the_compilation(tmp_path, monkeypatch):
-    digests = ["before"]  # only the first compilation changes the last digest
+    digests = ["before"]  # the sources change during the first compilation only
     monkeypatch.setattr(replica_program, "COMPILED", tmp_path / "compiled")
     monkeypatch.setattr(replica_program, "digest_of_sources", lambda: digests[-1])
     monkeypatch.setattr(subprocess, "run", lambda *_, **__: digests.append("after"))
