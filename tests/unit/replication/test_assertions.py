@@ -161,13 +161,19 @@ async def test_a_history_that_is_out_of_step_ends_the_follower():
         assert await await_failure(made.following) == "the history is in step with the map"
 
 
-async def test_a_revision_that_falls_without_a_restart_of_the_history_ends_the_follower(monkeypatch):
+async def test_a_revision_that_falls_without_a_restart_of_the_history_ends_the_follower():
     async with bench() as made:
         state = made.follower.state
         made.broker.append([header(9)])
         await eventually(lambda: state.revisions.revision == 9)
-        monkeypatch.setattr(state.recorder, "record", lambda *_: None)  # it would restart the history
-        made.broker.append([header(3)])
+
+        def lower_the_revision():
+            state.revisions.revision = 3
+            return 3
+
+        # Compiled methods can't be replaced. The waiters call this function after the history has got the batch.
+        state.revision_waiters._reached, state.revision_waiters.has_targets = lower_the_revision, True
+        made.broker.append([header(9)])
         assert await await_failure(made.following) == "the revision falls only with a restart of the history"
 
 
