@@ -19,6 +19,9 @@ pytestmark = pytest.mark.timeout(900)  # the time of a run depends on the machin
 
 SEEDS = (14, 17, 21, 25, 34, 36, 39)
 
+SEEDS_OF_BUGS = {2174538615: "a cancelled read logged an error"}
+"""Random seeds that have found a bug."""
+
 BUSY_SEED = 6
 """A further seed, whose store has a leader and several replicas."""
 
@@ -28,7 +31,7 @@ def check(outcome):
     assert Judgement([], outcome.counts).omissions == []
 
 
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", [*SEEDS, *SEEDS_OF_BUGS])
 def test_a_store_keeps_its_promises(seed, tmp_path):
     check(simulate(seed, tmp_path))
 

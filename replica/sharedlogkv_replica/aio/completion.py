@@ -153,6 +153,32 @@ def fail(future: "asyncio.Future[Any] | Promise[Any]", error: BaseException) -> 
             future.exception()  # marks the error as retrieved, so that asyncio does not report it
 
 
+def wait_for_both(first: "asyncio.Future[None]", second: "asyncio.Future[None]") -> "asyncio.Future[None]":
+    """Return a future that ends when both have a result, or as soon as one fails or is cancelled.
+
+    When it ends, it cancels what still waits. `asyncio.gather` does not do so after an error. It also turns a
+    cancellation into an error, which asyncio logs if nobody reads it.
+    """
+    both: asyncio.Future[None] = asyncio.get_running_loop().create_future()
+
+    def pass_on(ended: "asyncio.Future[None]") -> None:
+        if ended.cancelled():
+            both.cancel()
+        elif (error := ended.exception()) is not None:
+            fail(both, error)
+        elif not both.done() and all(_has_result(part) for part in (first, second)):
+            both.set_result(None)
+
+    for part in (first, second):
+        part.add_done_callback(pass_on)
+    both.add_done_callback(lambda _: (first.cancel(), second.cancel()))
+    return both
+
+
+def _has_result(future: "asyncio.Future[None]") -> bool:
+    return future.done() and not future.cancelled() and future.exception() is None
+
+
 class FutureLike(Protocol):
     """Common interface of `asyncio.Future` and of our own `Promise`, which has a single listener."""
 

@@ -13,6 +13,7 @@ import asyncio
 from collections.abc import Callable
 from typing import Protocol, cast
 
+from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.peers.frames import FrameSplitter, Outbox
@@ -245,9 +246,7 @@ class PeerClientConnection(asyncio.Protocol):
         handlers, self._handlers = self._handlers, {}
         for number, (handler, _) in handlers.items():
             handler(None, was_sent=number < self._sent)
-        if not self.authenticated.done():
-            self.authenticated.set_exception(fault)
-            self.authenticated.exception()  # else asyncio logs an unretrieved exception
+        fail(self.authenticated, fault)
         self.ended.set_result(fault)
 
     def pause_writing(self) -> None:

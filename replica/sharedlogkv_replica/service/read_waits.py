@@ -8,8 +8,9 @@ waiting read is one future without a task (replication/state/waiters.py). Concur
 import asyncio
 import functools
 from dataclasses import dataclass
-from typing import Any, assert_never
+from typing import assert_never
 
+from sharedlogkv_replica.aio.completion import wait_for_both
 from sharedlogkv_replica.core.reads.read_consistency import (
     AnswerNow,
     AskLogEnd,
@@ -106,10 +107,7 @@ class ReadWaits:
         wait = singleflight.join(timeout_seconds=timeout_seconds)
         if revision is None:
             return wait
-        both: asyncio.Future[Any] = asyncio.gather(
-            wait, self._replica.wait_revision(revision, timeout_seconds=timeout_seconds)
-        )
-        return both
+        return wait_for_both(wait, self._replica.wait_revision(revision, timeout_seconds=timeout_seconds))
 
     def _read_context(self, level: ConsistencyLevel) -> ReadContext:
         """Return the state of this replica that a decision on a read at `level` needs."""

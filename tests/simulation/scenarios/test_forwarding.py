@@ -1,6 +1,7 @@
 """Writes and reads at replicas that do not lead."""
 
 import asyncio
+import gc
 import itertools
 
 from tests.simulation.scenarios.scenario import find_roles, scenario
@@ -170,6 +171,21 @@ async def test_without_a_leader_a_linearizable_read_is_answered_by_way_of_the_lo
     read = await send(follower, "GET", f"lonely{LINEARIZABLE}")
     assert (read.status, read.body, read.header("etag")) == (200, b"1", written.header("etag"))
     assert await follower.metric("slkv_replica_barriers_total") > 0
+
+
+@scenario()
+async def test_a_client_that_leaves_while_its_read_waits_causes_no_error(store):
+    """The read waits for two things at once: the leader's read index, and the revision of its token."""
+    leader, follower, _ = await find_roles(store)
+    log_id, revision = (await send(leader, "PUT", "key", b"1")).header("slkv-token").split(":")
+    client, token = await follower.connect(), f"{log_id}:{int(revision) + 1}"
+    reading = asyncio.create_task(send(client, "GET", f"key{LINEARIZABLE}", SLKV_Token=token))
+    waiters = follower.app.replica.state.revision_waiters
+    await store.until(lambda: len(waiters) == 1, "the read to wait")
+    reading.cancel()
+    client.writer.transport.abort()
+    await store.until(lambda: len(waiters) == 0, "the read to end", seconds=1)
+    gc.collect()  # asyncio reports an error that nobody has read when it frees the future
 
 
 @scenario()

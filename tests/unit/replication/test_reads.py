@@ -100,6 +100,21 @@ async def test_a_read_that_waits_for_the_log_and_for_its_token_has_one_timeout()
         assert asyncio.get_running_loop().time() - began == pytest.approx(5)
 
 
+@pytest.mark.parametrize("is_cancelled", [True, False])
+async def test_a_read_that_waits_for_the_log_and_for_its_token_leaves_no_wait_behind(is_cancelled: bool) -> None:
+    async with running() as (broker, replica, reads):
+        broker.fault = Fault.UNREACHABLE
+        wait = reads.begin(Token(replica.log_id, Revision(9)), LINEARIZABLE)
+        assert wait is not None
+        if is_cancelled:
+            wait.cancel()
+        else:
+            replica.state.revision_waiters.fail_all(LogTruncated("the log lost records"))
+        await asyncio.sleep(0.1)
+        assert (wait.done(), wait.cancelled()) == (True, is_cancelled)
+        assert len(replica.state.offset_waiters) == len(replica.state.revision_waiters) == 0
+
+
 async def test_a_read_whose_token_is_not_reached_in_time_fails() -> None:
     async with running() as (_, replica, reads):
         wait = reads.begin(Token(replica.log_id, Revision(9)), ReadOptions(timeout_seconds=0.01))

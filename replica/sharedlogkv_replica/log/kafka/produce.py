@@ -16,6 +16,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.alarm import Alarm
+from sharedlogkv_replica.aio.completion import fail
 
 PRODUCE_KEY: Final = 0
 OLDEST_VERSION: Final = 3
@@ -147,8 +148,8 @@ class ProduceProtocol(asyncio.Protocol):
     def _fail(self, message: str) -> None:
         answer, self._answer, self._is_closed = self._answer, None, True
         self._alarm.stop()
-        if answer is not None and not answer.done():
-            answer.set_exception(ConnectionError(message))
+        if answer is not None:
+            fail(answer, ConnectionError(message))
 
 
 def _build_prefix(client_id: str, topic: str, timeout_ms: int) -> bytes:
