@@ -62,6 +62,18 @@ async def test_a_read_that_arrives_after_the_request_shares_the_next_one() -> No
     await asyncio.gather(*late)
 
 
+async def test_no_request_is_sent_for_reads_that_have_ended() -> None:
+    requests = ScriptedRequests()
+    singleflight = Singleflight(requests.ask, Waiters("offset", lambda: 7))
+    first = singleflight.join(timeout_seconds=60)
+    await eventually(lambda: len(requests.answers) == 1)
+    singleflight.join(timeout_seconds=60).cancel()
+    requests.answers[0].set_result(Offset(7))
+    await first
+    await asyncio.sleep(1)
+    assert len(requests.answers) == 1
+
+
 @pytest.mark.parametrize("error", [LogUnavailable("out of reach"), ZeroDivisionError("a bug")])
 async def test_a_failed_request_ends_only_the_reads_that_share_it(error: Exception) -> None:
     store = MapPosition()

@@ -49,7 +49,8 @@ class Singleflight:
         try:
             while self._callers:
                 callers, self._callers = self._callers, []
-                await self._ask_for(callers)
+                if not all(future.done() for future in callers):
+                    await self._ask_for(callers)
         finally:
             self._task = None
 
