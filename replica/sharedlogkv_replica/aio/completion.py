@@ -156,8 +156,8 @@ def fail(future: "asyncio.Future[Any] | Promise[Any]", error: BaseException) -> 
 def wait_for_both(first: "asyncio.Future[None]", second: "asyncio.Future[None]") -> "asyncio.Future[None]":
     """Return a future that ends when both have a result, or as soon as one fails or is cancelled.
 
-    When it ends, it cancels what still waits. `asyncio.gather` does not do so after an error. It also turns a
-    cancellation into an error, which asyncio logs if nobody reads it.
+    The other wait is then cancelled. `asyncio.gather` would leave it running after an error. And a cancelled `gather`
+    ends with an error, which asyncio logs if nobody reads it.
     """
     both: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -166,17 +166,27 @@ def wait_for_both(first: "asyncio.Future[None]", second: "asyncio.Future[None]")
             both.cancel()
         elif (error := ended.exception()) is not None:
             fail(both, error)
-        elif not both.done() and all(_has_result(part) for part in (first, second)):
+        elif not both.done() and _has_result(first) and _has_result(second):
             both.set_result(None)
 
-    for part in (first, second):
-        part.add_done_callback(pass_on)
-    both.add_done_callback(lambda _: (first.cancel(), second.cancel()))
+    def cancel_parts(_: object) -> None:
+        first.cancel()
+        second.cancel()
+
+    first.add_done_callback(pass_on)
+    second.add_done_callback(pass_on)
+    both.add_done_callback(cancel_parts)
     return both
 
 
-def _has_result(future: "asyncio.Future[None]") -> bool:
+def _has_result(future: "asyncio.Future[Any]") -> bool:
     return future.done() and not future.cancelled() and future.exception() is None
+
+
+def shield(future: "asyncio.Future[T]") -> "asyncio.Future[T]":
+    """Like `asyncio.shield`, but asyncio does not log an error that comes after the caller has stopped waiting."""
+    future.add_done_callback(_has_result)  # reads the error
+    return asyncio.shield(future)
 
 
 class FutureLike(Protocol):

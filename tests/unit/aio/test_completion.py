@@ -1,11 +1,12 @@
 """Promises: who is told, when, and in which order."""
 
 import asyncio
+import gc
 from typing import Any
 
 import pytest
 
-from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
+from sharedlogkv_replica.aio.completion import CompletionQueue, Promise, shield, wait_for_both
 from sharedlogkv_replica.errors import NoLeader
 
 pytestmark = pytest.mark.asyncio
@@ -97,3 +98,26 @@ async def test_who_is_cancelled_while_it_waits_gives_the_promise_up() -> None:
     assert not promise.cancel()
     with pytest.raises(asyncio.CancelledError):
         promise.exception()
+
+
+async def test_an_error_of_one_wait_counts_even_if_the_other_ends_in_the_same_turn() -> None:
+    loop = asyncio.get_running_loop()
+    first, second = loop.create_future(), loop.create_future()
+    both = wait_for_both(first, second)
+    first.set_result(None)
+    second.set_exception(NoLeader("none"))
+    with pytest.raises(NoLeader):
+        await both
+
+
+async def test_an_error_behind_a_cancelled_shield_is_not_logged() -> None:
+    loop, reports = asyncio.get_running_loop(), []
+    loop.set_exception_handler(lambda _, context: reports.append(context))
+    request = loop.create_future()
+    shield(request).cancel()
+    await asyncio.sleep(0)
+    request.set_exception(NoLeader("none"))
+    await asyncio.sleep(0)
+    del request
+    gc.collect()
+    assert reports == []
