@@ -138,7 +138,7 @@ def _write(data: bytes) -> None:
         try:
             sys.stdout.buffer.write(data)
             sys.stdout.flush()
-        except OSError as error:  # the testbed must be removed all the same
+        except OSError as error:  # ignored, so that the clean-up still runs
             # Ctrl-C also ends the `tee` of `make e2e | tee log`. Without a reader, each later `print` would fail.
             if error.errno in (errno.EPIPE, errno.EIO):
                 with Path(os.devnull).open("wb") as devnull:

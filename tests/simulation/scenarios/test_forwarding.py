@@ -174,7 +174,7 @@ async def test_without_a_leader_a_linearizable_read_is_answered_by_way_of_the_lo
 
 
 @scenario()
-async def test_a_client_that_leaves_while_its_read_waits_causes_no_error(store):
+async def test_a_connection_that_is_reset_while_its_read_waits_causes_no_error(store):
     """The read waits for two things at once: the leader's read index, and the revision of its token."""
     leader, follower, _ = await find_roles(store)
     log_id, revision = (await send(leader, "PUT", "key", b"1")).header("slkv-token").split(":")

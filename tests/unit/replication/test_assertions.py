@@ -171,7 +171,7 @@ async def test_a_revision_that_falls_without_a_restart_of_the_history_ends_the_f
             state.revisions.revision = 3
             return 3
 
-        # Compiled methods can't be replaced. The waiters call this function after the history has got the batch.
+        # Compiled methods can't be patched, so use this callback. It runs after the history receives the batch.
         state.revision_waiters._reached, state.revision_waiters.has_targets = lower_the_revision, True
         made.broker.append([header(9)])
         assert await await_failure(made.following) == "the revision falls only with a restart of the history"
