@@ -1,5 +1,6 @@
 """The seeds that every test run has, and the evidence that runs repeat and can fail."""
 
+import asyncio
 import os
 import re
 import subprocess
@@ -51,6 +52,16 @@ def test_a_seed_gives_the_same_trace_in_a_new_process_with_another_hash_seed(tmp
     other_hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
     output = subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": other_hash_seed}, text=True)
     assert re.search(r"trace (\w+)", output)[1] == outcome.trace
+
+
+def test_an_unread_error_fails_the_run_without_waiting_for_the_garbage_collector():
+    async def leave_an_error_in_a_cycle():
+        future = asyncio.get_running_loop().create_future()
+        future.set_exception(ValueError(future))
+
+    world = World(1)
+    world.run(leave_an_error_in_a_cycle)
+    assert ["never retrieved" in failure for failure in world.failures] == [True]
 
 
 def test_the_checks_find_a_follower_that_asks_for_no_read_index(tmp_path, monkeypatch):

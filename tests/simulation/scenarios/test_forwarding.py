@@ -1,7 +1,6 @@
 """Writes and reads at replicas that do not lead."""
 
 import asyncio
-import gc
 import itertools
 
 from tests.simulation.scenarios.scenario import find_roles, scenario
@@ -185,7 +184,6 @@ async def test_a_connection_that_is_reset_while_its_read_waits_causes_no_error(s
     reading.cancel()
     client.writer.transport.abort()
     await store.until(lambda: len(waiters) == 0, "the read to end", seconds=1)
-    gc.collect()  # asyncio reports an error that nobody has read when it frees the future
 
 
 @scenario()

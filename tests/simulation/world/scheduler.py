@@ -5,6 +5,7 @@ one has its turn. If no process has work, the time jumps to the next timer.
 """
 
 import asyncio
+import gc
 import heapq
 import itertools
 import random
@@ -87,6 +88,7 @@ class Scheduler:
         for task in self.failed_tasks:
             if task._log_traceback:
                 task.get_loop().call_exception_handler({"message": "a task has failed", "exception": task.exception()})
+        gc.collect()  # asyncio reports a future's unread error only when the future is freed
         errors, self.errors = self.errors, []
         tasks = [task for process in self.processes for task in process.tasks]
         for task in tasks:
