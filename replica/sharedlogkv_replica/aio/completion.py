@@ -156,7 +156,7 @@ def fail(future: "asyncio.Future[Any] | Promise[Any]", error: BaseException) -> 
 def wait_for_both(first: "asyncio.Future[None]", second: "asyncio.Future[None]") -> "asyncio.Future[None]":
     """Return a future that ends when both have a result, or as soon as one fails or is cancelled.
 
-    The other wait is then cancelled. `asyncio.gather` would leave it running after an error. And a cancelled `gather`
+    The other wait is then cancelled. `asyncio.gather` would leave it running after an error. A cancelled `gather` also
     ends with an error, which asyncio logs if nobody reads it.
     """
     both: asyncio.Future[None] = asyncio.get_running_loop().create_future()
