@@ -275,12 +275,13 @@ async def serving(
         policy: content of the access file; None if there is no such file.
         tls: its files encrypt all ports.
         has_etcd_port: whether to serve etcd's API too.
-        **settings: see `build_app`. The defaults of timeouts are long, for a busy machine.
+        **settings: see `build_app`. The defaults suit a busy machine: timeouts are long, and lag sheds no reads.
     """
     broker = broker or MemoryBroker(batch_limit_bytes=2 << 20, compaction_lag_seconds=compaction_lag_seconds)
     if not ready:
         broker.fault = Fault.UNREACHABLE
-    defaults = {"read_timeout_seconds": 5.0, "lease_seconds": 60.0, **(tls.settings if tls else {})}
+    defaults = {"read_timeout_seconds": 5.0, "lease_seconds": 60.0, "shed_at_lag_seconds": 0.0}
+    defaults |= tls.settings if tls else {}
     app = build_app(FaultyLog(broker), etcd_port=0 if has_etcd_port else None, **defaults | settings)
     replica = app.replica
     service = Service(broker, replica, app.service, app.data, app.admin, asyncio.create_task(app.run()), tls, app.etcd)
