@@ -154,10 +154,12 @@ def fail(future: "asyncio.Future[Any] | Promise[Any]", error: BaseException) -> 
 
 
 def wait_for_both(first: "asyncio.Future[None]", second: "asyncio.Future[None]") -> "asyncio.Future[None]":
-    """Return a future that ends when both have a result, or as soon as one fails or is cancelled.
+    """Return a future that succeeds when `first` and `second` have succeeded.
 
-    The other wait is then cancelled. `asyncio.gather` would leave it running after an error. A cancelled `gather` also
-    ends with an error, which asyncio logs if nobody reads it.
+    If one of the three futures fails or is cancelled, the other two end too.
+
+    `asyncio.gather` does not fit. After an error, it leaves the other future pending. After a cancellation, it can make
+    asyncio log "exception was never retrieved".
     """
     both: asyncio.Future[None] = asyncio.get_running_loop().create_future()
 
@@ -179,14 +181,8 @@ def wait_for_both(first: "asyncio.Future[None]", second: "asyncio.Future[None]")
     return both
 
 
-def _has_result(future: "asyncio.Future[Any]") -> bool:
+def _has_result(future: "asyncio.Future[None]") -> bool:
     return future.done() and not future.cancelled() and future.exception() is None
-
-
-def shield(future: "asyncio.Future[T]") -> "asyncio.Future[T]":
-    """Like `asyncio.shield`, but asyncio does not log an error that comes after the caller has stopped waiting."""
-    future.add_done_callback(_has_result)  # reads the error
-    return asyncio.shield(future)
 
 
 class FutureLike(Protocol):

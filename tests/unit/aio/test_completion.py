@@ -1,12 +1,11 @@
 """Promises: who is told, when, and in which order."""
 
 import asyncio
-import gc
 from typing import Any
 
 import pytest
 
-from sharedlogkv_replica.aio.completion import CompletionQueue, Promise, shield, wait_for_both
+from sharedlogkv_replica.aio.completion import CompletionQueue, Promise, wait_for_both
 from sharedlogkv_replica.errors import NoLeader
 
 pytestmark = pytest.mark.asyncio
@@ -108,16 +107,3 @@ async def test_an_error_of_one_wait_counts_even_if_the_other_ends_in_the_same_tu
     second.set_exception(NoLeader("none"))
     with pytest.raises(NoLeader):
         await both
-
-
-async def test_an_error_behind_a_cancelled_shield_is_not_logged() -> None:
-    loop, reports = asyncio.get_running_loop(), []
-    loop.set_exception_handler(lambda _, context: reports.append(context))
-    request = loop.create_future()
-    shield(request).cancel()
-    await asyncio.sleep(0)
-    request.set_exception(NoLeader("none"))
-    await asyncio.sleep(0)
-    del request
-    gc.collect()
-    assert reports == []
