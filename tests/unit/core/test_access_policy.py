@@ -26,6 +26,8 @@ from tests.support.saved_forms import SAVED_FORMS
         (b'{"users": [{"name": "a", "rules": [{"prefx": "a/", "actions": ["read"]}]}]}', "`prefix`"),
         (b'{"users": [{"name": "a", "rules": [{"prefix": "", "actions": ["all"]}]}]}', "'all'"),
         (b'{"limits": {"connections": -1}}', "$.limits.connections"),
+        (b'{"quotas": [{"prefix": "a/", "maxBytes": 0}]}', "$.quotas[0].maxBytes"),
+        (b'{"quotas": [{"prefix": "a/", "maxBytes": 1}, {"prefix": "a/", "maxBytes": 2}]}', "two quotas"),
     ],
 )
 def test_an_error_names_the_place_but_no_secret(content: bytes, message: str) -> None:
@@ -61,8 +63,14 @@ def test_the_file_may_be_saved_in_any_form(save) -> None:
 
 def test_a_user_overrides_single_limits() -> None:
     users = build_user("a"), build_user("b", limits={"connections": 0})
-    limits = build_policy(*users, limits={"requestsPerSecond": 5, "connections": 2}).limits
-    assert (limits["a"], limits["b"]) == (CallerLimits(5, 2), CallerLimits(5, 0))
+    policy = build_policy(*users, limits={"requestsPerSecond": 5, "connections": 2, "writeBytesPerSecond": 9})
+    assert policy.limits["a"] == policy.default_limits == CallerLimits(5, 2, 9)
+    assert policy.limits["b"] == CallerLimits(5, 0, 9)
+
+
+def test_quotas_are_found_by_their_prefix() -> None:
+    policy = build_policy(quotas=[{"prefix": "a/", "maxBytes": 1000}], defaultQuotaBytes=500)
+    assert (policy.quotas, policy.default_quota_bytes, policy.ignored) == ({b"a/": 1000}, 500, ())
 
 
 def test_a_credential_of_two_users_belongs_to_the_first() -> None:

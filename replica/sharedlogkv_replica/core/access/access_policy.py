@@ -1,4 +1,4 @@
-"""The access file as a value: users, their credentials, rules and limits. docs/replica.md describes the format."""
+"""The access file as a value: users, credentials, rules, limits and quotas. docs/replica.md describes the format."""
 
 import contextlib
 from collections.abc import Iterator, Mapping
@@ -22,6 +22,12 @@ _Limit = Annotated[int, msgspec.Meta(ge=0, lt=1 << 53)]
 class _Limits(msgspec.Struct, frozen=True, rename="camel"):
     requests_per_second: _Limit | None = None
     connections: _Limit | None = None
+    write_bytes_per_second: _Limit | None = None
+
+
+class _Quota(msgspec.Struct, rename="camel"):
+    prefix: str
+    max_bytes: Annotated[int, msgspec.Meta(ge=1, lt=1 << 53)]
 
 
 class _Rule(msgspec.Struct):
@@ -47,6 +53,8 @@ class _AccessFile(msgspec.Struct, rename="camel"):
     open: bool = False
     users: tuple[_User, ...] = ()
     limits: _Limits = _Limits()
+    quotas: tuple[_Quota, ...] = ()
+    default_quota_bytes: _Limit = 0
     cors_origins: tuple[_Name, ...] = ()
     service_account_issuer: _Issuer | None = None
 
@@ -57,6 +65,7 @@ class CallerLimits:
 
     requests_per_second: int = 0
     connections: int = 0
+    write_bytes_per_second: int = 0
 
 
 NO_LIMITS: Final = CallerLimits()
@@ -79,6 +88,9 @@ class AccessPolicy:
         issuer: the `iss` claim of service-account tokens.
         issuer_keys: the issuer's public keys, by key id.
         limits: limits by the name of a caller. A missing caller has none.
+        default_limits: the file's own `limits`, for users that the file does not name.
+        quotas: the most bytes that the keys with a prefix may use, by the prefix.
+        default_quota_bytes: the quota of each range that a role from etcd's API may write. 0 means none.
         cors_origins: origins of the pages that may send requests from a browser.
         ignored: a message for each part of the file that has no effect.
     """
@@ -90,13 +102,16 @@ class AccessPolicy:
     issuer: str = ""
     issuer_keys: Mapping[str | None, jwt.PyJWK] = field(default_factory=dict)
     limits: Mapping[str, CallerLimits] = field(default_factory=dict)
+    default_limits: CallerLimits = NO_LIMITS
+    quotas: Mapping[bytes, int] = field(default_factory=dict)
+    default_quota_bytes: int = 0
     cors_origins: frozenset[bytes] = frozenset()
     ignored: tuple[str, ...] = ()
 
     def for_admin_port(self) -> "AccessPolicy":
         """Return the policy of the admin port. It has the same users, fixed limits and no CORS, and is never open."""
         limits = dict.fromkeys(self.limits, _ADMIN_PORT_LIMITS)
-        return replace(self, anonymous=None, limits=limits, cors_origins=frozenset())
+        return replace(self, anonymous=None, limits=limits, default_limits=_ADMIN_PORT_LIMITS, cors_origins=frozenset())
 
 
 _ANONYMOUS_RULES: Final = ((Action.READ, b""), (Action.WRITE, b""), (Action.MONITOR, b""))
@@ -146,6 +161,9 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
         issuer=issuer.issuer,
         issuer_keys=_parse_keys(issuer),
         limits=limits,
+        default_limits=limits[ANONYMOUS.name],
+        quotas=_parse_quotas(file.quotas),
+        default_quota_bytes=file.default_quota_bytes,
         cors_origins=frozenset(origins),
         ignored=tuple(ignored),
     )
@@ -180,7 +198,17 @@ def _parse_action(text: str, user: _User) -> Action:
 def _merge_limits(own: _Limits, default: _Limits) -> CallerLimits:
     rate = default.requests_per_second if own.requests_per_second is None else own.requests_per_second
     connections = default.connections if own.connections is None else own.connections
-    return CallerLimits(rate or 0, connections or 0)
+    write_rate = default.write_bytes_per_second if own.write_bytes_per_second is None else own.write_bytes_per_second
+    return CallerLimits(rate or 0, connections or 0, write_rate or 0)
+
+
+def _parse_quotas(quotas: tuple[_Quota, ...]) -> dict[bytes, int]:
+    by_prefix: dict[bytes, int] = {}
+    for quota in quotas:
+        if quota.prefix.encode() in by_prefix:
+            raise ValueError(f"has two quotas for the prefix {quota.prefix!r}; remove one")
+        by_prefix[quota.prefix.encode()] = quota.max_bytes
+    return by_prefix
 
 
 def _parse_keys(issuer: _Issuer) -> dict[str | None, jwt.PyJWK]:
