@@ -27,6 +27,7 @@ COMPILED = (
     "aio/deadlines",
     "aio/long_work",
     "aio/tls_transport",
+    "aio/turns",
     #
     "core/access/authorization",
     "core/access/token_bucket",
@@ -55,6 +56,7 @@ COMPILED = (
     "core/reads/readers",
     "core/records",
     "core/revisions",
+    "core/shares",
     "core/storage/blocks",
     "core/storage/bounds",
     "core/storage/bulk_loader",
@@ -124,6 +126,7 @@ COMPILED = (
     "peers/responses",
     "peers/server_connection",
     #
+    "ports/account",
     "ports/connection",
     "ports/counters",
     "ports/deferred_job",
@@ -157,6 +160,7 @@ COMPILED = (
     "service/service",
     "service/session",
     "service/state",
+    "service/tenants",
     "service/transaction_rights",
     "service/watch",
     "service/watch_cache",

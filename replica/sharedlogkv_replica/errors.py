@@ -210,6 +210,8 @@ class DenialReason(enum.Enum):
     ORIGIN = "origin"
     REQUEST_LIMIT = "request-limit"
     CONNECTION_LIMIT = "connection-limit"
+    SHARE_LIMIT = "share-limit"
+    WRITE_LIMIT = "write-limit"
 
 
 class AccessDenied(ReplicaError):

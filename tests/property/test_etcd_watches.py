@@ -188,7 +188,7 @@ class Run:
                     client.check_responses(self.truth)
             client.cancel()
         watches = self.store.service.watches
-        assert (len(watches.watches), watches.reserved_bytes, watches.senders) == (0, 0, {})
+        assert (len(watches.watches), watches.memory.total, watches.senders) == (0, 0, {})
 
 
 async def play(random: Random) -> None:

@@ -14,11 +14,11 @@ A coroutine does long work in steps, and awaits `take_turn` before each one.
 import asyncio
 import functools
 import weakref
-from collections import OrderedDict
 from collections.abc import Callable
 from typing import Final, TypeAlias, final
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio.turns import Turns
 
 SLICE_SECONDS: Final = 0.002
 """A slice starts no further job after this time. One job should take no longer than a few slices."""
@@ -32,39 +32,46 @@ Job: TypeAlias = Callable[[], None]
 
 @final
 class WorkQueue:
-    """Jobs that run in the order of their arrival, each one once.
+    """Jobs that run once each. Tenants take turns, and the jobs of one tenant run in the order of their arrival.
 
     Args:
-        may_run: jobs wait while this returns False. Call `resume` when the result may have changed.
+        may_run: a tenant's jobs wait while this returns False for it. Call `resume` when the result may have changed.
     """
 
-    def __init__(self, may_run: Callable[[], bool] = lambda: True) -> None:
+    def __init__(self, may_run: Callable[[str], bool] = lambda _: True) -> None:
         self._may_run = may_run
-        self._jobs: OrderedDict[Job, None] = OrderedDict()
+        self._jobs: Turns[Job] = Turns()
 
     def __len__(self) -> int:
         return len(self._jobs)
 
-    def add(self, job: Job) -> None:
+    @property
+    def has_work(self) -> bool:
+        """True if there is a job that may run."""
+        return len(self._jobs) > 0 and self._jobs.find_first(self._may_run) is not None
+
+    def add(self, job: Job, tenant: str = "") -> None:
         """Run `job` in a later turn of the loop. A job that already waits keeps its place."""
-        self._jobs[job] = None
+        self._jobs.add(job, tenant)
         self.resume()
 
     def discard(self, job: Job) -> None:
         """Remove `job` if it waits."""
-        self._jobs.pop(job, None)
+        self._jobs.discard(job)
 
     def resume(self) -> None:
         """Ask for a slice if there is a job that may run."""
-        if self._jobs and self._may_run():
+        if self.has_work:
             _find_scheduler().add(self)
 
     def run_until(self, deadline: float) -> None:
         """Run at least one job, and further ones until `deadline`, a time of `clock.slice_time`."""
-        for _ in range(len(self._jobs)):  # a job that is added meanwhile waits for the next slice
-            if not (self._jobs and self._may_run()):
+        for _ in range(len(self._jobs)):  # so a job that adds itself again does not fill the slice
+            job = self._jobs.find_first(self._may_run)
+            if job is None:
                 return
-            self._jobs.popitem(last=False)[0]()
+            self._jobs.discard(job)
+            job()
             if clock.slice_time() >= deadline:
                 return
 

@@ -77,6 +77,8 @@ DENIALS: Final[Mapping[DenialReason, Status]] = {
     DenialReason.ORIGIN: _PERMISSION_DENIED,
     DenialReason.REQUEST_LIMIT: _TOO_MANY_REQUESTS,
     DenialReason.CONNECTION_LIMIT: _TOO_MANY_REQUESTS,
+    DenialReason.SHARE_LIMIT: _TOO_MANY_REQUESTS,
+    DenialReason.WRITE_LIMIT: _TOO_MANY_REQUESTS,
 }
 
 

@@ -370,6 +370,8 @@ def _parse_options(request: pb.WatchCreateRequest) -> int:
 def _describe_reason(error: BaseException) -> str:
     """Return an error as gRPC for Go prints it. Clients compare this text."""
     code, text = describe_error(error)
+    if isinstance(error, AccessDenied) and error.reason is DenialReason.SHARE_LIMIT:  # no client compares this one
+        text += f": {error}"
     return f"rpc error: code = {CODE_NAMES[code]} desc = {text}"
 
 

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator, Mapping
 from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.core.shares import NO_TENANT, Pool
 from sharedlogkv_replica.errors import NotReady, Overloaded
 from sharedlogkv_replica.grpc_server.status import DEADLINE_EXCEEDED, OK, StatusError
 from sharedlogkv_replica.ports.deferred_job import DeferredJob
@@ -24,11 +25,16 @@ from sharedlogkv_replica.ports.transfers import Room, Transfers
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.session import Session
+from sharedlogkv_replica.service.tenants import require_share
 
 NO_DEADLINE: Final = float("inf")
 STALLED_SECONDS: Final = 3.0
 """If a client reads nothing of a lazy response for this time, the memory of the response counts as a transfer. A full
 budget then closes that connection, before other clients' large reads have waited for `Limits.queue_timeout_seconds`."""
+
+MIN_SHARED_CALLS: Final = 10_000
+"""Number of open calls that the tenants share in any shortage of memory."""
+_CALL_BYTES: Final = 3 * 1024  # of a stream without watches, or of a read that waits
 
 
 @final
@@ -151,6 +157,7 @@ class CallContext:
         guard: the guard of `api`.
         clock: the clock of the guard.
         methods: the methods of `api`.
+        calls: the tenants' open calls. They may use the memory that is free.
         message_limit_bytes: the size limit of the messages of `api`.
     """
 
@@ -162,6 +169,10 @@ class CallContext:
         self.clock = api.guard.clock
         self.methods = dict(api.methods)
         self.message_limit_bytes = api.message_limit_bytes
+        self.calls = Pool("open calls", self._count_affordable_calls)
+
+    def _count_affordable_calls(self) -> int:
+        return max(MIN_SHARED_CALLS, self.transfers.budget.count_affordable(self.calls.total, _CALL_BYTES))
 
     def describe_error(self, error: BaseException) -> tuple[int, str]:
         """Return the code and the message of any error."""
@@ -184,6 +195,7 @@ class RpcCall(Call):
     Attributes:
         carrier: the side that faces the client. It may remove itself once the call has ended.
         route: the row of the method table.
+        tenant: the tenant in whose share of the open calls it counts.
         authority: host and port that the client has used; empty if it has not told them.
         metadata: values of `Api.metadata_names`.
         deadline: time at which the call is cancelled, in monotonic seconds.
@@ -202,12 +214,14 @@ class RpcCall(Call):
     __slots__ = (
         "_abandonable", "_context", "_job", "_then", "authority", "carrier", "deadline", "held_bytes", "is_ended",
         "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_writable", "route",
+        "tenant",
     )  # fmt: skip
 
     def __init__(self, context: CallContext, carrier: Carrier, route: Method, path: bytes, session: Session) -> None:
         super().__init__(path)
         self.session = session
         self.route = route
+        self.tenant = NO_TENANT
         self.authority = b""
         self.metadata: dict[bytes, bytes] = {}
         self.deadline = NO_DEADLINE
@@ -255,7 +269,7 @@ class RpcCall(Call):
         """Return whether the client keeps up, and the memory budget has room. If not, `on_writable` is called later."""
         if self.is_ended or self._carrier.is_blocked():
             return False
-        if self._context.transfers.has_room_for_stream():
+        if self._context.transfers.has_room(Room.STREAM, self.tenant):
             return True
         self.wake()
         return False
@@ -314,7 +328,7 @@ class RpcCall(Call):
             return
         now = self._context.clock.now
         if self._job is None:
-            self._job = DeferredJob(self._context.transfers, now, self._is_held_back)
+            self._job = DeferredJob(self._context.transfers, self.tenant, now, self._is_held_back)
         self._job.began_at = now  # each slice has the whole timeout, because a call may read the whole store
         step = functools.partial(self.run, job)
         self._job.add(step, needs_room=needs_room, may_refuse=may_refuse, reserved_bytes=reserved_bytes)
@@ -335,6 +349,7 @@ class RpcCall(Call):
             return
         try:
             self._context.api.admit(self)
+            self._take_share()
             if self.route.client_streams:
                 self.route.begin(self, b"")
         except Exception as error:  # noqa: BLE001 # invariant 2
@@ -362,7 +377,7 @@ class RpcCall(Call):
         if self._job is not None:
             self._job.wake()
         if self.on_writable is not None:
-            self._context.transfers.add(self._tell_writable, Room.STREAM)
+            self._context.transfers.add(self._tell_writable, Room.STREAM, self.tenant)
 
     def sweep(self, now: float) -> None:
         """End the call if its deadline has passed, or its job has waited for too long."""
@@ -393,6 +408,14 @@ class RpcCall(Call):
         assert self.carrier is not None, "the call is open"
         return self.carrier
 
+    def _take_share(self) -> None:
+        """Count the call for its tenant until it ends. This bounds streams, and reads that wait."""
+        context = self._context
+        if self.caller is not None and self.caller.name and not (self.tenant or self.is_ended):
+            self.tenant = require_share(context.guard.audit, self, context.calls, 1)
+            if self.tenant:
+                context.calls.add(self.tenant, 1)
+
     def _is_held_back(self) -> bool:
         """Return whether a unary response must wait for the client to read earlier ones. If so, `wake` follows."""
         return not self.route.server_streams and self._carrier.is_blocked()
@@ -417,6 +440,8 @@ class RpcCall(Call):
     def _end(self, code: int) -> None:
         """Count the call, and free all that it waits for."""
         self.is_ended = True
+        if self.tenant:
+            self._context.calls.add(self.tenant, -1)
         ended_calls = self.route.ended_calls
         ended_calls[code] = ended_calls.get(code, 0) + 1
         self.on_message = self.on_half_close = self.on_writable = self.on_cancel = None

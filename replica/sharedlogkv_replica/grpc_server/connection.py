@@ -30,6 +30,7 @@ from sharedlogkv_replica.grpc_server.http2 import Headers, Http2
 from sharedlogkv_replica.grpc_server.output import Http2Output
 from sharedlogkv_replica.grpc_server.status import CANCELLED, UNIMPLEMENTED, StatusError
 from sharedlogkv_replica.grpc_server.stream import Http2Stream, Intake
+from sharedlogkv_replica.ports.account import Account
 from sharedlogkv_replica.ports.connection import ServedConnection
 from sharedlogkv_replica.ports.state import PortState
 from sharedlogkv_replica.ports.transfers import Room
@@ -70,9 +71,10 @@ class GrpcConnection(ServedConnection):
         self._connections = connections
         self._session = session
         self._transport = session.transport
+        self._account = Account(server.transfers, session)
         self._loop = asyncio.get_running_loop()
         self._http2 = Http2(streams=MAX_CALLS, head_bytes=server.limits.head_bytes)
-        self._output = Http2Output(self._transport, self._http2, self._transfers, server.counters, self._flush_soon)
+        self._output = Http2Output(self._transport, self._http2, self._account, server.counters, self._flush_soon)
         self._intake = Intake(context, self._output, server.counters)
         self._streams: dict[int, Http2Stream] = {}
         self._orphans: list[RpcCall] = []  # cancelled calls whose writes go on
@@ -253,18 +255,18 @@ class GrpcConnection(ServedConnection):
         """Write the frames that are ready, and arrange for all that is left."""
         if self._closed_at is not None:
             return
-        output, transfers = self._output, self._transfers
+        output, account = self._output, self._account
         output.flush()
         self._http2.dispatch(self)
         if self._http2.is_closed:
             self._close()
             return
         if output.has_more:  # this frees memory, so it must not wait for the budget
-            transfers.add(self._flush, Room.NONE)
+            account.add(self._flush, Room.NONE)
         if output.may_continue:
-            transfers.add(self._continue_output, Room.PIECE)
+            account.add(self._continue_output, Room.PIECE)
         if self._intake.may_continue:
-            transfers.add(self._continue_calls, Room.NONE)
+            account.add(self._continue_calls, Room.NONE)
         if self._unparsed or self._is_read_paused:
             self._pause_or_resume_reading()
         self._count_memory()
@@ -283,7 +285,7 @@ class GrpcConnection(ServedConnection):
     def _pause_or_resume_reading(self) -> None:
         pause = bool(self._unparsed)
         if pause and self._unanswered_bytes < _UNANSWERED_BYTES:
-            self._transfers.add(self._parse, Room.NONE)
+            self._account.add(self._parse, Room.NONE)
         if pause != self._is_read_paused and not self._transport.is_closing():
             self._is_read_paused = pause
             if pause:

@@ -26,6 +26,7 @@ from sharedlogkv_replica.grpc_server.http2 import STREAM_WINDOW_BYTES, Headers
 from sharedlogkv_replica.grpc_server.output import Http2Output, Responder
 from sharedlogkv_replica.grpc_server.status import DEADLINE_EXCEEDED, HTTP_STATUSES, INTERNAL, StatusError
 from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.transfers import Room
 from sharedlogkv_replica.service.session import Session
 
 INPUT_LIMIT_BYTES: Final = 16 * 1024 * 1024
@@ -304,8 +305,7 @@ class Http2Stream:
 
     def _ask_for_grant(self, size_bytes: int) -> None:
         intake = self._intake
-        budget = intake.context.transfers.budget
-        if size_bytes >= LARGE_BYTES and budget.transfer_bytes - intake.held_bytes >= budget.transfer_limit_bytes:
+        if size_bytes >= LARGE_BYTES and not intake.output.account.has_room(Room.TRANSFER, intake.held_bytes):
             intake.counters.overloads += 1
             raise Overloaded(_NO_MEMORY)
         intake.ungranted[self] = None

@@ -42,6 +42,7 @@ from sharedlogkv_replica.http_server.output import Output
 from sharedlogkv_replica.http_server.parser import BODY, CHUNK_BYTES, CLOSED, HEAD, IDLE, RequestParser
 from sharedlogkv_replica.http_server.problems import problem, report_error
 from sharedlogkv_replica.http_server.server_state import ServerState
+from sharedlogkv_replica.ports.account import Account
 from sharedlogkv_replica.ports.connection import ServedConnection
 from sharedlogkv_replica.ports.deferred_job import DeferredJob
 from sharedlogkv_replica.ports.transfers import Room
@@ -131,8 +132,9 @@ class HttpConnection(ServedConnection):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         """Accept the connection, or refuse it if too many are open."""
         self._transport = cast("asyncio.Transport", transport)
-        self._output = Output(self._transport, self._budget, self._counters)
         self._session = self._parser.session = Session(self._transport)
+        self._account = Account(self._transfers, self._session)
+        self._output = Output(self._transport, self._account, self._counters)
         self._connections.add(self)
         counters = self._counters
         counters.accepted_connections += 1
@@ -184,7 +186,7 @@ class HttpConnection(ServedConnection):
         if self._stream is None:
             self._end_long_waits()
         else:  # a client that stops may have thousands of watches
-            self._transfers.add(self._end_long_waits, Room.NONE)
+            self._account.add(self._end_long_waits, Room.NONE)
         if self._output.has_backlog and not has_requests:
             self._close()
             return True
@@ -228,7 +230,7 @@ class HttpConnection(ServedConnection):
     # --- from the input to the handler ---
 
     def _resume_later(self) -> None:
-        self._transfers.add(self._resume, Room.PIECE if self._output.has_backlog else Room.NONE)
+        self._account.add(self._resume, Room.PIECE if self._output.has_backlog else Room.NONE)
 
     def _resume(self) -> None:
         self._write_backlog()
@@ -261,7 +263,7 @@ class HttpConnection(ServedConnection):
                 parsed_bytes += len(data)
             if parser.phase == BODY and self._lacks_room_for_body():
                 self._counters.overloads += 1
-                parser.refuse(problem("overloaded", _NO_MEMORY))
+                parser.refuse(problem("overloaded", self._transfers.explain_lack(self.tenant)))
         if output.collected_bytes or output.is_blocked:
             self._flush()
         if self._unparsed or self._read_paused:
@@ -324,7 +326,7 @@ class HttpConnection(ServedConnection):
             answer.future.add_done_callback(self._continue)
         elif isinstance(answer, Deferred):
             if self._job is None:
-                self._job = DeferredJob(self._transfers, self._clock.now)
+                self._job = DeferredJob(self._transfers, self.tenant, self._clock.now)
             self._job.add(
                 functools.partial(self._make_deferred, request, answer),
                 needs_room=answer.needs_room,
@@ -426,8 +428,8 @@ class HttpConnection(ServedConnection):
         stream, output = self._stream, self._output
         if stream is None or output.is_blocked:
             return
-        if not self._transfers.has_room_for_stream():
-            self._transfers.add(self._send_stream_part, Room.STREAM)
+        if not self._account.has_room(Room.STREAM):
+            self._account.add(self._send_stream_part, Room.STREAM)
             return
         try:
             parts = stream.read()
@@ -476,8 +478,7 @@ class HttpConnection(ServedConnection):
 
     def _lacks_room_for_body(self) -> bool:
         """Return whether other connections leave no room for the incomplete body."""
-        others_bytes = self._budget.transfer_bytes - self._held_bytes
-        return others_bytes >= self._budget.transfer_limit_bytes and self._parser.body_bytes >= LARGE_BYTES
+        return self._parser.body_bytes >= LARGE_BYTES and not self._account.has_room(Room.TRANSFER, self._held_bytes)
 
     def _close_job(self) -> None:
         if self._job is not None:
@@ -491,7 +492,7 @@ class HttpConnection(ServedConnection):
             return
         self._counters.overloads += 1
         if self._parser.phase in (HEAD, BODY) and not (self._in_progress or self._waiting or is_blocked):
-            self._parser.refuse(problem("overloaded", _NO_MEMORY))
+            self._parser.refuse(problem("overloaded", self._transfers.explain_lack(self.tenant)))
             self._advance()
         else:
             self._cut()
@@ -504,7 +505,9 @@ class HttpConnection(ServedConnection):
         self._close_job()
         request = next(iter(self._in_progress.values()))
         detail = "too many lists, large values and past reads wait; retry later, or on another replica"
-        self._set_answer(request, problem("overloaded", detail if self._budget.has_room() else _NO_MEMORY))
+        if not self._account.has_room(Room.TRANSFER):
+            detail = self._transfers.explain_lack(self.tenant)
+        self._set_answer(request, problem("overloaded", detail))
         self._respond_in_order()
         self._advance()
         return True

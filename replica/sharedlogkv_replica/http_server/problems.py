@@ -158,11 +158,11 @@ def report_error(error: BaseException) -> Response:
 
 
 def _report_denial(denial: errors.AccessDenied) -> Response:
-    """Return a response without the store's state. Only FORBIDDEN and REQUEST_LIMIT keep the connection."""
+    """Return a response without the store's state. A known caller within its connections keeps this one."""
     reasons, detail = errors.DenialReason, str(denial)
     if denial.reason in (reasons.FORBIDDEN, reasons.ORIGIN):
         return problem("forbidden", detail, state=b"", close=denial.reason is reasons.ORIGIN)
-    if denial.reason in (reasons.REQUEST_LIMIT, reasons.CONNECTION_LIMIT):
+    if denial.reason in (reasons.REQUEST_LIMIT, reasons.CONNECTION_LIMIT, reasons.SHARE_LIMIT, reasons.WRITE_LIMIT):
         return problem("too-many-requests", detail, state=b"", close=denial.reason is reasons.CONNECTION_LIMIT)
     return problem("unauthenticated", detail, headers=_CHALLENGES, state=b"", close=True)
 

@@ -14,6 +14,7 @@ class DeferredJob:
 
     Args:
         transfers: has the queues and the budget.
+        tenant: the tenant of the request.
         now: the time, by the port's clock.
         is_held_back: returns True while a step that needs room must also wait for the client. Then the step leaves its
             queue until `wake`.
@@ -23,12 +24,16 @@ class DeferredJob:
     """
 
     __slots__ = (
-        "_is_held_back", "_may_refuse", "_reserved_bytes", "_room", "_step", "_transfers", "_wanted_bytes", "began_at",
+        "_is_held_back", "_may_refuse", "_reserved_bytes", "_room", "_step", "_tenant", "_transfers", "_wanted_bytes",
+        "began_at",
     )  # fmt: skip
 
-    def __init__(self, transfers: Transfers, now: float, is_held_back: Callable[[], bool] | None = None) -> None:
+    def __init__(
+        self, transfers: Transfers, tenant: str, now: float, is_held_back: Callable[[], bool] | None = None
+    ) -> None:
         self.began_at = now
         self._transfers = transfers
+        self._tenant = tenant
         self._is_held_back = is_held_back
         self._step: Job | None = None
         self._room = Room.NONE
@@ -63,7 +68,7 @@ class DeferredJob:
     def wake(self) -> None:
         """Put the waiting step into its queue, unless it is there."""
         if self._step is not None:
-            self._transfers.add(self._run, self._room)
+            self._transfers.add(self._run, self._room, self._tenant)
 
     def is_overdue(self, now: float, limits: Limits) -> bool:
         """Return whether the request should be refused, because it has waited for too long."""
@@ -75,7 +80,7 @@ class DeferredJob:
             self._step = None
             self._transfers.discard(self._run)
         if self._reserved_bytes:
-            self._transfers.reserve(-self._reserved_bytes)
+            self._transfers.reserve(-self._reserved_bytes, self._tenant)
             self._reserved_bytes = 0
 
     def _run(self) -> None:
@@ -85,5 +90,5 @@ class DeferredJob:
         assert step is not None, "a dropped step leaves its queue"
         if self._wanted_bytes:
             self._reserved_bytes += self._wanted_bytes
-            self._transfers.reserve(self._wanted_bytes)
+            self._transfers.reserve(self._wanted_bytes, self._tenant)
         step()

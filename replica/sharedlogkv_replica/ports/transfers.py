@@ -9,14 +9,22 @@
 | the next piece of a large response | waits if the limit is exceeded by 6 MiB |
 | a large request body | 503 |
 | a client that has not read, or not completed its input, for `Limits.hold_timeout_seconds` | is ended |
+
+A tenant has no room once its share is used up (`core/shares.py`). Then these rules apply to its connections alone.
+Clients send input without waiting for room, and a result may have any size. So one tenant can exceed its share, and the
+others do not wait for this excess.
 """
 
 import enum
+import functools
 from collections import OrderedDict
-from typing import Protocol, final
+from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.long_work import Job, WorkQueue
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES, MemoryBudget
+from sharedlogkv_replica.core.shares import Pool
+
+_PIECE_EXTRA_BYTES: Final = MIN_TRANSFER_BYTES * 3 // 2
 
 
 class Room(enum.Enum):
@@ -27,7 +35,7 @@ class Room(enum.Enum):
     Attributes:
         NONE: the job needs no memory, or frees some.
         PIECE: room for the next pieces of a large response.
-        STREAM: room for the next messages of a stream (`Transfers.has_room_for_stream`).
+        STREAM: room for the next messages of a stream. It is larger, so that lists can't hold streams back.
         TRANSFER: room for a new transfer.
         RESERVATION: room for a call of `Transfers.reserve`.
     """
@@ -41,6 +49,11 @@ class Room(enum.Enum):
 
 class Holder(Protocol):
     """A connection that holds input, or output that its client does not take."""
+
+    @property
+    def tenant(self) -> str:
+        """The tenant for which the transfer counts."""
+        ...
 
     def end_transfer(self) -> None:
         """Free the memory of the transfer, at the expense of the client."""
@@ -56,19 +69,18 @@ class Transfers:
 
     def __init__(self, budget: MemoryBudget) -> None:
         self.budget = budget
-        self._queues = {
-            Room.NONE: WorkQueue(),
-            Room.PIECE: WorkQueue(self._has_room_for_piece),
-            Room.STREAM: WorkQueue(self.has_room_for_stream),
-            Room.TRANSFER: WorkQueue(self.budget.has_room),
-            Room.RESERVATION: WorkQueue(self._may_reserve),
-        }
+        self._queues = {room: WorkQueue(functools.partial(self.has_room, room)) for room in Room}
         self._holders: OrderedDict[Holder, float] = OrderedDict()  # with the start of their transfers, the oldest first
         self._reserved_bytes = 0
+        self._held = Pool("memory for requests and responses", self._find_limit_bytes)
+        self._claimed = Pool(self._held.name, self._find_limit_bytes)  # transfers and reservations
 
-    def add(self, job: Job, room: Room) -> None:
-        """Run `job` as long work, once the budget has this room. A job that already waits for it keeps its place."""
-        self._queues[room].add(job)
+    def _find_limit_bytes(self) -> int:
+        return self.budget.transfer_limit_bytes
+
+    def add(self, job: Job, room: Room, tenant: str) -> None:
+        """Run `job` as long work, once `tenant` has this room. A job that already waits for it keeps its place."""
+        self._queues[room].add(job, tenant)
 
     def resume(self) -> None:
         """Continue the waiting jobs, because the budget may have room again."""
@@ -80,25 +92,44 @@ class Transfers:
         for queue in self._queues.values():
             queue.discard(job)
 
-    def has_room_for_stream(self) -> bool:
-        """Return whether a stream may send more. Streams have additional room, so that lists can't hold them back."""
-        return self.budget.transfer_bytes < self.budget.transfer_limit_bytes + MIN_TRANSFER_BYTES
+    def has_room(self, room: Room, tenant: str, own_bytes: int = 0) -> bool:
+        """Return whether `tenant` has this room. `own_bytes` do not count, because they belong to the request."""
+        if room is Room.NONE or (room is Room.PIECE and self._may_send_pieces()):
+            return True
+        pool, used_bytes = self._held, self.budget.transfer_bytes - own_bytes
+        if room is Room.STREAM:
+            used_bytes -= MIN_TRANSFER_BYTES
+        elif room is Room.RESERVATION:
+            pool, used_bytes = self._claimed, used_bytes + self._reserved_bytes
+        if pool.total:
+            used_bytes = pool.discount(used_bytes)
+        return used_bytes < self.budget.transfer_limit_bytes and pool.allows(tenant, 1, used_bytes)
 
-    def _has_room_for_piece(self) -> bool:
-        """Return whether a backlog may go on. Without holders it may always, because only sending frees its memory."""
-        limit_bytes = self.budget.transfer_limit_bytes + MIN_TRANSFER_BYTES * 3 // 2
-        return self.budget.transfer_bytes < limit_bytes or not self._holders
+    def _may_send_pieces(self) -> bool:
+        """Return whether all backlogs may go on. Without holders they may, because only sending frees their memory."""
+        return self.budget.transfer_bytes < self.budget.transfer_limit_bytes + _PIECE_EXTRA_BYTES or not self._holders
 
-    def reserve(self, size_bytes: int) -> None:
+    def explain_lack(self, tenant: str) -> str:
+        """Return why `tenant` has no room for a transfer."""
+        if tenant and 2 * self._held.held_by(tenant) > self.budget.transfer_limit_bytes:
+            return self._held.explain_refusal(tenant)
+        return "the replica is short of memory; retry later, or on another replica"
+
+    def charge(self, size_bytes: int, tenant: str) -> None:
+        """Count bytes of the budget's transfers for `tenant`. A negative size gives them back."""
+        if tenant:
+            self._held.add(tenant, size_bytes)
+            self._claimed.add(tenant, size_bytes)
+
+    def reserve(self, size_bytes: int, tenant: str) -> None:
         """Reserve room for a result that will come from the leader. A negative size ends a reservation.
 
         Reservations only hold back other reservations. Otherwise a failover would hold back lists and watches.
         """
         self._reserved_bytes += size_bytes
+        if tenant:
+            self._claimed.add(tenant, size_bytes)
         self._queues[Room.RESERVATION].resume()
-
-    def _may_reserve(self) -> bool:
-        return self.budget.transfer_bytes + self._reserved_bytes < self.budget.transfer_limit_bytes
 
     def add_holder(self, holder: Holder, now: float) -> None:
         """Note that `holder` has a transfer. A known holder keeps its start time."""
@@ -109,23 +140,32 @@ class Transfers:
         self._holders.pop(holder, None)
 
     def end_slow_holders(self, *, began_before: float) -> None:
-        """If the budget has no room, free up to half of it: end transfers that began before this time, oldest first."""
+        """Free up to half of the budget: end the transfers without room that began before this time, oldest first.
+
+        A transfer within its share is ended only if it keeps all backlogs from going on.
+        """
         budget = self.budget
-        if budget.has_room():
-            return
-        while self._holders and 2 * budget.transfer_bytes > budget.transfer_limit_bytes:
-            holder, began_at = next(iter(self._holders.items()))
-            if began_at >= began_before:
-                return
-            self._end(holder)
+        slow = [holder for holder, began_at in self._holders.items() if began_at < began_before]
+        for holder in [each for each in slow if not self.has_room(Room.TRANSFER, each.tenant)]:
+            if holder in self._holders and 2 * budget.transfer_bytes > budget.transfer_limit_bytes:
+                self._end(holder)
+        for holder in slow:
+            if holder in self._holders and not self._may_send_pieces():
+                self._end(holder)
 
     def end_overdraft(self) -> None:
-        """End transfers, the oldest first, until the budget is not overdrawn.
+        """End transfers until the budget is not overdrawn: those beyond their share first, and the oldest first.
 
         The last transfer is never ended, so that a single large one can complete.
         """
         while len(self._holders) > 1 and self.budget.is_overdrawn():
-            self._end(next(iter(self._holders)))
+            self._end(self._choose_holder())
+
+    def _choose_holder(self) -> Holder:
+        for holder in self._holders:
+            if not self.has_room(Room.TRANSFER, holder.tenant):
+                return holder
+        return next(iter(self._holders))
 
     def _end(self, holder: Holder) -> None:
         self.remove_holder(holder)

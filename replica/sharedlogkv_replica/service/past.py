@@ -14,14 +14,18 @@ from sharedlogkv_replica.aio import clock, long_work
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange
 from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
+from sharedlogkv_replica.core.shares import Pool
 from sharedlogkv_replica.errors import HistoryGone, LogTruncated, LogUnavailable, Overloaded, PastOutOfReach
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.tenants import require_share, tenant_of
 
 MAX_SCANS: Final = 2
-"""Limit of the scans at a time. Each has a consumer, and takes a share of the processor."""
+"""Limit of one tenant's scans, and of the admins' scans. Each has a consumer, and takes a share of the processor."""
+ALL_SCANS: Final = 4
+"""Limit of all scans. Beside a tenant with `MAX_SCANS`, it leaves one to another tenant, and one to admins."""
 
 STEP_RECORDS: Final = 250
 STEP_BYTES: Final = 256 << 10
@@ -61,11 +65,11 @@ class PastReads:
     """Starts the scans of one replica.
 
     Attributes:
-        scans: the number of running scans.
+        scans: the running scans.
     """
 
     def __init__(self, replica: Replica, guard: Guard) -> None:
-        self.scans = 0
+        self.scans = Pool("reads of the past", lambda: ALL_SCANS)
         self.replica = replica
         self.guard = guard
 
@@ -73,17 +77,18 @@ class PastReads:
         """Return a read of a range at `target`. The map must have reached a revision in `target`.
 
         Raises:
-            AccessDenied: the caller may not read the whole range.
+            AccessDenied: the caller may not read the whole range, or has used up its share of the scans.
             Overloaded: there is no room for another scan.
         """
         self.guard.require(call, Action.READ, key_range)
-        self.require_room()
+        self.require_room(call)
         return PastRead(self, call, target, key_range)
 
-    def require_room(self) -> None:
-        """Raise `Overloaded` unless another scan may begin."""
-        if self.scans >= MAX_SCANS:
-            raise Overloaded(f"{MAX_SCANS} reads of the past are running at this replica; retry later")
+    def require_room(self, call: Call) -> None:
+        """Raise `AccessDenied` or `Overloaded` unless the caller may begin another scan."""
+        require_share(self.guard.audit, call, self.scans, 1)
+        if self.scans.total >= ALL_SCANS or self.scans.held_by(tenant_of(call.require_caller())) >= MAX_SCANS:
+            raise Overloaded(f"{self.scans.total} reads of the past are running at this replica; retry later")
 
 
 @final
@@ -123,9 +128,9 @@ class PastRead:
             Overloaded: there is no room for another scan.
             ReplicaError: an error of `SharedLog.scan` or `SharedLog.describe`.
         """
-        reads, scan = self._reads, self._scan
-        reads.require_room()  # other reads may have begun since `open`
-        reads.scans += 1
+        reads, scan, tenant = self._reads, self._scan, tenant_of(self._call.require_caller())
+        reads.require_room(self._call)  # other reads may have begun since `open`
+        reads.scans.add(tenant, 1)
         try:
             await self._require_beginning()
             async with contextlib.aclosing(reads.replica.log.scan()) as batches:
@@ -142,7 +147,7 @@ class PastRead:
             await self._require_beginning()
             raise
         finally:
-            reads.scans -= 1
+            reads.scans.add(tenant, -1)
         await self._require_in_reach()
 
     async def _require_beginning(self) -> None:

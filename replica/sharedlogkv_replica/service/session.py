@@ -9,6 +9,7 @@ from sharedlogkv_replica.core.access.access_policy import CallerLimits
 from sharedlogkv_replica.core.access.authentication import ClientCertificate, Credentials
 from sharedlogkv_replica.core.access.token_bucket import TokenBucket
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.shares import NO_TENANT
 
 
 @final
@@ -46,18 +47,20 @@ class Session:
         certificate: the client's verified certificate; None if there is none.
         credentials: the latest valid credentials on this connection. They authorize no other request.
         usage: usage of the caller of the latest request, which includes this connection; None without a caller.
+        tenant: the tenant of that caller. The connection and its memory count in this tenant's shares.
         told_revision: the highest revision in the results of this connection's writes, if the map lacked it then.
             Serializable reads of etcd's API wait for it.
         told_log_id: the log of that revision.
     """
 
-    __slots__ = ("certificate", "credentials", "told_log_id", "told_revision", "transport", "usage")
+    __slots__ = ("certificate", "credentials", "tenant", "told_log_id", "told_revision", "transport", "usage")
 
     def __init__(self, transport: asyncio.Transport) -> None:
         self.transport = transport
         self.certificate = _parse_certificate(transport.get_extra_info("peercert"))
         self.credentials: Credentials = None
         self.usage: Usage | None = None
+        self.tenant = NO_TENANT
         self.told_revision = Revision(0)
         self.told_log_id: str | None = None
 

@@ -20,12 +20,14 @@ from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES
 from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, revision_of
+from sharedlogkv_replica.core.shares import Pool
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, HistoryGone, Overloaded, TokenOfAnotherLog
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.long_poll import LongPoll
+from sharedlogkv_replica.service.tenants import require_share, tenant_of
 
 Start: TypeAlias = Revision | Token | Literal["now", "oldest"]
 """A watch shows the events after this revision."""
@@ -48,7 +50,7 @@ class WatchService:
         counters: counters for the metrics.
         history: the events.
         watches: the cursors into the history.
-        reserved_bytes: memory of the watchers of `open_whole`.
+        memory: memory of the watchers of `open_whole`.
         senders: the number of watchers that are sending a list of changes, by the `id` of the list.
     """
 
@@ -58,7 +60,7 @@ class WatchService:
         self.counters: Final = counters
         self.history: Final = replica.history
         self.watches: Final = replica.watches
-        self.reserved_bytes = 0
+        self.memory: Final = Pool("memory for watches", lambda: replica.budget.watchers_bytes)
         self.senders: Final[dict[int, int]] = {}
         guard.policy_listeners.append(self.watches.wake_all)  # watches and long polls then check their caller
 
@@ -95,13 +97,14 @@ class WatchService:
         """Like `open`, by the rules of etcd's API.
 
         The caller must be allowed to read the whole range, and `Compact` limits the start. A connection can have any
-        number of such watchers, so their memory is limited here.
+        number of such watchers, so their memory is limited here, and each tenant has a share of it.
 
         A client resumes a quiet watch at its old start. So a watch of one key may start before the history, if the key
         has not changed since then.
         """
         self.guard.require(call, Action.READ, key_range)
         size_bytes = WATCHER_BYTES + 2 * (len(key_range[0]) + len(key_range[1] or b""))
+        require_share(self.guard.audit, call, self.memory, size_bytes)
         self._require_room(size_bytes)
         history = self.history
         self.require_not_compacted(after)
@@ -111,7 +114,7 @@ class WatchService:
         watch = self.watches.open((key_range,), after=after, with_previous=with_previous, on_ready=_do_nothing)
         watcher = Watcher(self, watch, call, key_range)
         watcher.reserved_bytes = size_bytes
-        self.reserved_bytes += size_bytes
+        self.memory.add(watcher.tenant, size_bytes)
         return watcher
 
     def require_not_compacted(self, after: Revision) -> None:
@@ -131,7 +134,7 @@ class WatchService:
         return size_bytes <= self.watches.budget.transfer_limit_bytes + MIN_TRANSFER_BYTES
 
     def _require_room(self, size_bytes: int) -> None:
-        if self.reserved_bytes + size_bytes > self.watches.budget.watchers_bytes:
+        if self.memory.total + size_bytes > self.watches.budget.watchers_bytes:
             raise Overloaded("this replica has no memory for another watch; retry on another one")
 
     def _is_unchanged_key(self, key_range: KeyRange, *, since: Revision) -> bool:
@@ -173,12 +176,14 @@ class Watcher:
     Attributes:
         feed: identifies the watched ranges. Watchers with the same feed get the same events, and can share their bytes.
         unsent: the result of the last `read`, until `mark_sent`. Other watchers may have the same list.
-        reserved_bytes: its part of `WatchService.reserved_bytes`.
+        tenant: the tenant of its caller at its start.
+        reserved_bytes: its part of `WatchService.memory`.
     """
 
     def __init__(self, service: WatchService, watch: Watch, call: Call, key_range: KeyRange) -> None:
         self.feed: Final[Feed] = watch.feed
         self.unsent = _NO_CHANGES
+        self.tenant: Final = tenant_of(call.require_caller())
         self.reserved_bytes = 0
         self._service = service
         self._watch = watch
@@ -283,7 +288,7 @@ class Watcher:
         """End the watch. Idempotent."""
         self.mark_sent()
         self._service.watches.close(self._watch)
-        self._service.reserved_bytes -= self.reserved_bytes
+        self._service.memory.add(self.tenant, -self.reserved_bytes)
         self.reserved_bytes = 0
         self._watch.on_ready = _do_nothing  # it refers to this watcher, so only the garbage collector would free both
         if self._timer is not None:

@@ -86,9 +86,9 @@ async def test_reads_of_the_past_are_limited_and_end_with_their_clients(leader):
     clients = [await leader.connect() for _ in range(3 * MAX_SCANS)]
     for client in clients:
         client.writer.write(request("GET", "/v1/past?at=41"))  # all arrive in one turn of the loop
-    await eventually(lambda: leader.rules.past.scans >= MAX_SCANS)
+    await eventually(lambda: leader.rules.past.scans.total >= MAX_SCANS)
     assert (await leader.ask("GET", "/v1/past?at=41")).problem == "overloaded"
-    assert leader.rules.past.scans == MAX_SCANS
+    assert leader.rules.past.scans.total == MAX_SCANS
     for client in clients:
         client.cut()
-    await eventually(lambda: leader.rules.past.scans == 0)
+    await eventually(lambda: leader.rules.past.scans.total == 0)

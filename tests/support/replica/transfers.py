@@ -8,4 +8,4 @@ def count_jobs(transfers, room):
 
 def has_long_work(transfers):
     """Return whether a job may run. How many turns of the loop it needs depends on the speed of the machine."""
-    return any(len(queue) and queue._may_run() for queue in transfers._queues.values())
+    return any(queue.has_work for queue in transfers._queues.values())

@@ -45,7 +45,7 @@ async def test_short_work_gets_several_turns_between_two_slices(replace_clocks) 
 
 async def test_jobs_wait_for_their_condition_and_run_once_unless_discarded() -> None:
     done, is_open = [], False
-    queue = WorkQueue(lambda: is_open)
+    queue = WorkQueue(lambda _: is_open)
     kept, dropped = functools.partial(done.append, "kept"), functools.partial(done.append, "dropped")
     for job in (kept, dropped, kept):
         queue.add(job)

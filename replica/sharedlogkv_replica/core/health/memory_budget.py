@@ -158,6 +158,10 @@ class MemoryBudget:
         """Free memory outside of the reserve. It is negative in a shortage."""
         return self.limit_bytes - self._reserve_bytes - self.used_bytes
 
+    def count_affordable(self, count: int, each_bytes: int) -> int:
+        """Return how many things of this size fit without a shortage, if `count` of them are in memory now."""
+        return count + self.spare_bytes // each_bytes
+
     def update(self, used_bytes: int) -> None:
         """Apply a measurement of the process's memory."""
         self.used_bytes = used_bytes

@@ -122,7 +122,7 @@ class GatewayCall:
     def write_lazily(self, size_bytes: int, pieces: Iterator[bytes], held_bytes: int) -> None:
         """See `Carrier`."""
         self._reserved_bytes = held_bytes
-        self._transfers.reserve(held_bytes)
+        self._transfers.reserve(held_bytes, self.call.tenant)
         self._add_message(size_bytes, pieces, 0)
 
     def write_status(self, code: int, message: str) -> None:
@@ -141,7 +141,7 @@ class GatewayCall:
     def resume_input(self) -> None:
         """See `Carrier`."""
         if self._input is not None:
-            self._transfers.add(self._deliver, Room.NONE)
+            self._transfers.add(self._deliver, Room.NONE, self.call.tenant)
 
     def _add_message(self, size_bytes: int, parts: Iterator[bytes], held_bytes: int) -> None:
         pieces = render_response(self._response_type, size_bytes, parts)
@@ -156,7 +156,7 @@ class GatewayCall:
             asyncio.get_running_loop().call_soon(self._on_done, self)
             self._on_done = None
         elif self._on_ready is not None:
-            self._transfers.add(self._offer, Room.NONE)
+            self._transfers.add(self._offer, Room.NONE, self.call.tenant)
 
     # --- FutureLike ---
 
@@ -224,7 +224,7 @@ class GatewayCall:
         self._output.clear()
         self._transfers.discard(self._offer)
         self._transfers.discard(self._deliver)
-        self._transfers.reserve(-self._reserved_bytes)
+        self._transfers.reserve(-self._reserved_bytes, self.call.tenant)
         self._reserved_bytes = 0
 
     def _offer(self) -> None:
