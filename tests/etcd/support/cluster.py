@@ -51,13 +51,19 @@ class Tls:
     """
 
     def __init__(self, folder: Path) -> None:
-        authority = create_authority()
+        authority = self._authority = create_authority()
         certificate = issue(authority, ROOT)
         self.ca_file, self.certificate_file, self.key_file = folder / "ca.crt", folder / "tls.crt", folder / "tls.key"
         self.ca_file.write_text(authority.pem)
         self.certificate_file.write_text(certificate.pem)
         self.key_file.write_text(certificate.key_pem)
         self.context = client_context(authority, certificate=certificate)
+
+    def add_client(self, name: str) -> None:
+        """Write a certificate with this common name to `NAME.crt` and `NAME.key`, beside the other files."""
+        certificate = issue(self._authority, name)
+        self.ca_file.with_name(f"{name}.crt").write_text(certificate.pem)
+        self.ca_file.with_name(f"{name}.key").write_text(certificate.key_pem)
 
 
 class MemberEnded(Exception):
@@ -163,6 +169,7 @@ def running_cluster(
     *,
     size: int = 1,
     tls: bool = False,
+    client_certificates: bool = False,
     users: Mapping[str, str] = _NOTHING,
     flags: Sequence[str] = (),
     variables: Mapping[str, str] = _NOTHING,
@@ -173,7 +180,8 @@ def running_cluster(
         folder: a new or empty folder for the data and the output.
         server: the implementation. The default is `chosen_server()`.
         size: the number of members.
-        tls: serve https. Clients need no certificate.
+        tls: serve https.
+        client_certificates: with `tls`, a client may log in with a certificate whose common name is its user's name.
         users: passwords by name. If there are users, clients must log in. Each user has all rights.
         flags: further flags of etcd. See `launcher.py` for their effect on a replica.
         variables: further environment variables, such as `SLKV_REPLICA_HISTORY_BYTES`.
@@ -183,6 +191,8 @@ def running_cluster(
     files = Tls(folder) if tls else None
     if files:
         flags = [f"--cert-file={files.certificate_file}", f"--key-file={files.key_file}", *flags]
+        if client_certificates:
+            flags = [f"--trusted-ca-file={files.ca_file}", "--client-cert-auth", *flags]
     if users and server is Server.REPLICA:
         variables = {"SLKV_REPLICA_ACCESS_FILE": str(_write_access_file(folder, users)), **variables}
     ports = _free_ports(2 * size)
@@ -227,10 +237,8 @@ def _addresses(name: str, url: str, peers: Mapping[str, str]) -> list[str]:
 
 def _write_access_file(folder: Path, users: Mapping[str, str]) -> Path:
     rules = [{"prefix": "", "actions": ["read", "write", "admin"]}]
-    entries = [
-        {"name": name, "tokenHashes": [hashlib.sha256(password.encode()).hexdigest()], "rules": rules}
-        for name, password in users.items()
-    ]
+    hashes = {name: hashlib.sha256(password.encode()).hexdigest() for name, password in users.items()}
+    entries = [{"name": name, "tokenHashes": [hashes[name]], "commonNames": [name], "rules": rules} for name in users]
     path = folder / "access.json"
     path.write_text(json.dumps({"users": entries}))
     return path

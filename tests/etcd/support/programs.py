@@ -2,7 +2,7 @@
 
     python -m tests.etcd.support.programs [PART ...]
 
-The parts are etcdctl, servers, kubernetes, newest-kubernetes, coredns and etcd.
+The parts are etcdctl, servers, kubernetes, newest-kubernetes, coredns, kamaji, cilium and etcd.
 
 No test of another project is changed. Only the package that starts its servers is replaced, in a copy of the module.
 """
@@ -59,6 +59,7 @@ class _Versions:
 
 _TESTBED: Final = _Versions()
 _NEWEST: Final = _Versions(MODULE / "newest.mod", toolchain.NEWEST_GO_VERSION)
+_CILIUM: Final = _Versions(MODULE / "cilium.mod")
 
 
 def require(program: Path) -> Path:
@@ -100,6 +101,13 @@ def build_coredns() -> None:
     _build_suite(suites.COREDNS)
 
 
+def build_cilium_tests() -> None:
+    """Build Cilium's tests of its client for etcd, and our test of its set-up of users."""
+    address = "-X=github.com/cilium/cilium/pkg/kvstore.etcdDummyAddress=http://127.0.0.1:2379"
+    for suite in (*suites.CILIUM, suites.CLUSTER_MESH):
+        _build_suite(suite, _CILIUM, link_flags=address)
+
+
 def build_etcd_tests() -> None:
     """Build etcd's own tests."""
     _build_suite(suites.COMMON)
@@ -130,13 +138,13 @@ def _copy_of(module: str, versions: _Versions) -> Iterator[tuple[Path, _Versions
         yield copy, with_copy
 
 
-def _build_suite(suite: suites.Suite, versions: _Versions = _TESTBED) -> None:
+def _build_suite(suite: suites.Suite, versions: _Versions = _TESTBED, *, link_flags: str = "") -> None:
     options = ("-c", "-vet=off", f"-tags={suite.tags}", "-o", str(program_of(suite)))
-    _compile("test", *options, suite.package, versions=versions)
+    _compile("test", *options, suite.package, versions=versions, link_flags=link_flags)
 
 
-def _compile(command: str, *words: str, versions: _Versions = _TESTBED) -> None:
-    _go(versions, command, *toolchain.GO_FLAGS, "-ldflags=-s -w", *words)
+def _compile(command: str, *words: str, versions: _Versions = _TESTBED, link_flags: str = "") -> None:
+    _go(versions, command, *toolchain.GO_FLAGS, f"-ldflags=-s -w {link_flags}", *words)
 
 
 def _go(versions: _Versions, *words: str) -> str:
@@ -150,6 +158,8 @@ PARTS: Final = {
     "kubernetes": lambda: build_kubernetes_tests(suites.KUBERNETES, _TESTBED),
     "newest-kubernetes": lambda: build_kubernetes_tests(suites.NEWEST_KUBERNETES, _NEWEST),
     "coredns": build_coredns,
+    "kamaji": lambda: _build_suite(suites.KAMAJI),
+    "cilium": build_cilium_tests,
     "etcd": build_etcd_tests,
 }
 

@@ -1,4 +1,4 @@
-"""The Go test suites of other projects."""
+"""The Go test suites."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
@@ -60,6 +60,17 @@ NEWEST_KUBERNETES: Final = (
 )
 """The same packages, in the version of `go/newest.mod`."""
 COREDNS: Final = Suite("coredns", "github.com/coredns/coredns/plugin/etcd", 8, tags="etcd", wrapper=_WITH_SERVER)
+_CILIUM_STORE: Final = "github.com/cilium/cilium/pkg/kvstore"
+_CILIUM_WRAPPER: Final = ("env", "INTEGRATION_TESTS=1", *_WITH_SERVER)
+CILIUM: Final = (
+    Suite("cilium", _CILIUM_STORE, 28, wrapper=_CILIUM_WRAPPER),
+    Suite("cilium-store", f"{_CILIUM_STORE}/store", 19, wrapper=_CILIUM_WRAPPER),
+    Suite("cilium-allocator", f"{_CILIUM_STORE}/allocator", 6, wrapper=_CILIUM_WRAPPER),
+)
+"""Cilium's tests of its client for etcd, in the version of `go/cilium.mod`."""
+CLUSTER_MESH: Final = Suite("cluster-mesh", "./_clustermesh", 1)
+KAMAJI: Final = Suite("kamaji", "./kamaji", 1)
+"""Our own tests with the calls of these two programs. They connect by `go/login`."""
 COMMON: Final = Suite("common", f"{ETCD_TESTS}/common", 19, tags="e2e")
 INTEGRATION: Final = (
     Suite("clientv3", f"{ETCD_TESTS}/integration/clientv3", 62),
