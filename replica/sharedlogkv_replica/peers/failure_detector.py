@@ -2,7 +2,7 @@
 
 | observation | hint |
 |---|---|
-| An open connection has ended, and a new one is refused. | `REFUSED` |
+| An open connection has ended, and a new one is refused, or is closed without an answer. | `REFUSED` |
 | The leader has sent no byte for `PeerLimits.silent_ticks` after a ping. | `SILENT` |
 | The leader sends a byte after one of these hints. | `ALIVE` |
 

@@ -195,14 +195,13 @@ class RemoteLeader:
                 connection = await self._open_connection()
             except PeerRefused as refused:
                 self._count_failure(refused)
-                is_refused = isinstance(refused.__cause__, ConnectionRefusedError)
+                is_refused = _is_refusal(refused)
                 if is_refused:
                     self._connected_or_refused.set()
                     if was_open:
                         self._detector.note_refused()
                 else:
                     self._connected_or_refused.clear()
-                # A dying process may still accept a connection, and then reset it.
                 was_open = was_open and not is_refused and not isinstance(refused.__cause__, TimeoutError)
             else:
                 was_open = True
@@ -275,3 +274,13 @@ class RemoteLeader:
                 "no connection to the leader",
                 extra={"address": self._address, "fault": refused.fault.value, "detail": str(refused)},
             )
+
+
+def _is_refusal(failure: PeerRefused) -> bool:
+    """Return whether an attempt has found nobody who listens: it was refused, or was closed during the handshake.
+
+    A proxy in front of the peer, such as the sidecar of a service mesh, accepts the connection before it tries its
+    target. A replica that is alive tells its reason before it closes.
+    """
+    cause = failure.__cause__
+    return failure.fault is PeerFault.UNREACHABLE and (cause is None or isinstance(cause, ConnectionError))

@@ -350,22 +350,37 @@ async def test_a_refusal_after_an_open_connection_is_a_hint() -> None:
         assert hints == [Hint.REFUSED, Hint.SILENT, Hint.ALIVE]
 
 
-async def test_a_refusal_is_a_hint_even_if_the_dying_leader_has_reset_an_attempt_before() -> None:
-    network, hints, resets = Network(), [], []
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [(ConnectionResetError("closed during the TLS handshake"), [Hint.REFUSED]), (OSError("no route to host"), [])],
+)
+async def test_a_reset_attempt_counts_as_a_refusal_and_other_errors_do_not(error: OSError, expected: list) -> None:
+    network, hints, errors = Network(), [], []
     serve(network)
 
     async def connect(protocol: asyncio.Protocol, address: str) -> None:
-        if resets:
-            raise resets.pop()
+        if errors:
+            raise errors[0]
         await network.connect(protocol, address)
 
     async with remote_leader(network, connect=connect, on_hint=hints.append) as (client, _):
         await connected(client)
-        resets.append(ConnectionResetError())
-        network.servers.clear()
+        errors.append(error)
         network.cut()
-        await asyncio.sleep(0.2)
-        assert (resets, hints) == ([], [Hint.REFUSED])
+        await asyncio.sleep(0.5)
+        assert hints == expected
+
+
+async def test_a_leader_that_tells_why_it_closes_a_connection_gives_no_hint() -> None:
+    network, hints = Network(), []
+    serve(network)
+    async with remote_leader(network, on_hint=hints.append) as (client, connector):
+        await connected(client)
+        network.servers[ADDRESS] = peer_server(ScriptedLeader(), limits=PeerLimits(connections=0)).accept
+        network.cut()
+        await asyncio.sleep(0.5)
+        assert connector.counters.failures[PeerFault.TOO_MANY_CONNECTIONS]
+        assert hints == []
 
 
 async def test_a_leader_that_was_never_reached_gives_no_hint_and_is_not_waited_for() -> None:
