@@ -207,6 +207,7 @@ class App:
             advertise_urls=config.etcd_advertise_urls,
             progress_seconds=config.etcd_progress_seconds,
             has_tls="etcd" in self._tls,
+            max_operations=config.max_txn_ops,
             value_limit_bytes=config.value_limit_bytes,
         )
         shared = self.data.state

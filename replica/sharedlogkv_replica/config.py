@@ -34,6 +34,7 @@ from sharedlogkv.inputs.typed import (
 )
 from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
+from sharedlogkv_replica.core.writes.branch_rules import MAX_OPERATIONS
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import ConfigError
 from sharedlogkv_replica.log.kafka.oauth import TokenEndpoint
@@ -149,6 +150,11 @@ class Config:
         in_range(parse_seconds, minimum=0.01, maximum=3600),
         "interval of the progress notifications of a quiet watch on the etcd port",
     )
+    max_txn_ops: int = declare(
+        str(MAX_OPERATIONS),
+        in_range(parse_integer, minimum=1),
+        "limit of each list of comparisons or operations in a transaction of etcd's API",
+    )
     admin_port: int = declare("9090", _port, "port of /livez, /readyz, /metrics and /status")
     lease_seconds: float = declare(
         "3",
@@ -193,7 +199,7 @@ class Config:
         "greatest lag that a bounded read accepts if it sets none",
     )
     read_timeout_seconds: float = declare(
-        "1", in_range(parse_seconds, minimum=0.001, maximum=60), "longest time that a read waits"
+        "1", in_range(parse_seconds, minimum=0.001, maximum=60), "longest time that a read of the HTTP API waits"
     )
     write_timeout_seconds: float = declare(
         "5", in_range(parse_seconds, minimum=0.1, maximum=60), "longest time that a write waits"

@@ -5,7 +5,7 @@ import fcntl
 import logging
 import os
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -30,7 +30,12 @@ class LocalStoreFailed(Exception):
 
 
 def serve(
-    data_socket: socket.socket, etcd_socket: socket.socket | None, log: str, *, on_ready: Callable[[str], None]
+    data_socket: socket.socket,
+    etcd_socket: socket.socket | None,
+    log: str,
+    *,
+    on_ready: Callable[[str], None],
+    options: Sequence[str] = (),
 ) -> None:
     """Run the store until SIGINT or SIGTERM.
 
@@ -39,6 +44,7 @@ def serve(
         etcd_socket: the listening socket for etcd's API; None to leave it off.
         log: the path of the log file, or `memory:`.
         on_ready: called when the store accepts writes. Its argument is the URL of the admin port.
+        options: further options of the replica.
 
     Raises:
         LocalStoreFailed: the log can't be used, or another `slkv serve` uses it.
@@ -51,7 +57,7 @@ def serve(
         with _lock_log(url, holder=f"http://{host}:{port}"):
             legacy.migrate_log(url)
             etcd = [] if etcd_socket is None else ["--etcd-port=0"]  # the socket has the number
-            app = App(parse_config([f"--log={url}", f"--host={host}", *_SETTINGS, *etcd], {}))
+            app = App(parse_config([f"--log={url}", f"--host={host}", *_SETTINGS, *etcd, *options], {}))
             main = _run(app, data_socket, etcd_socket, lambda: on_ready(f"http://{host}:{app.admin.port}"))
             run_event_loop(main, on_signal=app.stop)
     except ConfigError as error:

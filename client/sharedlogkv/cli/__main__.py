@@ -42,7 +42,8 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     try:
         with explain_missing_package("slkv"):
             if arguments.command == "serve":
-                serve(port=arguments.port, etcd_port=arguments.etcd_port, log=arguments.log)
+                options = [] if arguments.max_txn_ops is None else [f"--max-txn-ops={arguments.max_txn_ops}"]
+                serve(port=arguments.port, etcd_port=arguments.etcd_port, log=arguments.log, options=options)
             elif arguments.command == "completion":
                 show_completion_script(arguments.shell)
             else:

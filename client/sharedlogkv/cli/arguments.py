@@ -77,7 +77,7 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
         arguments = parser.parse_args(words, argparse.Namespace(**defaults))
     has_common_options = any(getattr(arguments, name) != value for name, value in defaults.items())
     if arguments.command == "serve" and has_common_options:
-        parser.error("`serve` takes only --port, --etcd-port and --log; other options are for connecting to a store")
+        parser.error("`serve` takes only the options of `serve --help`; the others are for connecting to a store")
     if arguments.command == "del" and getattr(arguments, "in_parts", False) and not arguments.prefix:
         parser.error("--in-parts needs --prefix")
     if getattr(arguments, "location", "") is None:
@@ -195,6 +195,8 @@ def _add_local_commands(commands: Any) -> None:
     command.add_argument("--etcd-port", metavar="PORT", type=types.parse_optional_port, help=summary)
     summary = "file with the data, or `memory:` for no file (default: %(default)s)"
     command.add_argument("--log", metavar="FILE", default=serve.DEFAULT_LOG, help=summary)
+    summary = "limit of each list of comparisons or operations in a transaction of etcd's API (default: 128)"
+    command.add_argument("--max-txn-ops", metavar="N", type=types.parse_positive, help=summary)
 
     # `__main__` runs it before this parser, which gets here only if other options come first.
     command = commands.add_parser("check-kafka", help="check whether a Kafka can hold a store", add_help=False)

@@ -4,6 +4,7 @@ import contextlib
 import errno
 import os
 import socket
+from collections.abc import Sequence
 from functools import partial
 from typing import Final, Literal
 
@@ -18,8 +19,10 @@ NO_PORT: Final = "none"
 DEFAULT_LOG: Final = "default.slkv"
 
 
-def serve(*, port: int, etcd_port: int | Literal["none"] | None, log: str) -> None:
+def serve(*, port: int, etcd_port: int | Literal["none"] | None, log: str, options: Sequence[str] = ()) -> None:
     """Run the store until SIGINT or SIGTERM. Without `etcd_port`, etcd's API gets its default port if that is free.
+
+    `options` are further options of the replica.
 
     Raises:
         CommandFailed: a given port or the log can't be used.
@@ -33,8 +36,9 @@ def serve(*, port: int, etcd_port: int | Literal["none"] | None, log: str) -> No
         from sharedlogkv_replica import local_store  # noqa: PLC0415 -- missing if only the client is installed
 
         port = listener.getsockname()[1]
+        on_ready = partial(_show_welcome, port, log, etcd_advice)
         try:
-            local_store.serve(listener, etcd_listener, log, on_ready=partial(_show_welcome, port, log, etcd_advice))
+            local_store.serve(listener, etcd_listener, log, on_ready=on_ready, options=options)
         except local_store.LocalStoreFailed as error:
             raise CommandFailed(str(error)) from error
 

@@ -51,6 +51,7 @@ class EtcdApi:
         advertise_urls: the URLs for the list of members; may be empty.
         progress_seconds: interval of the progress notifications of a quiet watch.
         has_tls: whether the port is encrypted.
+        max_operations: limit of each list of a transaction.
         value_limit_bytes: the configured size limit of a value. The size limit of a request follows from it.
     """
 
@@ -61,11 +62,12 @@ class EtcdApi:
         advertise_urls: tuple[str, ...],
         progress_seconds: float,
         has_tls: bool,
+        max_operations: int,
         value_limit_bytes: int,
     ) -> None:
         write_limit_bytes = request_limit_bytes(value_limit_bytes)
         headers, runner = ResponseHeaders(service.state), Runner(service, write_limit_bytes=write_limit_bytes)
-        kv = KvHandlers(service, headers, runner)
+        kv = KvHandlers(service, headers, runner, max_operations=max_operations)
         watch = WatchHandlers(service, headers, progress_seconds=progress_seconds)
         lock = LockHandlers(service, headers, runner)
         election = ElectionHandlers(service, headers, runner)

@@ -36,9 +36,10 @@ _parse_put: Final = pb.PutRequest.FromString
 
 @final
 class KvHandlers:
-    """The handlers of the service."""
+    """The handlers of the service. `max_operations` is the limit for `requests.parse_txn`."""
 
-    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner, *, max_operations: int) -> None:
+        self._max_operations = max_operations
         self._service = service
         self._headers = headers
         self._runner = runner
@@ -84,6 +85,15 @@ class KvHandlers:
         """Delete a key or a range."""
         deletion = Deletion(self._service.guard, call, requests.parse_delete(pb.DeleteRangeRequest.FromString(message)))
         self._runner.check_write_size(message)
+        read = deletion.build_read()
+        if read is None:
+            self._delete_part(call, deletion)
+        else:
+            self._runner.run(call, read, functools.partial(self._begin_deletion, deletion))
+
+    def _begin_deletion(self, deletion: Deletion, call: RpcCall, read: BranchResult) -> None:
+        deletion.note_read(read)
+        call.held_bytes = deletion.held_bytes
         self._delete_part(call, deletion)
 
     def _delete_part(self, call: RpcCall, deletion: Deletion) -> None:
@@ -100,7 +110,7 @@ class KvHandlers:
     def txn(self, call: RpcCall, message: bytes) -> None:
         """Run a transaction."""
         request = pb.TxnRequest.FromString(message)
-        branch = requests.parse_txn(request)
+        branch = requests.parse_txn(request, self._max_operations)
         if only_reads(branch):
             self._runner.read(call, branch, self._after_txn, is_linearizable=not requests.is_serializable(request))
         else:
@@ -125,7 +135,7 @@ class KvHandlers:
         self._runner.write(call, command, then)
 
     def _await_compaction(self, revision: int, call: RpcCall, result: TransactionResult) -> None:
-        wait = self._service.reads.begin_after_compaction(revision)
+        wait = self._service.reads.begin_after_compaction(revision, call.deadline)
         self._runner.wait(call, wait, functools.partial(self._respond_with_header, call, result))
 
     def _respond_with_header(self, call: RpcCall, result: TransactionResult) -> None:

@@ -95,7 +95,8 @@ class LeaseHandlers:
         pb.LeaseLeasesRequest.FromString(message)
         self._service.reads.require_admission()
         first_page = functools.partial(self._list_page, call, LeasePageQuery(NO_LEASE, _PAGE_LEASES), [])
-        self._runner.wait(call, self._service.reads.begin_linearizable(), functools.partial(call.defer, first_page))
+        wait = self._service.reads.begin_linearizable(call.deadline)
+        self._runner.wait(call, wait, functools.partial(call.defer, first_page))
 
     def _list_page(self, call: RpcCall, query: LeasePageQuery, parts: list[bytes]) -> None:
         self._service.reads.confirm(call)

@@ -6,7 +6,7 @@ Each function raises a `StatusError` for a request that is not well-formed.
 from typing import Final, final
 
 from sharedlogkv_replica.core.records import lease_id_of
-from sharedlogkv_replica.core.writes.branch_rules import MAX_OPERATIONS, MAX_PARTS
+from sharedlogkv_replica.core.writes.branch_rules import parts_limit
 from sharedlogkv_replica.core.writes.branches import (
     Branch,
     Compare,
@@ -70,9 +70,14 @@ def parse_delete(request: pb.DeleteRangeRequest) -> DeleteRange:
     return DeleteRange(_require_key(request.key), parse_end(request.range_end), request.prev_kv)
 
 
-def parse_txn(request: pb.TxnRequest) -> Branch:
-    """Return the branch of a transaction."""
-    return _TxnParser().parse_branch(request, MAX_OPERATIONS)
+def parse_txn(request: pb.TxnRequest, max_operations: int) -> Branch:
+    """Return the branch of a transaction.
+
+    Raises:
+        TooManyOperations: a list is longer than `max_operations`, or all lists together exceed `parts_limit`. As in
+            etcd, a nested transaction gets the limit minus the longest list of its parent.
+    """
+    return _TxnParser(parts_limit(max_operations)).parse_branch(request, max_operations)
 
 
 def is_serializable(request: pb.TxnRequest) -> bool:
@@ -82,16 +87,16 @@ def is_serializable(request: pb.TxnRequest) -> bool:
 
 @final
 class _TxnParser:
-    """Converts one transaction. It gives up at the limits of `check_branch`, because a request may be far longer."""
+    """Converts one transaction. It counts each list before it converts it, because a request may be far too long."""
 
-    def __init__(self) -> None:
-        self._parts = 0
+    def __init__(self, max_parts: int) -> None:
+        self._free_parts = max_parts
 
     def parse_branch(self, request: pb.TxnRequest, limit: int) -> Branch:
         compares, success, failure = request.compare, request.success, request.failure
         longest = max(len(compares), len(success), len(failure))
-        self._parts += len(compares) + len(success) + len(failure)
-        if longest > limit or self._parts > MAX_PARTS:
+        self._free_parts -= len(compares) + len(success) + len(failure)
+        if longest > limit or self._free_parts < 0:
             raise TooManyOperations("the transaction has too many compares or operations")
         # A slice is a list, which is several times faster than the iterator of a repeated field.
         return Branch(

@@ -1,5 +1,6 @@
 """Takes a call through the steps of the service, and waits in between. Any error ends the call."""
 
+import asyncio
 from collections.abc import Callable
 from typing import TypeAlias, final
 
@@ -8,8 +9,14 @@ from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
 from sharedlogkv_replica.core.writes.branch_rules import only_reads
 from sharedlogkv_replica.core.writes.branches import Branch
-from sharedlogkv_replica.core.writes.transactions import BranchResult, Operation, Transaction, TransactionResult
-from sharedlogkv_replica.errors import LeaseNotFound
+from sharedlogkv_replica.core.writes.transactions import (
+    BranchResult,
+    Operation,
+    Transaction,
+    TransactionResult,
+    is_read_only,
+)
+from sharedlogkv_replica.errors import LeaseNotFound, LogUnavailable, NoLeader, OutcomeUnknown
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.grpc_server.call import RpcCall
 from sharedlogkv_replica.service.branch_reads import BranchRead
@@ -48,7 +55,7 @@ class Runner:
     def read(self, call: RpcCall, branch: Branch, then: AfterBranch, *, is_linearizable: bool) -> None:
         """Run a branch that only reads."""
         read = self._service.branch_reads.check(call, branch, is_linearizable=is_linearizable)
-        wait, pending = read.begin(), _PendingRead(call, read, then)
+        wait, pending = read.begin(call.deadline), _PendingRead(call, read, then)
         if wait is None:
             pending.start()
         else:
@@ -78,11 +85,11 @@ class Runner:
         """Send one operation to the leader. If given, `without_lease` answers in place of the error `LeaseNotFound`."""
         write = self._service.writes.check(call, Transaction((operation,)))
         pending = _PendingWrite(self._service, call, write, then, without_lease)
-        # A later part of a deletion reserves nothing, because it would wait for the memory that its own call holds.
+        # A later step of a deletion reserves nothing, because it would wait for the memory that its own call holds.
         if write.result_bytes < LARGE_BYTES or call.held_bytes:
             pending.wait(self._service.writes.send(write))
         else:
-            call.defer(pending.send_deferred, reserved_bytes=write.result_bytes)
+            call.defer(pending.confirm_and_send, reserved_bytes=write.result_bytes)
 
     def put(self, call: RpcCall, key: bytes, value: bytes, then: AfterWrite) -> None:
         """Write a key without a lease. This is a short cut for `write`."""
@@ -124,7 +131,7 @@ class _PendingRead:
 
 @final
 class _PendingWrite:
-    """A write from its check to its result."""
+    """A write from its check to its result. If it only reads, it is repeated until the deadline of its call."""
 
     def __init__(
         self,
@@ -135,14 +142,15 @@ class _PendingWrite:
         without_lease: Callable[[RpcCall], None] | None,
     ) -> None:
         self._writes = service.writes
+        self._reads = service.reads
         self._call = call
         self._write = write
         self._then = then
         self._without_lease = without_lease
         self._began_at = clock.monotonic()
 
-    def send_deferred(self) -> None:
-        assert self._write is not None, "a plain put has no large result"
+    def confirm_and_send(self) -> None:
+        assert self._write is not None, "a plain put is sent at once, and only once"
         self._writes.confirm(self._call, self._write)
         self.wait(self._writes.send(self._write))
 
@@ -156,5 +164,10 @@ class _PendingWrite:
             if self._without_lease is None:
                 raise
             self._without_lease(call)
+        except (LogUnavailable, NoLeader, OutcomeUnknown):
+            pause_seconds = self._reads.find_pause(call.deadline)
+            if pause_seconds is None or self._write is None or not is_read_only(self._write.transaction):
+                raise
+            asyncio.get_running_loop().call_later(pause_seconds, call.run, self.confirm_and_send)
         else:
             self._then(call, result)

@@ -84,6 +84,7 @@ class Replica:
         past_views: the store at past revisions.
         watches: the open watches and long polls.
         write_mode: how writes are handled.
+        write_timeout_seconds: longest time from the arrival of a write to its answer.
         value_limit_bytes: size of the largest accepted value: the configured limit, or less if the log accepts less.
         ownership: owner of the log, and whether this replica may write to it.
         take_over: makes this replica's store the owner of the log.
@@ -144,7 +145,7 @@ class Replica:
         self.write_mode = write_mode
         self.value_limit_bytes = value_limit_bytes
         self._is_stopping = False
-        self._write_timeout_seconds = write_timeout_seconds
+        self.write_timeout_seconds = write_timeout_seconds
         self._completions = CompletionQueue()
         self._configured_value_limit_bytes = value_limit_bytes
         self._idempotency_seconds = idempotency_seconds or math.inf
@@ -370,7 +371,7 @@ class Replica:
         """
         if self.leader_mode is not None and self.ownership.refusal is None:
             return self.leader_mode.write_router.write(transaction)
-        deadline = asyncio.get_running_loop().time() + self._write_timeout_seconds
+        deadline = asyncio.get_running_loop().time() + self.write_timeout_seconds
         pending = PendingWrite(transaction, deadline, self._completions)
         if self.ownership.refusal is not None:
             pending.fail_attempt(LogRefused(self.ownership.refusal))

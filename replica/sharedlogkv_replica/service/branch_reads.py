@@ -12,7 +12,7 @@ from sharedlogkv_replica.core.access.authorization import Action, key_end
 from sharedlogkv_replica.core.reads.ranges import read_key
 from sharedlogkv_replica.core.reads.readers import ITEM_MEMORY_BYTES, BranchReader
 from sharedlogkv_replica.core.storage.store import Versioned
-from sharedlogkv_replica.core.writes.branch_rules import check_branch, exclusive_end, list_parts
+from sharedlogkv_replica.core.writes.branch_rules import exclusive_end, list_parts
 from sharedlogkv_replica.core.writes.branches import ONE_KEY, Branch, Range, SortTarget, Update
 from sharedlogkv_replica.core.writes.transactions import BranchResult
 from sharedlogkv_replica.replication.replica import Replica
@@ -38,11 +38,9 @@ class BranchReads:
         """Check a branch that `only_reads` for the caller of an admitted call.
 
         Raises:
-            TooManyOperations: the branch is too long.
             AccessDenied: the caller may not read all keys of a compare, or of a range in either list.
             NotReady, Overloaded: this replica does not serve the read now.
         """
-        check_branch(branch)
         require_branch_rights(self.guard, call, branch)
         self.reads.require_admission()
         return BranchRead(self, call, branch, is_linearizable)
@@ -75,15 +73,15 @@ class BranchRead:
         """Approximate memory of the items that were collected so far."""
         return 0 if self._reader is None else self._reader.held_bytes
 
-    def begin(self) -> "asyncio.Future[None] | None":
-        """Return None if the map can answer now, otherwise the future for `Reads.finish`.
+    def begin(self, deadline: float) -> "asyncio.Future[None] | None":
+        """Return None if the map can answer now, otherwise the future for `Reads.finish`. See `Reads` for `deadline`.
 
         A serializable read shows the writes of its own connection. A revision above the map's may already exist at the
         leader, so the map must be current before the revision is refused.
         """
         if self._is_linearizable or (self._single_key is None and self._names_unknown_revision()):
-            return self._shared.reads.begin_linearizable()
-        return self._shared.reads.begin_after_own_writes(self._call)
+            return self._shared.reads.begin_linearizable(deadline)
+        return self._shared.reads.begin_after_own_writes(self._call, deadline)
 
     def read_at_once(self) -> BranchResult | None:
         """Return the result if the branch has only single keys of the present; None if it is long work."""

@@ -38,11 +38,13 @@ class ReadOptions:
         timeout_seconds: longest wait.
         level: the consistency level.
         max_lag_ms: the greatest lag that a bounded read accepts. Other reads ignore it.
+        is_patient: True to wait out an outage of the log, instead of failing as soon as it is known.
     """
 
     timeout_seconds: float
     level: ConsistencyLevel = ConsistencyLevel.EVENTUAL
     max_lag_ms: int = 1000
+    is_patient: bool = False
 
 
 class ReadWaits:
@@ -78,18 +80,17 @@ class ReadWaits:
             TokenOfAnotherLog: the map can never contain the token.
             ConsistencyUnavailable: this replica does not support the consistency level.
         """
-        replica, timeout_seconds = self._replica, options.timeout_seconds
         context = self._read_context(options.level)
         decision = decide(options.level, token, context=context, max_lag_ms=options.max_lag_ms)
         match decision:
             case AnswerNow():
                 return None
             case WaitFor(revision):
-                return replica.wait_revision(revision, timeout_seconds=timeout_seconds)
+                return self._replica.wait_revision(revision, timeout_seconds=options.timeout_seconds)
             case AskLogEnd(revision):
-                return self._join(self._log_end_singleflight, revision, timeout_seconds)
+                return self._join(self._log_end_singleflight, revision, options)
             case AskReadIndex(revision):
-                return self._join(self._read_index_singleflight, revision, timeout_seconds)
+                return self._join(self._read_index_singleflight, revision, options)
             case ForeignToken(token=foreign):
                 raise TokenOfAnotherLog(foreign.log_id, context.log_id)
             case NoReadIndex():
@@ -101,10 +102,11 @@ class ReadWaits:
                 assert_never(decision)
 
     def _join(
-        self, singleflight: Singleflight, revision: Revision | None, timeout_seconds: float
+        self, singleflight: Singleflight, revision: Revision | None, options: ReadOptions
     ) -> "asyncio.Future[None]":
         """Wait for the answer of a shared request, and at the same time for `revision`, if there is one."""
-        wait = singleflight.join(timeout_seconds=timeout_seconds)
+        timeout_seconds = options.timeout_seconds
+        wait = singleflight.join(timeout_seconds=timeout_seconds, is_patient=options.is_patient)
         if revision is None:
             return wait
         return wait_for_both(wait, self._replica.wait_revision(revision, timeout_seconds=timeout_seconds))
@@ -121,6 +123,7 @@ class ReadWaits:
         )
 
     async def _ask_read_index(self) -> Offset:
+        self._replica.require_ready()  # patient reads must not wait for a replay
         try:
             return await self._replica.read_index(timeout_seconds=self._timeout_seconds)
         except OutcomeUnknown as error:  # of a barrier, which changes no data, so the client can retry

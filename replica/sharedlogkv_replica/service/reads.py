@@ -6,6 +6,7 @@ A read that has waited for anything else, such as room in the memory budget, cal
 """
 
 import asyncio
+import math
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock
@@ -18,6 +19,7 @@ from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.core.storage.store import Versioned
 from sharedlogkv_replica.errors import Overloaded, WaitTimeout
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.state.singleflight import RETRY_PAUSE_SECONDS
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
@@ -31,6 +33,9 @@ from sharedlogkv_replica.service.state import StoreState
 SHED_REASON: Final = (
     "the map would fall behind the log by more than reads.shedAtLagSeconds; retry later, or on another replica"
 )
+
+_DEADLINE_MARGIN_SECONDS: Final = 5.0
+"""A wait lasts this much beyond the deadline of its call. So the protocol ends the call first, with its own status."""
 
 
 class Lookup(NamedTuple):
@@ -65,8 +70,7 @@ class Reads:
         self._foreign = replica.store.foreign.pending
         self._load_shedder = replica.load_shedder
         self._waits = ReadWaits(replica, timeout_seconds=defaults.timeout_seconds)
-        self._eventual = ReadOptions(defaults.timeout_seconds, ConsistencyLevel.EVENTUAL)
-        self._linearizable = ReadOptions(defaults.timeout_seconds, ConsistencyLevel.LINEARIZABLE)
+        self._patience_seconds = max(defaults.timeout_seconds, replica.write_timeout_seconds)
         self._is_eventual_by_default = defaults.level is ConsistencyLevel.EVENTUAL
 
     # --- whether and when ---
@@ -92,20 +96,36 @@ class Reads:
         """Return whether `begin_linearizable`, or else `begin_after_own_writes`, would not have to wait."""
         return self._replica.is_latest() if is_linearizable else self._state.told_revision(call) == self._state.revision
 
-    def begin_linearizable(self) -> "asyncio.Future[None] | None":
-        """Like `begin`, for a linearizable read with the default timeout."""
-        return None if self._replica.is_latest() else self.begin(self._linearizable)
+    def begin_linearizable(self, deadline: float = math.inf) -> "asyncio.Future[None] | None":
+        """Like `begin`, for a linearizable read of etcd's API.
 
-    def begin_after_own_writes(self, call: Call) -> "asyncio.Future[None] | None":
-        """Like `begin`, for a read that must only show the writes that were confirmed on the connection of `call`."""
+        It waits until `deadline`, in monotonic seconds, even if the log fails. Without one, it waits like a write.
+        """
+        if self._replica.is_latest():
+            return None
+        return self.begin(ReadOptions(self._find_timeout(deadline), ConsistencyLevel.LINEARIZABLE, is_patient=True))
+
+    def begin_after_own_writes(self, call: Call, deadline: float = math.inf) -> "asyncio.Future[None] | None":
+        """Like `begin_linearizable`, for a read that must only show the confirmed writes of its connection."""
         revision = self._state.told_revision(call)
-        return None if revision == self._state.revision else self.begin(self._eventual, revision=revision)
+        if revision == self._state.revision:
+            return None
+        return self.begin(ReadOptions(self._find_timeout(deadline)), revision=revision)
 
-    def begin_after_compaction(self, revision: int) -> "asyncio.Future[None] | None":
-        """Like `begin`, for the response to a `Compact` at `revision`, which the leader has confirmed."""
+    def begin_after_compaction(self, revision: int, deadline: float) -> "asyncio.Future[None] | None":
+        """Like `begin_linearizable`, for the response to a `Compact` at `revision`, which the leader has confirmed."""
         if self._state.compact_revision >= revision:
             return None
-        return self._replica.wait_compaction(revision, timeout_seconds=self.defaults.timeout_seconds)
+        return self._replica.wait_compaction(revision, timeout_seconds=self._find_timeout(deadline))
+
+    def find_pause(self, deadline: float) -> float | None:
+        """Return the seconds after which a read that the leader has not answered asks again; None if it gives up."""
+        return RETRY_PAUSE_SECONDS if clock.monotonic() - _DEADLINE_MARGIN_SECONDS < deadline < math.inf else None
+
+    def _find_timeout(self, deadline: float) -> float:
+        if deadline == math.inf:
+            return self._patience_seconds
+        return max(0.0, deadline - clock.monotonic()) + _DEADLINE_MARGIN_SECONDS
 
     def begin(
         self, options: ReadOptions, *, token: Token | None = None, revision: Revision | None = None

@@ -1,9 +1,11 @@
 """`slkv serve`, the default address of `slkv`, and the completion."""
 
+import re
 import signal
 import socket
 import subprocess
 import sys
+from contextlib import aclosing
 
 import pytest
 
@@ -11,6 +13,7 @@ from sharedlogkv.cli import serve
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
 from tests.support.replica.cli import build_environ, run_in_one_shell
+from tests.support.replica.etcd import GrpcClient, refused
 from tests.support.replica.serve import serving
 
 
@@ -98,10 +101,20 @@ def test_the_default_port_of_etcd_is_opened_only_if_it_is_free(is_free, options,
     assert lines[2].startswith(line.format(port=port))
 
 
+@pytest.mark.asyncio
+async def test_etcds_api_has_the_given_limit_of_operations_and_lists_its_own_url(tmp_path):
+    with serving(tmp_path, "--log=memory:", "--max-txn-ops=200") as (process, _):
+        url = re.search(r"--endpoints=(\S+)", process.stdout.readline() + process.stdout.readline())[1]
+        async with aclosing(GrpcClient(int(url.rpartition(":")[2]))) as client:
+            assert (await client.call("Txn", compare=[{"key": b"a"}] * 200)).succeeded
+            assert "too many operations" in (await refused(client.call("Txn", compare=[{"key": b"a"}] * 201)))[1]
+            assert (await client.call("MemberList")).members[0].clientURLs == [url]
+
+
 def test_it_refuses_the_url_of_another_store(capfd):
     with pytest.raises(SystemExit, match="2"):
         run(["--url=127.0.0.1:9000", "serve"], {})
-    assert "`serve` takes only --port, --etcd-port and --log" in capfd.readouterr().err
+    assert "`serve` takes only the options of `serve --help`" in capfd.readouterr().err
 
 
 def test_without_a_url_slkv_uses_the_local_store_or_fails_without_a_retry(tmp_path, monkeypatch, capfd):

@@ -25,7 +25,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     check_transaction,
     is_read_only,
 )
-from sharedlogkv_replica.errors import DuplicateKey, TooManyOperations
+from sharedlogkv_replica.errors import DuplicateKey
 
 LOWEST = -(1 << 63)
 LEASE = lease_id_of(7)
@@ -66,19 +66,6 @@ def test_a_key_may_not_get_two_values_at_one_revision(branch):
 )
 def test_alternatives_and_deletions_may_overlap(branch):
     check_transaction(Transaction((branch,)))
-
-
-def test_a_nested_list_has_the_rest_of_the_limit():
-    reads = (Range(b"a"),)
-    check_transaction(Transaction((run(*reads * 99, run(*reads * 28)),)))
-    with pytest.raises(TooManyOperations, match="list of 29"):
-        check_transaction(Transaction((run(*reads * 99, run(*reads * 29)),)))
-
-
-def test_all_levels_together_are_limited():
-    wide = Branch((COMPARE,) * 64, (Range(b"a"),) * 64, (Range(b"a"),) * 64)
-    with pytest.raises(TooManyOperations, match="limit is 10000"):
-        check_transaction(Transaction((run(*[wide] * 64),)))
 
 
 def test_nested_steps_of_both_lists_count():

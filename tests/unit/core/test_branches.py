@@ -61,24 +61,36 @@ def finish(advance):
 
 
 @pytest.mark.parametrize(
-    ("key_count", "value", "room_bytes"),
-    [(100, b"", 2000), (BRANCH_READ_LIMIT_KEYS + 1, b"", 2 << 20), (9, bytes(BRANCH_READ_LIMIT_BYTES // 8), 2000)],
+    ("key_count", "value", "room_bytes", "is_split"),
+    [
+        (100, b"", 2000, True),
+        (BRANCH_READ_LIMIT_KEYS + 1, b"", 2 << 20, False),
+        (9, bytes(BRANCH_READ_LIMIT_BYTES // 8), 2000, False),
+    ],
     ids=["records", "returned keys", "returned bytes"],
 )
-def test_a_large_deletion_is_refused_or_continues_where_it_has_stopped(key_count, value, room_bytes):
+def test_a_large_deletion_is_refused_or_stops_only_when_the_batch_is_full(key_count, value, room_bytes, is_split):
     leader = Leader(key_count, value)
     planner = leader.plan(room_bytes)
     with pytest.raises(TransactionTooLarge):
         planner.add(run(WRITE, DeleteRange(*ALL, returns_previous=True)))
     assert planner.is_empty
-    start, deleted = b"k", []
+    start, deleted, known_revision = b"k", [], planner.revision
     while start is not None:
         planner = leader.plan(room_bytes)
-        (result,) = planner.add(run(DeleteRange(start, None, returns_previous=True, may_stop=True))).steps
+        step = DeleteRange(start, None, returns_previous=True, may_stop=True, known_revision=known_revision)
+        (result,) = planner.add(run(step)).steps
         leader.commit({entry.key: entry.value for entry in planner.entries})
         start = result.next_key
         deleted += [key for key, _, _ in result.previous]
-    assert (deleted, len(leader.store)) == (leader.keys, 0)
+    assert (deleted, len(leader.store), result.deleted < key_count) == (leader.keys, 0, is_split)
+
+
+def test_a_deletion_whose_unknown_values_exceed_a_result_is_refused_and_not_split():
+    planner = Leader(9, bytes(BRANCH_READ_LIMIT_BYTES // 8)).plan()
+    with pytest.raises(TransactionTooLarge):
+        planner.add(run(DeleteRange(*ALL, returns_previous=True, may_stop=True)))
+    assert planner.is_empty
 
 
 def test_a_deletion_that_fits_an_empty_batch_waits_for_one():

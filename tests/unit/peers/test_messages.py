@@ -10,7 +10,7 @@ from sharedlogkv_replica.core.lease.leases import MAX_TTL_SECONDS
 from sharedlogkv_replica.core.records import LeaseId, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
 from sharedlogkv_replica.core.writes.batch_planner import READ_LIMIT_BYTES, READ_LIMIT_KEYS
-from sharedlogkv_replica.core.writes.branch_rules import MAX_PARTS
+from sharedlogkv_replica.core.writes.branch_rules import BRANCH_READ_LIMIT_KEYS, MAX_PARTS
 from sharedlogkv_replica.core.writes.branches import (
     Branch,
     Compare,
@@ -181,19 +181,22 @@ def test_the_largest_transaction_fits_its_bound_and_a_frame() -> None:
 def test_the_largest_branch_fits_its_bound_and_a_frame_whatever_the_limit_of_the_http_api() -> None:
     steps = (*[WIDEST_RANGE] * (MAX_PARTS - 1), Update(b"k", bytes(3 << 19), LEASE))
     transaction = Transaction((Branch(then=steps),), user="u" * 256)
-    (payload,) = payloads(encode_frame([WriteRequest(transaction, timeout_seconds=2.5)]))
-    assert len(payload) <= transaction_bound_bytes(transaction) <= frame_limit_bytes(1000)
+    frame = encode_frame([WriteRequest(transaction, timeout_seconds=2.5)])
+    assert len(frame) <= transaction_bound_bytes(transaction) <= frame_limit_bytes(1000)
 
 
 def test_a_frame_has_room_for_the_larger_requests_that_a_raised_limit_of_values_allows() -> None:
-    steps = (*[WIDEST_RANGE] * (MAX_PARTS - 1), Update(b"k", bytes(6 << 20), LEASE))
+    keys_bytes = MAX_PARTS * len(WIDEST_RANGE.key + WIDEST_RANGE.end)
+    steps = (*[WIDEST_RANGE] * (MAX_PARTS - 1), Update(b"k", bytes((6 << 20) - keys_bytes), LEASE))
     assert transaction_bound_bytes(Transaction((Branch(then=steps),))) <= frame_limit_bytes(4 << 20)
 
 
 def test_the_largest_result_of_a_branch_fits_its_bound_and_a_frame() -> None:
-    half = bytes((8 << 20) // MAX_PARTS // 2)
+    half = bytes((8 << 20) // BRANCH_READ_LIMIT_KEYS // 2)
     step = RangeResult(LAST_REVISION, [(half, LONGEST_REV, half)], LAST_REVISION)
-    response = response_of(1 << 60, BranchResult(LAST_REVISION, steps=(step,) * MAX_PARTS))
+    count = RangeResult(LAST_REVISION, [], LAST_REVISION)
+    steps = (step,) * BRANCH_READ_LIMIT_KEYS + (count,) * (MAX_PARTS - BRANCH_READ_LIMIT_KEYS)
+    response = response_of(1 << 60, BranchResult(LAST_REVISION, steps=steps))
     (payload,) = payloads(encode_frame([response]), limit_bytes=RESPONSES_LIMIT_BYTES)
     assert len(payload) <= response_bound_bytes(response) <= RESPONSES_LIMIT_BYTES
 

@@ -17,7 +17,7 @@ from sharedlogkv_replica.core.reads.ranges import KeyView, RangeScan, check_revi
 from sharedlogkv_replica.core.records import LeaseId, Revision
 from sharedlogkv_replica.core.revisions import lease_of, record_bound_bytes
 from sharedlogkv_replica.core.storage.store import Versioned
-from sharedlogkv_replica.core.writes.branch_rules import BRANCH_READ_LIMIT_BYTES, BRANCH_READ_LIMIT_KEYS
+from sharedlogkv_replica.core.writes.branch_rules import BRANCH_READ_LIMIT_BYTES, BRANCH_READ_LIMIT_KEYS, is_known
 from sharedlogkv_replica.core.writes.branches import (
     ONE_KEY,
     Branch,
@@ -36,7 +36,8 @@ from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import HistoryGone, KeyNotFound, RevisionCompacted, TransactionTooLarge
 
 PART_LIMIT_KEYS: Final = 20_000
-"""A deletion that may stop does so after this many keys, even if the batch has room for more."""
+"""A deletion that may stop does so after this many keys, even if the batch has room for more. It may return all
+of them: a result has room for `BRANCH_READ_LIMIT_KEYS` items and as many steps in every release."""
 
 UNDO_LIMIT_EVENTS: Final = 100_000
 """Limit of the events that the leader undoes to read the past revisions of one transaction. All later writes wait
@@ -169,14 +170,15 @@ class BranchPlanner:
             if delete.may_stop:
                 size_bytes += self._find_lease_end_bytes(found, emptied_leases)
             if delete.may_stop and items:
-                is_read_full = delete.returns_previous and not self._has_read_room(key, found[1])
-                if is_read_full or size_bytes > self._writer.free_bytes or len(items) == PART_LIMIT_KEYS:
+                if size_bytes > self._writer.free_bytes or len(items) == PART_LIMIT_KEYS:
                     return items, key
             elif not delete.may_stop:
                 self._writer.require_fits_empty_batch(size_bytes)
+            rev, value = found
             if delete.returns_previous:
-                self._count_read(key, found[1])
-            items.append((key, found[0], found[1]))
+                value = b"" if is_known(rev, delete.known_revision) else value
+                self._count_read(key, value, PART_LIMIT_KEYS if delete.may_stop else BRANCH_READ_LIMIT_KEYS)
+            items.append((key, rev, value))
         return items, None
 
     def _find_lease_end_bytes(self, found: Versioned, known: set[LeaseId]) -> int:
@@ -207,15 +209,11 @@ class BranchPlanner:
         if draft.scanned_changes > self._scanned_changes_limit:
             raise TransactionTooLarge("the transaction has too many ranges for the number of keys that it changes")
 
-    def _has_read_room(self, key: bytes, value: bytes) -> bool:
-        size_bytes = self._read_bytes + len(key) + len(value)
-        return self._read_keys < BRANCH_READ_LIMIT_KEYS and size_bytes <= BRANCH_READ_LIMIT_BYTES
-
-    def _count_read(self, key: bytes, value: bytes) -> None:
-        if not self._has_read_room(key, value):
-            raise TransactionTooLarge(
-                f"the transaction returns more than {BRANCH_READ_LIMIT_KEYS} keys or {BRANCH_READ_LIMIT_BYTES} bytes; "
-                "read them in a request without writes"
-            )
+    def _count_read(self, key: bytes, value: bytes, limit_keys: int = BRANCH_READ_LIMIT_KEYS) -> None:
         self._read_keys += 1
         self._read_bytes += len(key) + len(value)
+        if self._read_keys > limit_keys or self._read_bytes > BRANCH_READ_LIMIT_BYTES:
+            raise TransactionTooLarge(
+                f"the transaction returns more than {limit_keys} keys or {BRANCH_READ_LIMIT_BYTES} bytes; "
+                "read them in a request without writes"
+            )

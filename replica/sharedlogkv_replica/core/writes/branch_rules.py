@@ -4,6 +4,7 @@ from bisect import bisect_left
 from typing import Final
 
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
+from sharedlogkv_replica.core.revisions import revision_of
 from sharedlogkv_replica.core.writes.branches import (
     ONE_KEY,
     Branch,
@@ -18,13 +19,16 @@ from sharedlogkv_replica.core.writes.branches import (
     StepResult,
     Update,
 )
-from sharedlogkv_replica.errors import DuplicateKey, TooManyOperations
+from sharedlogkv_replica.errors import DuplicateKey
 
 MAX_OPERATIONS: Final = 128
-"""Limit of the conditions of a transaction, and of the operations of each branch. etcd has the same default."""
+"""Limit of each list of a transaction of the HTTP API. For etcd's API, it is the default of `--max-txn-ops`."""
 
-MAX_PARTS: Final = 10_000
-"""Limit of the compares and steps at all levels of a `Branch` together."""
+MAX_PARTS: Final = 200_000
+"""Highest limit of the compares and steps at all levels of a `Branch` together. The messages between replicas have room
+for so many, and the leader does not count them. So only the setting of the replica that a client calls matters."""
+
+_DEFAULT_PARTS: Final = 10_000
 
 PART_BYTES: Final = 96
 """Upper bound of the encoded size of a compare, a step, a result or an item, without its keys and values."""
@@ -42,6 +46,16 @@ BRANCH_RESULT_LIMIT_BYTES: Final = (
 def request_limit_bytes(value_limit_bytes: int) -> int:
     """Return the size limit of a write through etcd's API. The default limit of values gives etcd's 1.5 MiB."""
     return value_limit_bytes * 3 // 2
+
+
+def parts_limit(max_operations: int) -> int:
+    """Return the limit of the compares and steps at all levels of a `Branch` whose lists may have `max_operations`."""
+    return min(MAX_PARTS, max(_DEFAULT_PARTS, 3 * max_operations))
+
+
+def is_known(rev: bytes, known_revision: int) -> bool:
+    """Return whether a key with the header `rev` had its value at `known_revision`. A foreign record never had."""
+    return 0 < revision_of(rev) <= known_revision
 
 
 def exclusive_end(key: bytes, end: bytes | None) -> bytes | None:
@@ -69,29 +83,14 @@ def only_reads(branch: Branch) -> bool:
 
 
 def check_branch(branch: Branch) -> None:
-    """Check the lengths of all lists, and that no key gets two values at one revision. Deletions may overlap.
+    """Check that no key gets two values at one revision. Deletions may overlap.
 
     Raises:
-        TooManyOperations: a list is too long, or all lists together are.
         DuplicateKey: the steps that may run together write a key twice, or write and delete it.
     """
-    count = _count_parts(branch, MAX_OPERATIONS)
-    if count > MAX_PARTS:
-        raise TooManyOperations(f"the transaction has {count} compares and operations; the limit is {MAX_PARTS}")
     for steps in (branch.then, branch.otherwise):
         if len(steps) > 1 or (steps and isinstance(steps[0], Branch)):
             _collect_changes(steps)
-
-
-def _count_parts(branch: Branch, limit: int) -> int:
-    """Return the number of compares and steps. As in etcd, nested branches get `limit` minus the longest list."""
-    longest = max(len(branch.compares), len(branch.then), len(branch.otherwise))
-    if longest > limit:
-        raise TooManyOperations(f"the transaction has a list of {longest} compares or operations; the limit is {limit}")
-    count = len(branch.compares)
-    for step in branch.then + branch.otherwise:
-        count += 1 + (_count_parts(step, limit - longest) if isinstance(step, Branch) else 0)
-    return count
 
 
 def _collect_changes(steps: tuple[Step, ...]) -> tuple[set[bytes], list[DeleteRange]]:

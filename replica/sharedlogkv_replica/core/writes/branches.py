@@ -135,13 +135,16 @@ class DeleteRange(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=13
         key: start of the range.
         end: end of the range.
         returns_previous: True to return the deleted items.
-        may_stop: True to delete only the first keys if the range exceeds the limits of a transaction.
+        may_stop: True to delete only the first keys if the deletions exceed one batch of the log.
+        known_revision: the sender has read the range at this revision. Returned items that have not changed since have
+            an empty value. A leader of an earlier release returns all values, and may also stop for their size.
     """
 
     key: bytes
     end: bytes | None = ONE_KEY
     returns_previous: bool = False
     may_stop: bool = False
+    known_revision: int = 0
 
 
 class Branch(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=10):
