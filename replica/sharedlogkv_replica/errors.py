@@ -4,13 +4,15 @@ There are three families, because the caller must act differently:
     - Mistakes of the user: `ConfigError`, `InvalidToken`, `TokenOfAnotherLog`, `ConsistencyUnavailable`,
       `RecordTooLarge`, `InvalidTransaction`, `TransactionTooLarge`, `LeaseNotFound`, `StoreFull`, `HistoryGone`,
       `LogRefused`, `NoStandby`, `TakeOverRefused`, `AccessDenied`, `InvalidKey`, `ReadOnlyStore`, `NeedsLeaderMode`,
-      `RequestIdReused`, `StateConflict`, `PastOutOfReach`.
+      `RequestIdReused`, `StateConflict`, `PastOutOfReach`, `InvalidAccount`.
     - Temporary failures: `NotReady`, `LogUnavailable`, `NoLeader`, `Fenced`, `OutcomeUnknown`, `WaitTimeout`,
-      `Overloaded`, `PeerRefused`.
+      `Overloaded`, `PeerRefused`, `LeaderTooOld`.
     - The followed log was replaced or lost records: `LogReplaced`, `LogTruncated`.
 """
 
+import asyncio
 import enum
+from collections.abc import Callable
 
 
 class ReplicaError(Exception):
@@ -102,6 +104,62 @@ class RevisionCompacted(StateConflict):
 
 class RestoreRefused(StateConflict):
     """A step of a restore does not fit the store: it has keys, or another restore has begun. Nothing was written."""
+
+
+class RightsChanged(StateConflict):
+    """The caller has lost a right since its replica has checked the write. Nothing was written, so a retry is safe."""
+
+
+class AccountConflict(StateConflict):
+    """A request does not fit the present users and roles. Nothing was written."""
+
+
+class UserExists(AccountConflict):
+    """The name of a new user is taken."""
+
+
+class UserNotFound(AccountConflict):
+    """There is no such user."""
+
+
+class RoleExists(AccountConflict):
+    """The name of a new role is taken."""
+
+
+class RoleNotFound(AccountConflict):
+    """There is no such role."""
+
+
+class RoleNotGranted(AccountConflict):
+    """A user does not have the role that it should lose."""
+
+
+class PermissionNotGranted(AccountConflict):
+    """A role does not have the permission that it should lose."""
+
+
+class RootUserMissing(AccountConflict):
+    """`AuthEnable` needs the user `root`."""
+
+
+class RootRoleMissing(AccountConflict):
+    """`AuthEnable` needs the user `root` to have the role `root`."""
+
+
+class RootRequired(AccountConflict):
+    """A change would take the admin from a store that `AuthEnable` has closed."""
+
+
+class InvalidAccount(ReplicaError):
+    """A change of users or roles exceeds a limit, or concerns the access file. Nothing was written."""
+
+
+class InvalidPermission(InvalidAccount):
+    """A permission has an empty range, or an unknown type."""
+
+
+class LeaderTooOld(ReplicaError):
+    """The leader is of an earlier release, and does not know the request. Nothing was written."""
 
 
 class HistoryGone(ReplicaError):
@@ -221,6 +279,18 @@ class AccessDenied(ReplicaError):
         super().__init__(message)
         self.reason = reason
         self.user = user
+
+
+class Undecided(Exception):
+    """Access control can't decide on a request yet. Nothing was done. It is raised only while `Call.may_wait`.
+
+    The protocol calls `begin`, waits for the future, and repeats the request without `may_wait`. An error of the future
+    ends the request.
+    """
+
+    def __init__(self, begin: Callable[[], "asyncio.Future[None]"]) -> None:
+        super().__init__()
+        self.begin = begin
 
 
 def printable(raw: bytes, limit: int = 80) -> str:

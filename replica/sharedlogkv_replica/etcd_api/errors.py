@@ -28,9 +28,14 @@ INVALID_COMPARE: Final = status.INVALID_ARGUMENT, "etcdserver: invalid compare t
 REQUEST_TOO_LARGE: Final = status.INVALID_ARGUMENT, "etcdserver: request is too large"
 AUTHENTICATION_FAILED: Final = status.INVALID_ARGUMENT, "etcdserver: authentication failed, invalid user ID or password"
 AUTHENTICATION_DISABLED: Final = status.FAILED_PRECONDITION, "etcdserver: authentication is not enabled"
+NO_PASSWORD: Final = status.UNKNOWN, "auth: authentication failed, password was given for no password user"
+USER_NAME_EMPTY: Final = status.INVALID_ARGUMENT, "etcdserver: user name is empty"
+ROLE_NAME_EMPTY: Final = status.INVALID_ARGUMENT, "etcdserver: role name is empty"
+PERMISSION_NOT_GIVEN: Final = status.INVALID_ARGUMENT, "etcdserver: permission not given"
 TTL_TOO_LARGE: Final = status.OUT_OF_RANGE, "etcdserver: too large lease TTL"
 
 _COMPACTED: Final = status.OUT_OF_RANGE, "etcdserver: mvcc: required revision has been compacted"
+_INVALID_MANAGEMENT: Final = status.INVALID_ARGUMENT, "etcdserver: invalid auth management"
 _INVALID_TOKEN: Final = status.UNAUTHENTICATED, "etcdserver: invalid auth token"
 _NO_LEADER: Final = status.UNAVAILABLE, "etcdserver: no leader"
 _NOT_CAPABLE: Final = status.FAILED_PRECONDITION, "etcdserver: not capable"
@@ -56,6 +61,17 @@ STATUSES: Final[Mapping[type[BaseException], Status]] = {
     errors.HistoryGone: _COMPACTED,
     errors.RevisionCompacted: _COMPACTED,
     errors.FutureRevision: (status.OUT_OF_RANGE, "etcdserver: mvcc: required revision is a future revision"),
+    errors.UserExists: (status.FAILED_PRECONDITION, "etcdserver: user name already exists"),
+    errors.UserNotFound: (status.FAILED_PRECONDITION, "etcdserver: user name not found"),
+    errors.RoleExists: (status.FAILED_PRECONDITION, "etcdserver: role name already exists"),
+    errors.RoleNotFound: (status.FAILED_PRECONDITION, "etcdserver: role name not found"),
+    errors.RoleNotGranted: (status.FAILED_PRECONDITION, "etcdserver: role is not granted to the user"),
+    errors.PermissionNotGranted: (status.FAILED_PRECONDITION, "etcdserver: permission is not granted to the role"),
+    errors.RootUserMissing: (status.FAILED_PRECONDITION, "etcdserver: root user does not exist"),
+    errors.RootRoleMissing: (status.FAILED_PRECONDITION, "etcdserver: root user does not have root role"),
+    errors.RootRequired: _INVALID_MANAGEMENT,
+    errors.InvalidPermission: _INVALID_MANAGEMENT,
+    errors.RightsChanged: (status.INVALID_ARGUMENT, "etcdserver: revision of auth store is old"),
     errors.NoLeader: _NO_LEADER,
     errors.Fenced: _NO_LEADER,
     errors.LogUnavailable: _NO_LEADER,
@@ -68,8 +84,14 @@ STATUSES: Final[Mapping[type[BaseException], Status]] = {
 }
 """The status of each class of errors, and of its subclasses unless they have their own."""
 
+CODES: Final[Mapping[type[BaseException], int]] = {
+    errors.InvalidAccount: status.INVALID_ARGUMENT,
+    errors.LeaderTooOld: status.FAILED_PRECONDITION,
+}
+"""The errors that etcd does not have. No client compares their texts, so they keep their own."""
+
 DENIALS: Final[Mapping[DenialReason, Status]] = {
-    DenialReason.NO_CREDENTIALS: (status.INVALID_ARGUMENT, "etcdserver: user name is empty"),
+    DenialReason.NO_CREDENTIALS: USER_NAME_EMPTY,
     DenialReason.INVALID_CREDENTIALS: _INVALID_TOKEN,
     DenialReason.EXPIRED_CREDENTIALS: _INVALID_TOKEN,
     DenialReason.UNKNOWN_USER: _PERMISSION_DENIED,
@@ -98,5 +120,7 @@ def describe_error(error: BaseException) -> Status:
     for kind in type(error).__mro__:
         if kind in STATUSES:
             return STATUSES[kind]
+        if kind in CODES:
+            return CODES[kind], f"etcdserver: {error}"
     logger.error("a call of etcd's API failed", exc_info=error)
     return status.INTERNAL, "etcdserver: internal error; see the log of the replica"

@@ -96,6 +96,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.RequestIdReused: "idempotency-key-reused",
     errors.ReservedKey: "key-reserved",
     errors.RestoreRefused: "restore-refused",
+    errors.RightsChanged: "not-ready",
     errors.StoreFull: "store-full",
     errors.TakeOverRefused: "take-over-refused",
     errors.TokenOfAnotherLog: "token-of-another-log",

@@ -6,6 +6,8 @@ from sharedlogkv_replica.core.writes.branch_rules import steps_bound_bytes
 from sharedlogkv_replica.core.writes.transactions import BranchResult, LeaseState, TransactionResult, WriteResult
 from sharedlogkv_replica.errors import (
     FutureRevision,
+    InvalidAccount,
+    InvalidPermission,
     InvalidTransaction,
     KeyNotFound,
     LeaseNotFound,
@@ -13,12 +15,22 @@ from sharedlogkv_replica.errors import (
     LogUnavailable,
     NoLeader,
     OutcomeUnknown,
+    PermissionNotGranted,
     RecordTooLarge,
     ReplicaError,
     RestoreRefused,
     RevisionCompacted,
+    RightsChanged,
+    RoleExists,
+    RoleNotFound,
+    RoleNotGranted,
+    RootRequired,
+    RootRoleMissing,
+    RootUserMissing,
     StoreFull,
     TransactionTooLarge,
+    UserExists,
+    UserNotFound,
 )
 from sharedlogkv_replica.peers.messages import MESSAGE_OVERHEAD_BYTES, ErrorResponse, PeerResponse, WriteResponse
 
@@ -38,6 +50,18 @@ _ERRORS: Final[dict[str, type[ReplicaError]]] = {
     "revision-compacted": RevisionCompacted,
     "restore-refused": RestoreRefused,
     "store-full": StoreFull,
+    "rights-changed": RightsChanged,
+    "user-exists": UserExists,
+    "user-not-found": UserNotFound,
+    "role-exists": RoleExists,
+    "role-not-found": RoleNotFound,
+    "role-not-granted": RoleNotGranted,
+    "permission-not-granted": PermissionNotGranted,
+    "root-user-missing": RootUserMissing,
+    "root-role-missing": RootRoleMissing,
+    "root-required": RootRequired,
+    "invalid-account": InvalidAccount,
+    "invalid-permission": InvalidPermission,
     "outcome-unknown": OutcomeUnknown,
 }
 _KINDS: Final = {error: kind for kind, error in _ERRORS.items()}

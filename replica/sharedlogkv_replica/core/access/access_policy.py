@@ -11,7 +11,7 @@ import msgspec
 from sharedlogkv.inputs.addresses import parse_origin
 from sharedlogkv.inputs.saved import parse_text
 from sharedlogkv.inputs.typed import parse_member
-from sharedlogkv_replica.core.access.authorization import Action, Caller
+from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION, Action, Caller
 
 _ALGORITHMS: Final = frozenset({"RS256", "RS384", "RS512", "ES256", "ES384", "ES512"})
 
@@ -87,7 +87,7 @@ class AccessPolicy:
         by_subject: callers by the `sub` claim of a service-account token.
         issuer: the `iss` claim of service-account tokens.
         issuer_keys: the issuer's public keys, by key id.
-        limits: limits by the name of a caller. A missing caller has none.
+        limits: limits by the name of a caller.
         default_limits: the file's own `limits`, for users that the file does not name.
         quotas: the most bytes that the keys with a prefix may use, by the prefix.
         default_quota_bytes: the quota of each range that a role from etcd's API may write. 0 means none.
@@ -108,6 +108,14 @@ class AccessPolicy:
     cors_origins: frozenset[bytes] = frozenset()
     ignored: tuple[str, ...] = ()
 
+    def has_user(self, name: str) -> bool:
+        """Return whether `name` is the name or a common name of a user of the file, or the anonymous caller's."""
+        return not name or name in self.limits or name in self.by_common_name
+
+    def limits_of(self, name: str) -> CallerLimits:
+        """Return the limits of a caller. A user from the accounts has the file's defaults."""
+        return self.limits.get(name, self.default_limits)
+
     def for_admin_port(self) -> "AccessPolicy":
         """Return the policy of the admin port. It has the same users, fixed limits and no CORS, and is never open."""
         limits = dict.fromkeys(self.limits, _ADMIN_PORT_LIMITS)
@@ -115,7 +123,7 @@ class AccessPolicy:
 
 
 _ANONYMOUS_RULES: Final = ((Action.READ, b""), (Action.WRITE, b""), (Action.MONITOR, b""))
-ANONYMOUS: Final = Caller("", _ANONYMOUS_RULES)
+ANONYMOUS: Final = Caller("", _ANONYMOUS_RULES, auth_revision=ANONYMOUS_REVISION)
 
 OPEN_POLICY: Final = AccessPolicy(anonymous=ANONYMOUS)
 """Policy of all ports of a replica without an access file."""
@@ -150,7 +158,7 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
     users = [(user, _build_caller(user)) for user in reversed(file.users)]
     issuer = file.service_account_issuer or _Issuer("", ())
     return AccessPolicy(
-        anonymous=Caller(ANONYMOUS.name, _ANONYMOUS_RULES) if file.open else None,
+        anonymous=Caller(ANONYMOUS.name, _ANONYMOUS_RULES, auth_revision=ANONYMOUS_REVISION) if file.open else None,
         by_token_hash={bytes.fromhex(digest): caller for user, caller in users for digest in user.token_hashes},
         by_common_name={name: caller for user, caller in users for name in user.common_names},
         by_subject={

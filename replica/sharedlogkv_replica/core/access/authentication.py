@@ -11,6 +11,7 @@ import msgspec
 
 from sharedlogkv_replica.core.access.access_policy import AccessPolicy
 from sharedlogkv_replica.core.access.authorization import Caller
+from sharedlogkv_replica.core.access.passwords import parse_token
 from sharedlogkv_replica.errors import AccessDenied, DenialReason
 
 AUDIENCE: Final = "sharedlogkv"
@@ -36,6 +37,15 @@ class Authenticated(NamedTuple):
     expires_at: float
 
 
+class Login(NamedTuple):
+    """A claim to be the user `name` of the accounts. It has a password, a client key, or else a certificate."""
+
+    name: str
+    password: bytes | None = None
+    client_key: bytes | None = None
+    expires_at: float = math.inf
+
+
 class _Claims(msgspec.Struct):
     sub: str
     exp: float
@@ -56,7 +66,9 @@ def authenticate(policy: AccessPolicy, credentials: Credentials, *, now: float) 
         name, expires_at = credentials
         caller = policy.by_common_name.get(name)
     else:
-        token = _parse_authorization(credentials)
+        _, token = _parse_authorization(credentials)
+        if not token:
+            raise _invalid("Authorization must have a token, either after Bearer or as the password of Basic")
         # The duration of this look-up depends only on the digest, so it reveals nothing about a valid token.
         caller = policy.by_token_hash.get(hashlib.sha256(token).digest())
         if caller is not None:
@@ -73,20 +85,39 @@ def authenticate(policy: AccessPolicy, credentials: Credentials, *, now: float) 
     return Authenticated(caller, expires_at)
 
 
-def _parse_authorization(authorization: bytes) -> bytes:
-    """Return the bearer token (RFC 6750), or the password of Basic (RFC 7617), whose user name is ignored."""
+def is_token_of(policy: AccessPolicy, token: bytes, *, now: float) -> bool:
+    """Return whether `token` is valid for one of the users of a closed policy."""
+    try:
+        return authenticate(policy, b"Bearer " + token, now=now).caller is not policy.anonymous
+    except AccessDenied:
+        return False
+
+
+def find_logins(credentials: Credentials) -> list[Login]:
+    """Return the ways in which `credentials` may belong to an account. The password of Basic may also be a token."""
+    if isinstance(credentials, ClientCertificate):
+        return [Login(credentials.common_name, expires_at=credentials.expires_at)]
+    if credentials is None or len(credentials) > AUTHORIZATION_LIMIT_BYTES:
+        return []
+    name, secret = _parse_authorization(credentials)
+    token = parse_token(secret)
+    logins = [] if token is None else [Login(token[0], client_key=token[1])]
+    return [*logins, Login(name.decode(errors="surrogateescape"), password=secret)] if name else logins
+
+
+def _parse_authorization(authorization: bytes) -> tuple[bytes, bytes]:
+    """Return name and password of Basic (RFC 7617), or no name and the bearer token (RFC 6750). Both may be empty."""
     if len(authorization) > AUTHORIZATION_LIMIT_BYTES:
         raise _invalid(f"Authorization is longer than {AUTHORIZATION_LIMIT_BYTES} bytes")
     scheme, _, token = authorization.partition(b" ")
     scheme, token = scheme.lower(), token.lstrip(b" ")
     if scheme == b"basic":
         try:
-            token = base64.b64decode(token, validate=True).partition(b":")[2]
+            name, _, password = base64.b64decode(token, validate=True).partition(b":")
         except binascii.Error:
-            token = b""
-    if not token or scheme not in (b"bearer", b"basic"):
-        raise _invalid("Authorization must have a token, either after Bearer or as the password of Basic")
-    return token
+            return b"", b""
+        return name, password
+    return b"", token if scheme == b"bearer" else b""
 
 
 def _verify_service_account_token(policy: AccessPolicy, token: bytes) -> _Claims:

@@ -13,6 +13,9 @@ from sharedlogkv_replica.core.storage.store import prefix_end
 
 KeyRange: TypeAlias = tuple[bytes, bytes | None]
 
+ANONYMOUS_REVISION: Final = -1
+"""The `Caller.auth_revision` of the anonymous caller, whose rights end with `AuthEnable`."""
+
 
 class Action(enum.StrEnum):
     """An action that a rule allows. `ADMIN` includes all others."""
@@ -25,19 +28,19 @@ class Action(enum.StrEnum):
 
 @final
 class KeyRanges:
-    """The keys that begin with one of `prefixes`, as ascending ranges that neither overlap nor touch."""
+    """The keys in any of `ranges`, as ascending ranges that neither overlap nor touch."""
 
     __slots__ = ("ends", "starts")
 
-    def __init__(self, prefixes: Sequence[bytes]) -> None:
+    def __init__(self, ranges: Sequence[KeyRange]) -> None:
         self.starts: list[bytes] = []
         self.ends: list[bytes | None] = []
-        for prefix in sorted(prefixes):
-            if self.ends and prefix == self.ends[-1]:
-                self.ends[-1] = prefix_end(prefix)
-            elif not self.ends or not _is_below(prefix, self.ends[-1]):  # otherwise a shorter prefix includes it
-                self.starts.append(prefix)
-                self.ends.append(prefix_end(prefix))
+        for start, end in sorted(ranges, key=_start_of):
+            if not self.ends or not (start == self.ends[-1] or _is_below(start, self.ends[-1])):
+                self.starts.append(start)
+                self.ends.append(end)
+            elif end is None or not _is_below(end, self.ends[-1]):
+                self.ends[-1] = end
 
 
 @final
@@ -47,14 +50,27 @@ class Caller:
     Args:
         name: the user's name; empty for the anonymous caller of an open store.
         rules: pairs of an action and a prefix on which it is allowed.
+        ranges: further pairs, with a range in place of the prefix.
+        auth_revision: the state of the accounts that has given these rights (`accounts.py`); 0 for a user of the access
+            file, or `ANONYMOUS_REVISION`.
     """
 
-    __slots__ = ("name", "ranges")
+    __slots__ = ("auth_revision", "name", "ranges")
 
-    def __init__(self, name: str, rules: Sequence[tuple[Action, bytes]]) -> None:
+    def __init__(
+        self,
+        name: str,
+        rules: Sequence[tuple[Action, bytes]],
+        *,
+        ranges: Sequence[tuple[Action, KeyRange]] = (),
+        auth_revision: int = 0,
+    ) -> None:
+        rights: list[tuple[Action, KeyRange]] = [(action, (prefix, prefix_end(prefix))) for action, prefix in rules]
+        rights += ranges
         self.name: Final = name
+        self.auth_revision: Final = auth_revision
         self.ranges: Final = {
-            action: KeyRanges([prefix for allowed, prefix in rules if allowed in (action, Action.ADMIN)])
+            action: KeyRanges([keys for allowed, keys in rights if allowed in (action, Action.ADMIN)])
             for action in Action
         }
 
@@ -84,6 +100,10 @@ def allowed_ranges(caller: Caller, action: Action, start: bytes, end: bytes | No
 def key_end(key: bytes) -> bytes:
     """Return the end of the range that contains only `key`."""
     return key + b"\x00"
+
+
+def _start_of(key_range: KeyRange) -> bytes:
+    return key_range[0]
 
 
 def _is_below(key: bytes, end: bytes | None) -> bool:

@@ -15,6 +15,7 @@ A transaction runs as in etcd:
 
 `core/writes/branch_planner.py` runs the transactions of etcd's API on the same draft, with the same limits.
 `core/writes/restore_planner.py` runs the steps of a restore. Until it is finished, all other transactions are refused.
+`core/writes/account_planner.py` runs the changes of users and roles.
 
 An error in any step undoes the whole transaction. The planner knows every result before the batch is appended.
 `replication/commit/write_queue.py` decides when a result may be sent.
@@ -31,6 +32,7 @@ this replica and of others. So every deletion becomes a record, and the store ma
 import math
 from typing import Final, assert_never, final
 
+from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Restore, Term
 from sharedlogkv_replica.core.lease.lease_records import Lease
@@ -39,6 +41,8 @@ from sharedlogkv_replica.core.reads.ranges import check_revision
 from sharedlogkv_replica.core.records import Entry, LeaseId, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, record_bound_bytes, revision_of
 from sharedlogkv_replica.core.storage.store import Store, Versioned
+from sharedlogkv_replica.core.writes.account_changes import AccountChange
+from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.branch_planner import BranchPlanner
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.draft import Draft
@@ -121,6 +125,7 @@ class BatchPlanner:
         past_views: the past states of the map, for a `Range` with a revision; None if there is no history.
         compact_revision: revision of the last `Compact` in the log; 0 if there is none.
         restore: the newest record about a restore; None if there is none.
+        accounts: the users and roles of the map; None if there are none.
 
     Attributes:
         entries: the records to append.
@@ -137,11 +142,13 @@ class BatchPlanner:
         past_views: PastViews | None = None,
         compact_revision: int = 0,
         restore: Restore | None = None,
+        accounts: Accounts | None = None,
     ) -> None:
         self._draft = Draft(store, Revision(compact_revision))
         self._writer = RecordWriter(self._draft, room_bytes=room_bytes, has_leader=revision is not None)
         self._past_views = past_views
         self._restore = restore
+        self._accounts = accounts or Accounts()
         self.entries: Final = self._draft.entries
         self.revision = self._map_revision = revision or Revision(0)
         self._has_leader = revision is not None
@@ -178,6 +185,8 @@ class BatchPlanner:
             KeyNotFound: it keeps the value or the lease of a key that does not exist.
             LeaseNotFound: it uses a lease that does not exist, or that belongs to another user.
             LogUnavailable: a restore is not finished.
+            RightsChanged: its caller has lost a right since it was checked.
+            AccountConflict, InvalidAccount: it is a change of users or roles that is not possible.
             RestoreRefused: it is a step of a restore that does not fit the state of the store.
             RecordTooLarge: one of its records fits no batch.
             StoreFull: the store has no room for it.
@@ -186,6 +195,8 @@ class BatchPlanner:
         draft, request = self._draft, transaction.request
         if request is not None and request.id in self._requests:
             return self._repeat(request)
+        if transaction.auth_revision > 0 or (transaction.auth_revision and self._accounts.is_enabled):
+            self._accounts.require_current(transaction.user, transaction.auth_revision)
         if draft.scanned_keys + draft.scanned_changes >= BATCH_SCAN_KEYS:
             return None
         request_bytes = 0 if request is None else request_bound_bytes(request)
@@ -200,6 +211,8 @@ class BatchPlanner:
             return self._add_restore_step(first)
         if self._restore is not None and not self._restore.is_finished:
             raise LogUnavailable(RESTORING)
+        if not isinstance(first, (Put, Branch)) and isinstance(first, AccountChange):  # the first check is quicker
+            return self._add_account_change(first)
         results: tuple[OperationResult, ...] = ()
         steps: tuple[StepResult, ...] | None = None
         try:
@@ -250,6 +263,15 @@ class BatchPlanner:
         self.revision, self._restore = planner.revision, planner.restore
         return TransactionResult(self.revision, is_done, (), bool(self.entries))
 
+    def _add_account_change(self, change: AccountChange) -> WriteResult | None:
+        """Plan a change of users or roles as `add` does. It is the first transaction of its batch."""
+        if not self.is_empty:
+            return None
+        planned = plan_account_change(self._accounts, change, room_bytes=self._room_bytes)
+        for entry in planned.entries:
+            self._draft.append(entry)
+        return TransactionResult(self.revision, planned.is_done, (), bool(self.entries))
+
     def add_rewrite(self, key: bytes, value: bytes | None, *, position: Position) -> None:
         """Give a foreign record the next revision. The map is at `position`. Do not mix this with `add`."""
         self.revision = Revision(self.revision + 1)
@@ -297,7 +319,7 @@ class BatchPlanner:
             return self._get(operation)
         elif isinstance(operation, Compact):
             self._compact(operation.revision)
-        elif isinstance(operation, (Branch, RaiseRevision, BeginRestore, LoadBackup, FinishRestore)):
+        elif isinstance(operation, (Branch, RaiseRevision, BeginRestore, LoadBackup, FinishRestore, AccountChange)):
             raise InvalidTransaction(f"a {type(operation).__name__} must be the only operation of its transaction")
         else:
             return self._run_on_lease(operation, transaction)

@@ -5,8 +5,8 @@ too. `core/writes/batch_planner.py` carries them out.
 
 The classes are msgspec structs, so that a replica sends them to the leader without a conversion (`peers/messages.py`).
 An old leader ignores a new field, and ends the connection at a new tag. So a new meaning needs a new tag, and
-`core/leadership/leader_version.py` must know it. `core/writes/branches.py` has the tags 10 to 13, and
-`core/writes/restores.py` 17 to 19.
+`core/leadership/leader_version.py` must know it. `core/writes/branches.py` has the tags 10 to 13,
+`core/writes/restores.py` 17 to 19, and `core/writes/account_changes.py` 20 to 31.
 """
 
 from collections.abc import Sequence
@@ -15,6 +15,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
+from sharedlogkv_replica.core.writes.account_changes import AccountChange
 from sharedlogkv_replica.core.writes.branch_rules import MAX_OPERATIONS, check_branch, only_reads
 from sharedlogkv_replica.core.writes.branches import Branch, Item, StepResult
 from sharedlogkv_replica.core.writes.restores import RestoreStep
@@ -136,8 +137,10 @@ LeaseOperation: TypeAlias = (
     GrantLease | KeepLeaseAlive | DescribeLease | ReadLeaseTtl | RevokeLease | ExpireLease | CheckpointLease
 )
 
-Operation: TypeAlias = Put | Delete | Get | Branch | Compact | RaiseRevision | RestoreStep | LeaseOperation
-"""A `Branch`, a `RaiseRevision` or a `RestoreStep` must be the only operation of its transaction.
+Operation: TypeAlias = (
+    Put | Delete | Get | Branch | Compact | RaiseRevision | RestoreStep | AccountChange | LeaseOperation
+)
+"""A `Branch`, a `RaiseRevision`, a `RestoreStep` or an `AccountChange` must be the only operation of its transaction.
 
 A `Branch` has a `BranchResult`.
 """
@@ -165,6 +168,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
         request: identity of the request; None if the client sent no id.
         user: the caller's name. A lease belongs to the user that has created it.
         is_admin: True if the caller may use the leases of all users.
+        auth_revision: `Caller.auth_revision`. Unless it is 0, the leader checks that the caller still has its rights.
     """
 
     then: tuple[Operation, ...]
@@ -173,6 +177,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
     request: RequestId | None = None
     user: str = ""
     is_admin: bool = False
+    auth_revision: int = 0
 
 
 class LeaseState(msgspec.Struct, frozen=True, gc=False):

@@ -1,0 +1,246 @@
+r"""Accounts: the users and roles that admins manage through etcd's API, and their records in the log.
+
+| key | value |
+|---|---|
+| `\0Slkv/auth/state` | `AuthState`; each change writes it |
+| `\0Slkv/auth/user/` and a name in percent-encoding | `User`; null once it is deleted |
+| `\0Slkv/auth/role/` and a name in percent-encoding | `Role`; null once it is deleted |
+
+Each record has the whole state of its key, so compaction loses nothing. The records take no revision of the store. As
+in etcd, they have a counter of their own, the *auth revision*.
+
+A replica checks a caller by its own map, which may be behind. So each write names the auth revision of that check, and
+the leader refuses it if the user has lost a right since (`Accounts.require_current`).
+
+A record that can't be decoded gives no right: such a user or role does not exist, and such a state closes the store.
+"""
+
+import enum
+from collections.abc import Iterable
+from typing import Annotated, Final, NamedTuple, TypeVar, final
+from urllib.parse import quote, unquote
+
+import msgspec
+
+from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION, Action, Caller, KeyRange, key_end
+from sharedlogkv_replica.core.keys import EXTENSION_PREFIX
+from sharedlogkv_replica.core.records import Entry, LogRecord
+from sharedlogkv_replica.errors import RightsChanged
+
+ACCOUNTS_PREFIX: Final = EXTENSION_PREFIX + b"auth/"
+_STATE_KEY: Final = ACCOUNTS_PREFIX + b"state"
+_USER_PREFIX: Final = ACCOUNTS_PREFIX + b"user/"
+_ROLE_PREFIX: Final = ACCOUNTS_PREFIX + b"role/"
+
+ROOT: Final = "root"
+"""The role that makes a user an admin, even if it was never added. `AuthEnable` needs a user with this name, too."""
+
+FIRST_AUTH_REVISION: Final = 1
+NO_END: Final = b"\x00"
+"""As the end of a range: there is no upper bound."""
+
+_Revision = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
+
+
+class PermissionType(enum.IntEnum):
+    """The actions that a permission allows. The numbers are etcd's."""
+
+    READ = 0
+    WRITE = 1
+    READWRITE = 2
+
+
+_ACTIONS: Final = {
+    PermissionType.READ: (Action.READ,),
+    PermissionType.WRITE: (Action.WRITE,),
+    PermissionType.READWRITE: (Action.READ, Action.WRITE),
+}
+
+
+class RolePermission(msgspec.Struct, frozen=True, rename="camel", gc=False):
+    """A permission on the keys from `key` to `range_end`, which is exclusive. An empty end means `key` alone."""
+
+    key: bytes
+    range_end: bytes
+    type: PermissionType
+
+    @property
+    def key_range(self) -> KeyRange:
+        """The keys. No key is empty, so a range from the smallest key begins where the empty prefix does."""
+        start = b"" if self.key == b"\x00" else self.key
+        return start, None if self.range_end == NO_END else self.range_end or key_end(self.key)
+
+
+class Role(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=False):
+    """A role.
+
+    Attributes:
+        permissions: sorted by key.
+        narrowed_at: auth revision at which the role has last lost a right.
+    """
+
+    permissions: tuple[RolePermission, ...] = ()
+    narrowed_at: _Revision = 0
+
+    def ranges(self, action: Action) -> list[KeyRange]:
+        """Return the ranges on which a permission allows `action`. They may overlap."""
+        return [each.key_range for each in self.permissions if action in _ACTIONS[each.type]]
+
+
+class PasswordHash(msgspec.Struct, frozen=True, rename="camel", gc=False):
+    """The stored form of a password. `passwords.py` explains the fields."""
+
+    iterations: Annotated[int, msgspec.Meta(ge=1, le=10_000_000)]
+    salt: bytes
+    stored_key: bytes
+
+
+class User(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=False):
+    """A user.
+
+    Attributes:
+        roles: sorted names. Each role exists, except perhaps `ROOT`.
+        password: None if no password is valid.
+        no_password: True if the user never gets a password, and logs in with a certificate.
+        narrowed_at: auth revision at which the user was added, or has last lost a role or a password.
+    """
+
+    roles: tuple[str, ...] = ()
+    password: PasswordHash | None = None
+    no_password: bool = False
+    narrowed_at: _Revision = 0
+
+
+class AuthState(msgspec.Struct, frozen=True, gc=False):
+    """Whether `AuthEnable` has closed the store, and the auth revision."""
+
+    enabled: bool
+    revision: Annotated[int, msgspec.Meta(ge=FIRST_AUTH_REVISION, lt=1 << 62)]
+
+
+class AccountChanges(NamedTuple):
+    """Names of the users and roles that were added, changed or deleted."""
+
+    users: set[str]
+    roles: set[str]
+
+
+@final
+class Accounts:
+    """The accounts at the position of the map.
+
+    Attributes:
+        users: the users by name.
+        roles: the roles by name.
+        is_enabled: True from `AuthEnable` until `AuthDisable`.
+        revision: the auth revision.
+        size_bytes: size of the records of all users and roles.
+        record_bytes: size of each of these records, by key.
+    """
+
+    def __init__(self) -> None:
+        self.users: Final[dict[str, User]] = {}
+        self.roles: Final[dict[str, Role]] = {}
+        self.is_enabled = False
+        self.revision = FIRST_AUTH_REVISION
+        self.size_bytes = 0
+        self.record_bytes: Final[dict[bytes, int]] = {}
+
+    def apply(self, records: Iterable[LogRecord]) -> AccountChanges:
+        """Apply the records about accounts, and ignore all others."""
+        changes = AccountChanges(set(), set())
+        for _, key, value, _ in records:
+            if key == _STATE_KEY:
+                state = _decode(value, AuthState) or AuthState(enabled=True, revision=self.revision)
+                self.is_enabled, self.revision = state.enabled, state.revision
+            elif key is not None and (name := _parse_name(key, _USER_PREFIX)):
+                self._replace(self.users, name, _decode(value, User), Entry(key, value))
+                changes.users.add(name)
+            elif key is not None and (name := _parse_name(key, _ROLE_PREFIX)):
+                self._replace(self.roles, name, _decode(value, Role), Entry(key, value))
+                changes.roles.add(name)
+        return changes
+
+    def clear(self) -> AccountChanges:
+        """Forget all records."""
+        changes = AccountChanges(set(self.users), set(self.roles))
+        self.users.clear()
+        self.roles.clear()
+        self.record_bytes.clear()
+        self.is_enabled, self.revision, self.size_bytes = False, FIRST_AUTH_REVISION, 0
+        return changes
+
+    def build_caller(self, name: str) -> Caller:
+        """Return a caller with the present rights of an existing user."""
+        user = self.users[name]
+        if ROOT in user.roles:
+            return Caller(name, [(Action.ADMIN, b"")], auth_revision=self.revision)
+        roles = self._roles_of(user)
+        ranges = [(action, each) for action in Action for role in roles for each in role.ranges(action)]
+        return Caller(name, [], ranges=ranges, auth_revision=self.revision)
+
+    def require_current(self, name: str, auth_revision: int) -> None:
+        """Raise `RightsChanged` if a caller with this `Caller.auth_revision` has rights that its user has lost."""
+        if auth_revision == ANONYMOUS_REVISION:
+            if self.is_enabled:
+                raise RightsChanged("AuthEnable has closed the store; send the request again, with credentials")
+            return
+        user = self.users.get(name)
+        if user is None or user.narrowed_at > auth_revision or self._has_narrowed_role(user, auth_revision):
+            raise RightsChanged(f"the rights of the user {name!r} have just changed; send the request again")
+
+    def _has_narrowed_role(self, user: User, auth_revision: int) -> bool:
+        return auth_revision < self.revision and any(role.narrowed_at > auth_revision for role in self._roles_of(user))
+
+    def _roles_of(self, user: User) -> list[Role]:
+        return [self.roles[name] for name in user.roles if name in self.roles]
+
+    def _replace(self, by_name: "dict[str, _Account]", name: str, account: "_Account | None", entry: Entry) -> None:
+        self.size_bytes -= self.record_bytes.pop(entry.key, 0)
+        if account is None:
+            by_name.pop(name, None)
+        else:
+            by_name[name] = account
+            self.record_bytes[entry.key] = account_bytes(entry)
+            self.size_bytes += account_bytes(entry)
+
+
+_Account = TypeVar("_Account", User, Role)
+_Record = TypeVar("_Record", User, Role, AuthState)
+
+
+def account_bytes(entry: Entry) -> int:
+    """Return the part of `Accounts.size_bytes` that the record of a user or a role takes."""
+    return 0 if entry.value is None else len(entry.key) + len(entry.value)
+
+
+def encode_user(name: str, user: User | None) -> Entry:
+    """Return the record that writes a user, or deletes it if `user` is None."""
+    return Entry(_build_key(_USER_PREFIX, name), None if user is None else msgspec.json.encode(user))
+
+
+def encode_role(name: str, role: Role | None) -> Entry:
+    """Return the record that writes a role, or deletes it if `role` is None."""
+    return Entry(_build_key(_ROLE_PREFIX, name), None if role is None else msgspec.json.encode(role))
+
+
+def encode_auth_state(state: AuthState) -> Entry:
+    """Return the record of `state`."""
+    return Entry(_STATE_KEY, msgspec.json.encode(state))
+
+
+def _build_key(prefix: bytes, name: str) -> bytes:
+    return prefix + quote(name, safe="").encode()  # only a printable key is reserved
+
+
+def _parse_name(key: bytes, prefix: bytes) -> str:
+    """Return the name in `key`; "" if `_build_key` makes no such key."""
+    name = unquote(key[len(prefix) :]) if key.startswith(prefix) else ""
+    return name if _build_key(prefix, name) == key else ""
+
+
+def _decode(value: bytes | None, kind: type[_Record]) -> _Record | None:
+    try:
+        return None if value is None else msgspec.json.decode(value, type=kind)
+    except (ValueError, RecursionError):  # msgspec's errors are ValueErrors
+        return None
