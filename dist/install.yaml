@@ -3208,6 +3208,22 @@ spec:
               selector:
                 description: Label selector of the replicas' pods, for the scale subresource.
                 type: string
+              tls:
+                description: The CAs that clients must trust. A change is the event
+                  CAAdded or CAChanged.
+                properties:
+                  authorities:
+                    description: Beginnings of the SHA-256 fingerprints of the CAs
+                      for clients.
+                    items:
+                      type: string
+                    type: array
+                  issuer:
+                    description: Hash of the CA that has signed the served certificate.
+                    type: string
+                required:
+                - issuer
+                type: object
               topic:
                 description: The topic that this resource is bound to. Replicas refuse
                   a topic with another id.

@@ -10,6 +10,7 @@ No phase needs the old CA's key. So a lost key is handled like a planned rotatio
 The extensions follow RFC 5280, section 4.2, which Python 3.13 enforces.
 """
 
+import hashlib
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -177,6 +178,26 @@ def check_key_pair(chain: bytes, content: bytes) -> str:
 def format_bundle(bundle: Iterable[x509.Certificate]) -> bytes:
     """Return the certificates as one PEM file."""
     return b"".join(certificate.public_bytes(Encoding.PEM) for certificate in bundle)
+
+
+def compute_fingerprint(certificate: x509.Certificate) -> str:
+    """Return the first 16 hexadecimal digits of the certificate's SHA-256 fingerprint."""
+    return certificate.fingerprint(SHA256()).hex()[:16]
+
+
+def identify_issuer(chain: Sequence[x509.Certificate], bundle: Sequence[x509.Certificate]) -> str:
+    """Return a hash of the name and the key of the CA that has signed the last certificate of a chain.
+
+    The hash stays if a certificate is renewed, or if the CA uses another intermediate CA. `bundle` may lack the CA.
+    """
+    top = chain[-1]
+    try:
+        key_id = top.extensions.get_extension_for_class(x509.AuthorityKeyIdentifier).value.key_identifier
+    except (x509.ExtensionNotFound, x509.DuplicateExtension, x509.UnsupportedGeneralNameType, ValueError):
+        key_id = None
+    keys = (issuer.public_key() for issuer in (top, *bundle) if _is_issued_by(top, issuer))
+    key_id = key_id or next((x509.SubjectKeyIdentifier.from_public_key(key).digest for key in keys), b"")
+    return hashlib.sha256(top.issuer.public_bytes() + key_id).hexdigest()[:16]
 
 
 def _issue(

@@ -15,13 +15,15 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.access_file import Issuer
+from sharedlogkv_operator.core.access.ca_changes import describe_ca_change
 from sharedlogkv_operator.core.access.store_secrets import StoreSecrets, list_user_secrets
 from sharedlogkv_operator.core.children.diff import Child, find_foreign_child
 from sharedlogkv_operator.core.children.manifests import build_selector_text
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
+from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import Finding
-from sharedlogkv_operator.core.model.outcome import Outcome
+from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.pods import SECRETS_VERSION, choose_secrets_version, view_pods
 from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole
 from sharedlogkv_operator.core.reasons import Reason
@@ -46,11 +48,15 @@ class AccessResult:
         problem: the reason why a Secret was not written.
         unusable: the credentials and certificates of the spec that have no effect.
         is_waiting: True if the step has more to do after some time.
+        client_trust: the CAs that clients must trust; None if they are unknown.
+        events: the event about a change of these CAs.
     """
 
     problem: Finding | None
     unusable: Finding | None = None
     is_waiting: bool = False
+    client_trust: ClientTrust | None = None
+    events: tuple[Event, ...] = ()
 
     def add_to(self, outcome: Outcome) -> Outcome:
         """Return the outcome with this result."""
@@ -58,6 +64,8 @@ class AccessResult:
             outcome,
             problem=self.problem or outcome.problem,
             access=self.unusable,
+            client_trust=self.client_trust,
+            events=(*self.events, *outcome.events),
             requeue_seconds=outcome.requeue_seconds or (SOON_SECONDS if self.is_waiting else None),
         )
 
@@ -87,7 +95,14 @@ class AccessStep:
             is_delivering = await self._annotate_pods(resource.identity, secrets.mounted_version)
         except (KubeRefused, KubeUnavailable) as error:
             return AccessResult(describe_failure(error))
-        return AccessResult(problem, _describe_unusable(secrets), is_waiting=is_delivering or secrets.is_rotating)
+        trust = secrets.find_client_trust()
+        return AccessResult(
+            problem,
+            _describe_unusable(secrets),
+            is_waiting=is_delivering or secrets.is_rotating,
+            client_trust=trust,
+            events=describe_ca_change(secrets, trust),
+        )
 
     async def plan(self, resource: Resource) -> tuple[list[str], Finding | None]:
         """Return the pending changes without their content, and `AccessResult.unusable`.

@@ -1766,6 +1766,19 @@ spec:
                       type: integer
                       format: int64
                       description: Term of the leader.
+                tls:
+                  type: object
+                  description: The CAs that clients must trust. A change is the event CAAdded or CAChanged.
+                  required: [issuer]
+                  properties:
+                    issuer:
+                      type: string
+                      description: Hash of the CA that has signed the served certificate.
+                    authorities:
+                      type: array
+                      description: Beginnings of the SHA-256 fingerprints of the CAs for clients.
+                      items:
+                        type: string
                 leader:
                   type: object
                   description: The leader, as last reported by the replicas. Unset if there is no leader.

@@ -48,8 +48,9 @@ from sharedlogkv_operator.core.constants import (
     PEER_SECRET_ENTRY,
 )
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
+from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import format_time
-from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole, User
+from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole, TlsMode, User
 
 CA_KEY_ENTRY: Final = "ca.key"
 OPERATOR_TOKEN_ENTRY: Final = "operator-token"
@@ -183,6 +184,23 @@ class StoreSecrets:
     def is_rotating(self) -> bool:
         """True while the bundle has an earlier CA."""
         return len(certificates.parse_bundle(self._read(SecretRole.REPLICA).get(CA_ENTRY, b""))) > 1
+
+    @property
+    def switch_time(self) -> datetime:
+        """The time from which the replicas' certificate comes from the operator's newest CA."""
+        return (self._parse_server_tls().published_at or self.now) + self._overlap
+
+    def find_client_trust(self) -> ClientTrust | None:
+        """Return the CAs that clients must trust; None without TLS, or while a Secret is missing or damaged."""
+        tls, published = self.resource.spec.tls, self._read(SecretRole.ADMIN).get(CA_ENTRY, b"")
+        served = parse_entries(self.live[tls.secret_ref.name]) if tls.secret_ref else self._read(SecretRole.REPLICA)
+        chain = certificates.parse_bundle(served.get(CERTIFICATE_ENTRY, b""))
+        if tls.mode is TlsMode.DISABLED or not chain or not published:
+            return None
+        # With a certificate of the user, the operator's CA only signs for the ports that clients don't use.
+        bundle = certificates.parse_bundle(served.get(CA_ENTRY, b"") if tls.secret_ref else published)
+        fingerprints = sorted(set(map(certificates.compute_fingerprint, bundle)))
+        return ClientTrust(certificates.identify_issuer(chain, bundle), fingerprints)
 
     @property
     def _overlap(self) -> timedelta:

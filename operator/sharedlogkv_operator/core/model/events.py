@@ -35,6 +35,8 @@ class EventReason(Enum):
     TAKE_OVER_FAILED = "TakeOverFailed"
     MIGRATED = "Migrated"
     STARTED_EMPTY = "StartedEmpty"
+    CA_ADDED = "CAAdded"
+    CA_CHANGED = "CAChanged"
 
 
 NORMAL_REASONS: Final = frozenset(

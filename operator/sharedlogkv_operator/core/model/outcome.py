@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from sharedlogkv_operator.core.model.backup_status import BackupStatus, RestoreStatus
+from sharedlogkv_operator.core.model.client_trust import ClientTrust
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.leader import Leadership
 from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
@@ -91,6 +92,7 @@ class Outcome:
         incomplete: set while the store may lack the data of a restore.
         progress: a point that the log has reached; None if it was not observed.
         pending_skip: set while the replicas have not skipped revisions that the operator knows to be lost.
+        client_trust: the CAs that clients must trust; None if they were not observed.
     """
 
     topic: Finding | None
@@ -112,6 +114,7 @@ class Outcome:
     incomplete: Finding | None = None
     progress: Progress | None = None
     pending_skip: Finding | None = None
+    client_trust: ClientTrust | None = None
 
     @property
     def is_beginning_lost(self) -> bool:

@@ -19,7 +19,7 @@ from sharedlogkv_operator.core.model.conditions import (
     list_raw_conditions,
 )
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
-from sharedlogkv_operator.core.model.resource import PartialResource, Resource
+from sharedlogkv_operator.core.model.resource import PartialResource, Resource, TlsMode
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.text import shorten
 
@@ -41,6 +41,7 @@ KEPT_FIELDS: Final = (
     "replicaSummary",
     "backup",
     "restore",
+    "tls",
 )
 """These fields keep their value if a pass could not observe them."""
 
@@ -85,11 +86,15 @@ def build_status(
         status.pop("etcdEndpoint", None)
         if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
             status["etcdEndpoint"] = etcd_endpoint
+        if resource.spec.tls.mode is TlsMode.DISABLED:
+            status.pop("tls", None)
         _update_backup_fields(status, resource, outcome)
     if outcome.binding is not None:
         status["topic"] = outcome.binding.to_json()
     if outcome.progress is not None:
         status["progress"] = outcome.progress.to_json()
+    if outcome.client_trust is not None:
+        status["tls"] = outcome.client_trust.to_json()
     if outcome.replicas is not None:
         status |= _build_replica_fields(outcome.replicas, previous)
     if outcome.plan is not None:

@@ -240,7 +240,7 @@ def decide_topic(
         return RefuseTopic(
             Reason.TOPIC_NOT_ADOPTED,
             f"topic {topic.name} exists, id {observed.id}, and topic.adoptionPolicy is Never: name another topic, "
-            f"delete this topic, or set the policy to IfCompatible.",
+            f"or delete this topic. To serve the data that it has, set the policy to IfCompatible.",
         )
     if differences := _find_obstacles(spec, observed, is_bound=not is_adopting):
         text = f"topic {topic.name} exists and can't be used: {_describe(spec, differences)}"
