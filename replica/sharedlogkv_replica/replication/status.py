@@ -1,9 +1,14 @@
 """The `/status` document. Its fields are a contract with the operator."""
 
+from typing import Final
+
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase
 from sharedlogkv_replica.replication.leadership.leader_mode import describe_leader
 from sharedlogkv_replica.replication.replica import VERSION, Replica
+
+FEATURES: Final = ("maxTxnOps", "quotas", "userManagement", "writeLimit")
+"""The settings that earlier releases ignore. The operator reports a store that needs one, if its image lacks it."""
 
 
 def build_status(replica: Replica) -> dict[str, object]:
@@ -16,6 +21,7 @@ def build_status(replica: Replica) -> dict[str, object]:
         "name": replica.name,
         "version": VERSION,
         "apis": ["http", "etcd"],  # the operator recognizes an older image by this list
+        "features": list(FEATURES),
         "writeMode": replica.write_mode.value,
         "ready": readiness.ready,
         "reason": readiness.reason.value,
