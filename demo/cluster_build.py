@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import Self
 
 from demo.terminal import DemoFailed, last_line
-from tools import api_server_image
+from tools import control_plane_images
 from tools.project import DEFAULT_IMAGE
 
 TESTBED_NAME = "demo"
@@ -28,10 +28,10 @@ HOSTING_TESTBED_NAME = "hosting"
 HOSTING_TESTBED = ("tools/testbed/testbed", "--name", HOSTING_TESTBED_NAME)
 HOSTING_COMMANDS = (
     (*HOSTING_TESTBED, "build", "--any-image", "--replace"),
-    (sys.executable, "-m", api_server_image.__name__),
+    (sys.executable, "-m", control_plane_images.__name__),
     (*HOSTING_TESTBED, "up", "--nodes", "1", "--brokers", "3"),
     (*HOSTING_TESTBED, "load", DEFAULT_IMAGE),
-    (*HOSTING_TESTBED, "load", api_server_image.TAG),
+    *((*HOSTING_TESTBED, "load", tag) for tag in control_plane_images.PROGRAMS),
 )
 
 

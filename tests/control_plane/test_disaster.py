@@ -13,7 +13,7 @@ from tests.support.cluster.store import Store
 from tests.support.log.kafka_broker import broker
 from tests.support.s3_server import s3_server
 from tests.support.waiting import wait_until
-from tools import api_server_image
+from tools import control_plane_images
 from tools.commands import CommandFailed, run
 from tools.project import REPOSITORY
 from tools.testbed.layout import CLIENT_IP
@@ -35,7 +35,7 @@ def s3():
 def test_an_api_server_continues_on_a_store_that_one_manifest_has_restored(
     environment, cluster, s3, tmp_path, monkeypatch
 ):
-    run(environment.testbed, "load", api_server_image.TAG)
+    run(environment.testbed, "load", control_plane_images.API_SERVER)
     monkeypatch.chdir(REPOSITORY)
     with Terminal({}) as terminal:
         install_operator(terminal, environment)

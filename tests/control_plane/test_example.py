@@ -8,7 +8,7 @@ from demo.control_plane_story import EXAMPLE, KUBECONFIG, NAMESPACE, REMOVE, STO
 from demo.terminal import Terminal
 from tests.etcd.support.cluster import Server, running_cluster
 from tests.support.replica.cli import build_environ
-from tools import api_server_image
+from tools import control_plane_images
 from tools.commands import run
 from tools.project import REPOSITORY
 
@@ -24,7 +24,7 @@ def workplace(tmp_path, monkeypatch):
 
 @pytest.mark.timeout(900)
 def test_a_hosted_control_plane_outlasts_all_pods_of_its_store(environment, cluster, workplace):
-    run(environment.testbed, "load", api_server_image.TAG)
+    run(environment.testbed, "load", control_plane_images.API_SERVER)
     cluster.kubectl("create", "namespace", NAMESPACE)
     cluster.kubectl("label", "namespace", NAMESPACE, "pod-security.kubernetes.io/enforce=restricted")
     with Terminal({}) as terminal:

@@ -57,7 +57,7 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         stage = options.pytest(name.replace("-", " "), 1800, "tests/e2e", "-m", marks)
         return LongStage(name, needs, options.testbed(testbed, nodes=3, storage="store").around(stage))
 
-    programs = (builds.ETCDCTL, builds.API_SERVER_IMAGE, builds.API_SERVER_LOAD, builds.S3_SERVER)
+    programs = (builds.ETCDCTL, builds.CONTROL_PLANE_IMAGES, builds.API_SERVER_LOAD, builds.S3_SERVER)
     needs = (*builds.list_cluster_builds(options), *programs)
     conformance = [
         options.testbed(f"conform{storage}", nodes=2, storage=storage).around(

@@ -106,7 +106,7 @@ def _waiting_suites(options: Options) -> Pipeline:
     clients = options.pytest("etcd clients", 360, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
     without_pods = [*system_testbed.start(), system, *_after(builds.ETCD_PROGRAMS[-1], clients)]
     images = (builds.NEWEST_RELEASE_IMAGE, builds.BROKER_IMAGE)
-    background = [*images, *builds.ETCD_PROGRAMS, builds.API_SERVER_IMAGE, builds.CHAOS_PROGRAMS]
+    background = [*images, *builds.ETCD_PROGRAMS, builds.CONTROL_PLANE_IMAGES, builds.CHAOS_PROGRAMS]
     return [
         SideBySide([with_pods, without_pods], background),
         system_testbed.inside(options.pytest("system exclusive", 90, "tests/system", "-m", "exclusive")),
