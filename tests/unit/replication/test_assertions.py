@@ -109,7 +109,7 @@ async def test_the_queue_notices_a_write_that_it_has_twice():
     queue, pending = SentBatches().queue, PendingWrite(put(b"key", b"value"), 1e12, CompletionQueue())
     queue.submit(pending)
     queue.submit(pending)
-    with pytest.raises(AssertionError, match="each write is planned once"):
+    with pytest.raises(AssertionError, match="each waiting write is queued or held"):
         queue.take_batch(plan_after(9), leader_lease_holds=lambda: True)
 
 
@@ -123,7 +123,7 @@ async def test_the_queue_notices_a_wrong_size():
 
 async def test_the_queue_notices_a_wrong_count_of_waiting_writes():
     queue = SentBatches().queue
-    queue._waiting_writes += 1
+    queue._room.writes += 1
     with pytest.raises(AssertionError, match="each waiting write is queued or held"):
         queue.take_batch(plan_after(9), leader_lease_holds=lambda: True)
 

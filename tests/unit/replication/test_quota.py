@@ -14,6 +14,7 @@ from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from sharedlogkv_replica.log.throttle import MAX_PAUSE_SECONDS
 from sharedlogkv_replica.peers.responses import response_of, result_of
 from sharedlogkv_replica.replication.commit.write_queue import QUOTA_WARNING_SECONDS, QueueLimits
+from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
@@ -113,7 +114,7 @@ async def test_held_writes_count_against_the_limit_and_end_with_the_term() -> No
 
 async def test_held_writes_leave_room_for_keepalives() -> None:
     async with over_quota(WriteMode.LEADER, pause_seconds=3) as replica:
-        replica.committer.queue.limits = QueueLimits(size_bytes=4 << 20)
+        replica.committer.queue._room = WriteRoom(QueueLimits().writes, 4 << 20)
         first = replica.write(put(b"key", b""))
         await asyncio.sleep(0.1)
         sizes = [900_000] * 4 + [1000] * 700 + [0] * 100

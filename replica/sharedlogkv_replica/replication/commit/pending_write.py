@@ -10,6 +10,7 @@ from collections.abc import Callable
 from typing import Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
+from sharedlogkv_replica.core.shares import NO_TENANT
 from sharedlogkv_replica.core.writes.branch_rules import branch_bound_bytes
 from sharedlogkv_replica.core.writes.branches import Branch
 from sharedlogkv_replica.core.writes.restores import BeginRestore, LoadBackup, load_bound_bytes
@@ -68,6 +69,7 @@ class PendingWrite(Promise[WriteResult]):
 
     Attributes:
         size_bytes: size of the transaction, for the limits of queues and connections.
+        tenant: the tenant in whose share of a queue it counts (`core/shares.py`).
         is_in_batch: True while the write is in a batch that was sent to the log.
         has_unknown_attempt: True if an earlier attempt may have written it.
         last_leader: the leader to which the write router has sent it last; None before.
@@ -82,6 +84,7 @@ class PendingWrite(Promise[WriteResult]):
         "on_failure",
         "on_success",
         "size_bytes",
+        "tenant",
         "transaction",
     )
 
@@ -94,6 +97,7 @@ class PendingWrite(Promise[WriteResult]):
     ) -> None:
         super().__init__(completions)
         self.transaction = transaction
+        self.tenant = NO_TENANT if transaction.is_admin else transaction.user
         self.deadline = deadline
         self.on_failure = on_failure
         self.on_success: Callable[[], object] | None = None

@@ -1,7 +1,8 @@
 """The writes that this replica has accepted for the log, from their arrival at the committer to their answer.
 
 They wait in a queue for the next batch. The queue is limited in number and size, and every write has a deadline, so
-writes do not pile up during overload and outages. A write that does not fit is refused at once.
+writes do not pile up during overload and outages. A write that does not fit is refused at once. Each tenant has a
+share of the queue, and tenants take turns in a batch. So one tenant's backlog delays the others by one batch at most.
 
 The planner knows the result of a write before the batch is appended, but the answer must not leave too early:
 
@@ -22,7 +23,6 @@ This module handles single writes. `committer.py`, `batch_builder.py` and `in_fl
 """
 
 import asyncio
-import collections
 import math
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
@@ -31,6 +31,7 @@ from typing import Final, TypeAlias
 import msgspec
 
 from sharedlogkv_replica.aio.deadlines import Deadlines
+from sharedlogkv_replica.aio.turns import Turns
 from sharedlogkv_replica.core.writes.batch_planner import REQUEST_OVERHEAD_BYTES, BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import (
@@ -57,6 +58,7 @@ from sharedlogkv_replica.log.base import BATCH_OVERHEAD_BYTES
 from sharedlogkv_replica.log.throttle import Throttle
 from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 
 REQUEST_LIMIT_BYTES: Final = REQUEST_OVERHEAD_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
 """Maximum size of one request in a batch header. JSON may double the length of an id."""
@@ -149,7 +151,7 @@ class QueueLimits:
 
 
 class WriteQueue:
-    """The accepted writes of one committer, in order of arrival.
+    """The accepted writes of one committer. Those of one tenant keep their order.
 
     Attributes:
         limits: limits of the queue.
@@ -184,11 +186,10 @@ class WriteQueue:
         self.limits = limits
         self.throttle = Throttle()
         self._unanswered: Deadlines[PendingWrite] = Deadlines(self._expire)
-        self._waiting: collections.deque[PendingWrite] = collections.deque()  # some may have ended
+        self._waiting: Turns[PendingWrite] = Turns()
         self._held: dict[PendingWrite, None] = {}  # until the end of the pause, in order of arrival
-        self._held_bytes = 0  # also of writes that have ended during this pause
-        self._waiting_writes = 0  # this and the size include the held writes
-        self._waiting_bytes = 0
+        self._held_room = WriteRoom(HELD_WRITES, HELD_BYTES)  # also counts writes that have ended during this pause
+        self._room = WriteRoom(limits.writes, limits.size_bytes)  # of the waiting and the held writes
         self._has_sent_writes = False  # the last batch had writes that a pause would have held
         self._is_paused = False
         self._pause_end = -math.inf  # of the last pause, by the event loop's clock
@@ -200,7 +201,7 @@ class WriteQueue:
 
     def __len__(self) -> int:
         """Return the number of writes that the next batch may take."""
-        return self._waiting_writes - len(self._held)
+        return len(self._waiting)
 
     @property
     def held_writes(self) -> int:
@@ -231,17 +232,16 @@ class WriteQueue:
             return
         pending.is_in_batch = False
         self._unanswered.add(pending)
-        self._waiting_writes += 1
-        self._waiting_bytes += pending.size_bytes
+        self._room.add(pending)
         if self._is_paused and not _passes_quota(pending.transaction):
             self._hold(pending)
             return
-        self._waiting.append(pending)
-        self._commit_delay.write_queued(self._waiting_writes)
+        self._waiting.add(pending, pending.tenant)
+        self._commit_delay.write_queued(self._room.writes)
 
     def _find_problem(self, pending: PendingWrite) -> ReplicaError | None:
         """Return why the write can't be accepted; None if it can."""
-        size, request, limits = pending.size_bytes, pending.transaction.request, self.limits
+        request, room = pending.transaction.request, self._room
         if self.refusal is not None:
             return type(self.refusal)(*self.refusal.args)
         if self.outage is not None:
@@ -250,13 +250,10 @@ class WriteQueue:
             return LogUnavailable(
                 f"{len(self._window)} requests with an Idempotency-Key are remembered, which is the limit; retry later"
             )
-        if self._waiting_writes >= limits.writes or (
-            self._waiting_writes and self._waiting_bytes + size > limits.size_bytes
-        ):
+        if not room.fits(pending):
             cause = ", whose Kafka quota is exceeded" if self._is_paused else ""
-            return LogUnavailable(
-                f"{self._waiting_writes} writes ({self._waiting_bytes} bytes) already wait for the log{cause}"
-            )
+            text = f"{room.writes} writes ({room.size_bytes} bytes) already wait for the log{cause}"
+            return LogUnavailable(room.explain_share(pending) or text)
         return None
 
     def take_batch(self, planner: BatchPlanner, *, leader_lease_holds: Callable[[], bool]) -> list[PlannedWrite]:
@@ -265,26 +262,23 @@ class WriteQueue:
             self._pause()
         planned: list[PlannedWrite] = []
         for _ in range(self.batch_records):
-            while self._waiting and self._waiting[0] not in self._unanswered:  # its deadline has come
-                self._waiting.popleft()
             if not self._waiting or len(planner.entries) >= self.batch_records:
                 break
-            pending = self._waiting[0]
+            pending = self._waiting.first()
             if pending.done():  # the caller has cancelled it
                 self._unanswered.discard(pending)
             elif not self._plan(pending, planner, planned, leader_lease_holds):
                 break
-            self._waiting.popleft()
-            self._waiting_writes -= 1
-            self._waiting_bytes -= pending.size_bytes
+            self._waiting.discard(pending)
+            self._room.remove(pending)
         self._has_sent_writes = bool(planned) and not self._is_paused
         self._assert_counts(len(planned))
         return planned
 
     def _assert_counts(self, planned_writes: int) -> None:
-        writes, held = self._waiting_writes, len(self._held)
-        assert held <= writes <= len(self._waiting) + held, "each waiting write is queued or held"
-        assert (writes == 0) == (self._waiting_bytes == 0), "only waiting writes take room"
+        writes, held = self._room.writes, len(self._held)
+        assert writes == len(self._waiting) + held, "each waiting write is queued or held"
+        assert (writes == 0) == (self._room.size_bytes == 0), "only waiting writes take room"
         assert writes + planned_writes <= len(self._unanswered), "each write is planned once, and has a deadline"
 
     def _pause(self) -> None:
@@ -294,34 +288,34 @@ class WriteQueue:
             return
         self._is_paused, self._pause_end = True, self.throttle.until
         loop.call_at(self._pause_end, self._resume)
-        waiting, self._waiting = self._waiting, collections.deque()
-        for pending in waiting:
+        for pending in self._waiting.take_all():
             if _passes_quota(pending.transaction):
-                self._waiting.append(pending)
-            elif pending in self._unanswered:
+                self._waiting.add(pending, pending.tenant)
+            else:
                 self._hold(pending)
 
     def _hold(self, pending: PendingWrite) -> None:
         """Hold a write that counts as waiting, or refuse it if the pause is too long or too many are held."""
         now = asyncio.get_running_loop().time()
         pause_seconds = self._pause_end - now
-        has_room = len(self._held) < HELD_WRITES and self._held_bytes + pending.size_bytes <= HELD_BYTES
+        has_room = self._held_room.fits(pending)
         if (has_room or not self._held) and pause_seconds <= HOLD_SHARE * (pending.deadline - now):
-            self._held_bytes += pending.size_bytes
+            self._held_room.add(pending)
             self.counters.quota_delayed += 1
             self._held[pending] = None
             return
         self.counters.quota_refused += 1
-        self._waiting_writes -= 1
-        self._waiting_bytes -= pending.size_bytes
+        self._room.remove(pending)
         text = f"the store has exceeded its Kafka quota, and must pause its writes for {pause_seconds:.1f} s more"
         self._fail(pending, LogUnavailable(f"{text}; nothing was written; retry then, or have the quota raised"))
 
     def _resume(self) -> None:
-        self._is_paused, self._held_bytes = False, 0
-        self._waiting.extend(self._held)
+        self._is_paused = False
+        for pending in self._held:
+            self._waiting.add(pending, pending.tenant)
         self._held.clear()
-        self._commit_delay.write_queued(self._waiting_writes)
+        self._held_room.clear()
+        self._commit_delay.write_queued(self._room.writes)
 
     def _plan(
         self,
@@ -361,9 +355,9 @@ class WriteQueue:
         for pending, _ in reversed(planned):
             if pending in self._unanswered:
                 pending.is_in_batch = False
-                self._waiting.appendleft(pending)
-                self._waiting_writes += 1
-                self._waiting_bytes += pending.size_bytes
+                self._waiting.add(pending, pending.tenant)
+                self._waiting.move_to_front(pending)
+                self._room.add(pending)
 
     def end_batch(self, planned: Iterable[PlannedWrite], revision_base: int = 0) -> None:
         """Answer the writes of a batch that is in the log.
@@ -386,10 +380,9 @@ class WriteQueue:
 
     def fail_waiting(self, error: ReplicaError) -> None:
         """End all writes that were not sent yet, with `error`."""
-        waiting = [*self._waiting, *self._held]
-        self._waiting.clear()
+        waiting = [*self._waiting.take_all(), *self._held]
         self._held.clear()
-        self._waiting_writes = self._waiting_bytes = 0
+        self._room.clear()
         for pending in waiting:
             self._fail(pending, type(error)(*error.args))
 
@@ -417,17 +410,15 @@ class WriteQueue:
             pending.fail_attempt(error)
 
     def _expire(self, pending: PendingWrite) -> None:
-        """End a write whose deadline has come. It stays in its batch or in the queue, where it is skipped."""
+        """End a write whose deadline has come. If it is in a batch, it stays there."""
         error: ReplicaError
         if pending.is_in_batch:
             error = OutcomeUnknown("sent, and not acknowledged before the deadline of the write")
         else:
             error = LogUnavailable("the write waited for the log until its deadline; nothing was written")
             self._held.pop(pending, None)
-            self._waiting_writes -= 1
-            self._waiting_bytes -= pending.size_bytes
-            while self._waiting and self._waiting[0] not in self._unanswered:
-                self._waiting.popleft()
+            self._waiting.discard(pending)
+            self._room.remove(pending)
         if not pending.done():
             self.counters.count_failure(error)
             pending.fail_attempt(error)

@@ -1,6 +1,7 @@
 """The write router sends the writes of this replica's clients to the leader, which may be another replica.
 
-While there is no leader, or the connection to it is full, writes wait in a bounded queue. The events of a write:
+While there is no leader, or the connection to it is full, writes wait in a bounded queue. Each tenant has a share
+of it, and tenants take turns. The events of a write:
 
 | event | next |
 |---|---|
@@ -31,17 +32,18 @@ Invariants:
 """
 
 import asyncio
-from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import dataclass
 
 from sharedlogkv_replica.aio.completion import CompletionQueue
 from sharedlogkv_replica.aio.deadlines import Deadlines
+from sharedlogkv_replica.aio.turns import Turns
 from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, Leader
 
 
@@ -116,10 +118,10 @@ class WriteRouter:
         self._address: str | None = None  # of `leader`, if it is on another replica
         self.leader: Leader | None = None
         self._earlier_leaders: list[Leader] = []  # with writes that they have not answered yet
-        self._waiting: OrderedDict[PendingWrite, None] = OrderedDict()
-        self._waiting_bytes = 0
+        self._waiting: Turns[PendingWrite] = Turns()
+        self._room = WriteRoom(limits.waiting_writes, limits.waiting_bytes)
         self._held: dict[PendingWrite, str] = {}  # with the feature that the leader lacks
-        self._held_bytes = 0
+        self._held_room = WriteRoom(limits.waiting_writes, limits.waiting_bytes)
         self._returned: list[PendingWrite] = []  # waiting writes after a failed attempt, which go first
         self._deadlines: Deadlines[PendingWrite] = Deadlines(self._expire)  # of the waiting and the held writes
         self._retry_timer: asyncio.TimerHandle | None = None
@@ -175,8 +177,10 @@ class WriteRouter:
 
     # --- writes ---
 
-    def write(self, transaction: Transaction) -> PendingWrite:
+    def write(self, transaction: Transaction, waited_seconds: float = 0.0) -> PendingWrite:
         """Send `transaction` to the leader. Never raises. A caller that gives up may cancel the promise.
+
+        `waited_seconds` is the part of its timeout that the write has used before.
 
         The promise's errors:
             NoLeader: there was no leader before the deadline, or too many writes wait for one; nothing was written.
@@ -188,7 +192,7 @@ class WriteRouter:
         loop = self._loop
         if loop is None:
             loop = self._loop = asyncio.get_running_loop()
-        deadline = loop.time() + self._limits.timeout_seconds
+        deadline = loop.time() + self._limits.timeout_seconds - waited_seconds
         pending = PendingWrite(transaction, deadline, self._completions, self._attempt_failed)
         leader = self.leader
         if leader is not None and not self._waiting and not self._is_probing and leader.is_ready:
@@ -217,12 +221,11 @@ class WriteRouter:
         """Keep a write for the next leader, or refuse it if too many are held."""
         if pending is self._probe:
             self._probe = pending.on_success = None
-        limits, held = self._limits, len(self._held)
-        if held >= limits.waiting_writes or (held and self._held_bytes + pending.size_bytes > limits.waiting_bytes):
+        if not self._held_room.fits(pending):
             self._give_up(pending, _build_old_leader_error(missing_feature))
             return
         self._held[pending] = missing_feature
-        self._held_bytes += pending.size_bytes
+        self._held_room.add(pending)
         self._deadlines.add(pending)
 
     def _release_held(self) -> None:
@@ -230,25 +233,23 @@ class WriteRouter:
             self._deadlines.discard(pending)
             self._put_back(pending)
         self._held.clear()
-        self._held_bytes = 0
+        self._held_room.clear()
 
     def _find_refusal(self, pending: PendingWrite) -> ReplicaError | None:
         """Return why `pending` may not even wait; None if it may."""
-        limits, waiting = self._limits, len(self._waiting)
+        room, waiting = self._room, len(self._waiting)
         if self._closed:
             return NoLeader("the replica is stopping and accepts no more writes")
-        has_room = not waiting or self._waiting_bytes + pending.size_bytes <= limits.waiting_bytes
-        if waiting < limits.waiting_writes and has_room:
+        if room.fits(pending):
             return None
         if self.leader is None:
             return NoLeader(f"there is no leader at the moment, and {waiting} writes already wait for one; retry later")
-        return LogUnavailable(
-            f"{waiting} writes ({self._waiting_bytes} bytes) wait for the leader already; retry later"
-        )
+        text = f"{waiting} writes ({room.size_bytes} bytes) wait for the leader already; retry later"
+        return LogUnavailable(room.explain_share(pending) or text)
 
     def _wait(self, pending: PendingWrite) -> None:
-        self._waiting[pending] = None
-        self._waiting_bytes += pending.size_bytes
+        self._waiting.add(pending, pending.tenant)
+        self._room.add(pending)
         self._deadlines.add(pending)
 
     def _put_back(self, pending: PendingWrite) -> None:
@@ -264,8 +265,9 @@ class WriteRouter:
         while self._waiting and leader is not None and leader is self.leader and leader.is_ready:
             if self._retry_timer is not None or (self._probe is not None and not self._probe.done()):
                 return
-            pending, _ = self._waiting.popitem(last=False)
-            self._waiting_bytes -= pending.size_bytes
+            pending = self._waiting.first()
+            self._waiting.discard(pending)
+            self._room.remove(pending)
             self._deadlines.discard(pending)
             if pending.done():  # the caller has cancelled it
                 continue
@@ -277,7 +279,7 @@ class WriteRouter:
         returned, self._returned = self._returned, []
         for pending in reversed(returned):
             if pending in self._waiting:  # else its deadline has come
-                self._waiting.move_to_end(pending, last=False)
+                self._waiting.move_to_front(pending)
 
     def _end_probing(self) -> None:
         """Send all waiting writes: the leader accepts writes again."""
@@ -328,11 +330,11 @@ class WriteRouter:
     def _expire(self, pending: PendingWrite) -> None:
         """End a waiting or held write whose deadline has come."""
         if pending in self._held:
-            self._held_bytes -= pending.size_bytes
+            self._held_room.remove(pending)
             self._give_up(pending, _build_old_leader_error(self._held.pop(pending)))
             return
-        del self._waiting[pending]
-        self._waiting_bytes -= pending.size_bytes
+        self._waiting.discard(pending)
+        self._room.remove(pending)
         seconds = self._limits.timeout_seconds
         self._give_up(pending, NoLeader(f"no leader accepted the write within {seconds:g} s; nothing was written"))
 
@@ -343,8 +345,7 @@ class WriteRouter:
         self._deadlines.stop()
         if self._retry_timer is not None:
             self._retry_timer.cancel()
-        while self._waiting:
-            pending, _ = self._waiting.popitem(last=False)
+        for pending in self._waiting.take_all():
             self._give_up(pending, NoLeader("the replica stops; nothing was written"))
         self.leader = None
 
