@@ -152,6 +152,7 @@ histogram event_loop_lag_seconds: Time by which the event loop was late for a ti
 counter access_refusals{reason}: Requests that access control refused on any port for clients or admins, by reason.
 counter audit_dropped_lines: Refusals that the audit log left out because of its rate limit.
 counter shed_reads: Reads refused so that the map keeps up with the log.
+counter slowed_writes: Writes that had to wait because of their caller's `writeBytesPerSecond`.
 counter read_waits: Reads that had to wait for the map or for a read index.
 counter read_timeouts: Reads that waited until their timeout.
 histogram write_duration_seconds: Time from the complete request of a write to its response.
@@ -224,7 +225,7 @@ def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters
         "http_connections": http.open_connections,
         **_select(http, "received_bytes", "sent_bytes", "held_body_bytes", "slow_client_aborts", prefix="http_"),
         **_select(http, "accepted_connections", "refused_connections", "overloads", prefix="http_"),
-        **_select(service, "shed_reads", "read_waits", "read_timeouts"),
+        **_select(service, "shed_reads", "slowed_writes", "read_waits", "read_timeouts"),
         "write_duration_seconds": service.write_seconds,
         "read_wait_duration_seconds": service.read_wait_seconds,
     }

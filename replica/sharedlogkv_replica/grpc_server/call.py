@@ -190,7 +190,7 @@ def parse_authorization(token: bytes | None) -> bytes | None:
 
 @final
 class RpcCall(Call):
-    """One call. `Call.method` is its path.
+    """One call. `Call.method` is its path. It is cancelled at `Call.deadline`.
 
     Attributes:
         carrier: the side that faces the client. It may remove itself once the call has ended.
@@ -198,7 +198,6 @@ class RpcCall(Call):
         tenant: the tenant in whose share of the open calls it counts.
         authority: host and port that the client has used; empty if it has not told them.
         metadata: values of `Api.metadata_names`.
-        deadline: time at which the call is cancelled, in monotonic seconds.
         is_ended: whether the call has ended.
         is_input_paused: whether the handler wants no messages at the moment.
         is_working: whether the call waits for work that a cancellation does not end, such as a write.
@@ -212,7 +211,7 @@ class RpcCall(Call):
     """
 
     __slots__ = (
-        "_abandonable", "_context", "_job", "_then", "authority", "carrier", "deadline", "held_bytes", "is_ended",
+        "_abandonable", "_context", "_job", "_then", "authority", "carrier", "held_bytes", "is_ended",
         "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_writable", "route",
         "tenant",
     )  # fmt: skip
@@ -224,7 +223,6 @@ class RpcCall(Call):
         self.tenant = NO_TENANT
         self.authority = b""
         self.metadata: dict[bytes, bytes] = {}
-        self.deadline = NO_DEADLINE
         self.is_ended = self.is_input_paused = self.is_working = False
         self.held_bytes = 0
         self.on_message: Callable[[bytes], None] | None = None

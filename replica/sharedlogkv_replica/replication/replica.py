@@ -92,6 +92,7 @@ class Replica:
         follower: keeps the map up to date with the log.
         log_monitor: notices deleted records, new partitions and new settings of the log.
         load_shedder: refuses reads while the map is too far behind.
+        queue_limits: the limits of each queue of writes.
         committer: appends all writes of this replica; None if it is read-only.
         barrier_committer: appends barriers; None if it is read-only. In the write mode `Leader` it is a second
             committer. Otherwise a claim would wait for a barrier whose answer was lost, and barriers for a claim.
@@ -173,12 +174,12 @@ class Replica:
         self.past_views = self.state.recorder.past_views
         self.watches = self.state.recorder.watches
         self.window = IdempotencyWindow(max_requests=plan.requests)
+        self.queue_limits = limits = QueueLimits(size_bytes=plan.write_queue_bytes)
         self.committer: Committer | None = None
         self.barrier_committer: PlainCommitter | None = None
         self.leader_mode: LeaderMode | None = None
         if write_mode is not WriteMode.READ_ONLY:
             batch_limit_bytes = value_limit_bytes + _VALUE_OVERHEAD_BYTES
-            limits = QueueLimits(size_bytes=plan.write_queue_bytes)
             self.committer = self.barrier_committer = PlainCommitter(
                 log,
                 self.state,
@@ -357,10 +358,11 @@ class Replica:
         self.require_ready()
         self.follower.note_lost(lost_revision)
 
-    def write(self, transaction: Transaction) -> PendingWrite:
+    def write(self, transaction: Transaction, waited_seconds: float = 0.0) -> PendingWrite:
         """Carry out a transaction. The returned promise ends with its result.
 
         Without a leader, the transaction must be a single put or delete of one key, without a lease and a request id.
+        `waited_seconds` is the part of its timeout that the write has used before.
 
         The promise's errors:
             ReplicaError: an error of `BatchPlanner.add`; nothing was written.
@@ -370,8 +372,8 @@ class Replica:
             LogRefused: this replica has no permission to write to the log, is read-only, or the log has another owner.
         """
         if self.leader_mode is not None and self.ownership.refusal is None:
-            return self.leader_mode.write_router.write(transaction)
-        deadline = asyncio.get_running_loop().time() + self.write_timeout_seconds
+            return self.leader_mode.write_router.write(transaction, waited_seconds)
+        deadline = asyncio.get_running_loop().time() + self.write_timeout_seconds - waited_seconds
         pending = PendingWrite(transaction, deadline, self._completions)
         if self.ownership.refusal is not None:
             pending.fail_attempt(LogRefused(self.ownership.refusal))

@@ -1,5 +1,6 @@
 """A call: one request of any protocol, as access control sees it."""
 
+import math
 from collections.abc import Callable
 
 from sharedlogkv_replica.core.access.authorization import Caller
@@ -15,12 +16,13 @@ class Call:
         authorization: the client's token, in the form of HTTP's `Authorization`; None if there is none.
         session: the client's connection; None until the header of the request is complete.
         caller: the sender; None until it is admitted.
+        deadline: time at which the client gives up, in monotonic seconds; infinite if it has named none.
         is_counted: whether the call was counted towards its caller's rate.
         check: the protocol's checks of the call's head, for `Guard.admit_again`. It sets `caller`, or logs and raises
             `AccessDenied`. None if the protocol checks only the credentials.
     """
 
-    __slots__ = ("authorization", "caller", "check", "endpoint", "is_counted", "method", "session")
+    __slots__ = ("authorization", "caller", "check", "deadline", "endpoint", "is_counted", "method", "session")
 
     def __init__(self, method: bytes = b"") -> None:
         self.method = method
@@ -28,6 +30,7 @@ class Call:
         self.authorization: bytes | None = None
         self.session: Session | None = None
         self.caller: Caller | None = None
+        self.deadline = math.inf
         self.is_counted = False
         self.check: Callable[[Call], None] | None = None
 

@@ -42,6 +42,7 @@ class ServiceCounters:
         watch_deliveries: times that events were sent to a watch.
         keepalives: keepalives that were answered on streams.
         watches_behind: watches that ended with `HistoryGone`.
+        slowed_writes: writes that had to wait because of their caller's `writeBytesPerSecond`.
         write_seconds: time from a complete write to its result, also if it has failed.
         read_wait_seconds: time from a complete request to its response, for the reads that waited.
     """
@@ -53,6 +54,7 @@ class ServiceCounters:
         self.watch_deliveries = 0
         self.keepalives = 0
         self.watches_behind = 0
+        self.slowed_writes = 0
         self.write_seconds = Histogram()
         self.read_wait_seconds = Histogram()
 

@@ -3,7 +3,7 @@
     `check` -> `send` -> `take_result`
 
 A protocol may wait between `check` and `send`, until the memory budget has room for `CheckedWrite.result_bytes`. Then
-it calls `confirm` first.
+it calls `confirm` first. The write of a caller with `writeBytesPerSecond` may wait after `send` (`write_limiter.py`).
 """
 
 from typing import final
@@ -25,7 +25,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     check_transaction,
     is_read_only,
 )
-from sharedlogkv_replica.errors import ReplicaError, RequestIdReused, StoreFull
+from sharedlogkv_replica.errors import AccessDenied, ReplicaError, RequestIdReused, StoreFull
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
@@ -35,6 +35,7 @@ from sharedlogkv_replica.service.request_ids import build_request_id
 from sharedlogkv_replica.service.result_sizes import estimate_result_bytes
 from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.transaction_rights import hide_unreadable, require_rights
+from sharedlogkv_replica.service.write_limiter import WriteLimiter
 
 
 @final
@@ -44,13 +45,15 @@ class CheckedWrite:
     Attributes:
         transaction: the transaction, with its user and its request id.
         result_bytes: the size that the result may have. From `LARGE_BYTES` on, rendering it is long work.
+        deadline: the deadline of its call.
     """
 
-    __slots__ = ("result_bytes", "transaction")
+    __slots__ = ("deadline", "result_bytes", "transaction")
 
-    def __init__(self, transaction: Transaction, result_bytes: int) -> None:
+    def __init__(self, transaction: Transaction, result_bytes: int, deadline: float) -> None:
         self.transaction = transaction
         self.result_bytes = result_bytes
+        self.deadline = deadline
 
 
 @final
@@ -63,6 +66,8 @@ class Writes:
         self._state = state
         self._guard = guard
         self._counters = counters
+        self._limiter = WriteLimiter(replica, counters)
+        guard.policy_listeners.append(self._limiter.forget_paid)
 
     def check(self, call: Call, transaction: Transaction, *, idempotency_key: str | None = None) -> CheckedWrite:
         """Check `transaction` for the caller of an admitted call.
@@ -87,7 +92,7 @@ class Writes:
         transaction = Transaction(
             transaction.then, transaction.conditions, transaction.otherwise, request_id, caller.name, is_admin(caller)
         )
-        return CheckedWrite(transaction, estimate_result_bytes(self._store, transaction))
+        return CheckedWrite(transaction, estimate_result_bytes(self._store, transaction), call.deadline)
 
     def confirm(self, call: Call, write: CheckedWrite) -> None:
         """Check a write again after time has passed. Raises `AccessDenied` if its caller may no longer send it."""
@@ -98,17 +103,28 @@ class Writes:
     def send(self, write: CheckedWrite) -> FutureLike:
         """Start a write, and return the future for `take_result`. Raises `NotReady` if the map was dropped."""
         self._state.require_ready()
-        return self._replica.write(write.transaction)
+        return self._send(write.transaction, write.deadline)
+
+    def _send(self, transaction: Transaction, deadline: float) -> FutureLike:
+        policy = self._guard.policy
+        bytes_per_second = policy.limits.get(transaction.user, policy.default_limits).write_bytes_per_second
+        if not bytes_per_second:
+            return self._replica.write(transaction)
+        return self._limiter.send(transaction, bytes_per_second=bytes_per_second, deadline=deadline)
 
     def send_plain(self, call: Call, key: bytes, value: bytes | None) -> FutureLike:
         """Start a put of one key, or its deletion if `value` is None.
 
-        This is a fast path for `check` and `send`: the transaction needs neither a user's name nor a request id.
+        This is a fast path for `check` and `send`: the transaction needs neither further checks nor a request id.
         Under load, it saves a compiled leader about 15 % of the processor time of a put.
         """
         self._state.require_writable()
         self._guard.require(call, Action.WRITE, (check_key(key), key_end(key)))
-        return self._replica.write(Transaction((Delete(key) if value is None else Put(key, value),)))
+        operations = (Delete(key) if value is None else Put(key, value),)
+        if self._guard.unlimited_caller is not None:
+            return self._replica.write(Transaction(operations))
+        caller = call.require_caller()
+        return self._send(Transaction(operations, user=caller.name, is_admin=is_admin(caller)), call.deadline)
 
     def take_result(
         self, call: Call, future: FutureLike, *, began_at: float, write: CheckedWrite | None = None
@@ -122,12 +138,16 @@ class Writes:
             write: the argument of `send`. Without it, the result tells nothing about single operations.
 
         Raises:
+            AccessDenied: the caller exceeds its `writeBytesPerSecond`.
             RequestIdReused: the idempotency key belongs to another write.
             ReplicaError: an error of `Replica.write`.
         """
         self._counters.write_seconds.observe(clock.monotonic() - began_at)
         try:
             result: WriteResult = future.result()
+        except AccessDenied as denial:
+            self._guard.audit.record_refusal(call, denial, key=b"")
+            raise
         except ReplicaError as error:
             if isinstance(error, StoreFull) and not is_allowed(call.require_caller(), Action.READ, b"", None):
                 raise StoreFull("delete keys, or raise maxBytes") from None  # the sizes include other users' keys

@@ -1,0 +1,119 @@
+"""Enforces `writeBytesPerSecond` at the replica that receives a write. `core/writes/write_cost.py` has the costs.
+
+A write adds its cost to its caller's *debt*, which falls by the limit each second. It begins once the earlier writes
+owe no more than one second. So a write of any size is possible, and the following ones pay for it.
+
+| write | above the limit |
+|---|---|
+| has a put | waits; it is refused at once if that would take more than `WAIT_SHARE` of its time |
+| only deletes | counts, but never waits: it frees room, and its values have counted when they were written |
+| changes no key | is free |
+
+Waiting comes first, because etcd's clients do not repeat a refused write. A write that changes nothing gets its cost
+back. One that exceeds a quota does not, so that the limit also slows a flood of them.
+"""
+
+import asyncio
+import functools
+from typing import Final, final
+
+from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio.completion import CompletionQueue, FutureLike, Promise
+from sharedlogkv_replica.core.writes.transactions import Transaction, TransactionResult, WriteResult
+from sharedlogkv_replica.core.writes.write_cost import WriteCost
+from sharedlogkv_replica.errors import AccessDenied, DenialReason, OutcomeUnknown, StoreFull
+from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_room import WriteRoom
+from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.service.counters import ServiceCounters
+
+WAIT_SHARE: Final = 0.5
+"""Part of a write's timeout, or of the time until its call's deadline, for which it may wait. A failover needs the
+rest."""
+
+
+@final
+class _Debt:
+    """The bytes that one caller has written ahead of its limit."""
+
+    def __init__(self, now: float) -> None:
+        self.size_bytes = 0.0
+        self.bytes_per_second = 0
+        self._updated_at = now
+
+    def pay(self, now: float) -> None:
+        self.size_bytes = max(0.0, self.size_bytes - (now - self._updated_at) * self.bytes_per_second)
+        self._updated_at = now
+
+
+@final
+class WriteLimiter:
+    """Sends the writes of callers that have a limit."""
+
+    def __init__(self, replica: Replica, counters: ServiceCounters) -> None:
+        self._replica = replica
+        self._counters = counters
+        self._debts: dict[str, _Debt] = {}  # by user; a new connection or policy does not reset them
+        self._completions = CompletionQueue()
+        self._waiting = WriteRoom(replica.queue_limits.writes, replica.queue_limits.size_bytes)
+
+    def forget_paid(self) -> None:
+        """Drop the callers without a debt. Some of them may no longer exist."""
+        now = clock.monotonic()
+        for debt in self._debts.values():
+            debt.pay(now)
+        self._debts = {user: debt for user, debt in self._debts.items() if debt.size_bytes}
+
+    def send(self, transaction: Transaction, *, bytes_per_second: int, deadline: float) -> FutureLike:
+        """Like `Replica.write`. The future may also end with `AccessDenied`. `deadline` is the call's."""
+        replica = self._replica
+        assert replica.committer is not None, "the replica writes"
+        cost = WriteCost(replica.store, transaction, batch_bytes=replica.committer.queue.batch_limit_bytes)
+        if not cost.size_bytes:
+            return replica.write(transaction)
+        now = clock.monotonic()
+        debt = self._find_debt(transaction.user, bytes_per_second, now)
+        wait_seconds = max(0.0, debt.size_bytes / bytes_per_second - 1) if cost.has_put else 0.0
+        write = PendingWrite(transaction, min(deadline, now + replica.write_timeout_seconds), self._completions)
+        if wait_seconds and (wait_seconds > WAIT_SHARE * (write.deadline - now) or not self._waiting.fits(write)):
+            detail = (
+                f"this caller may write {bytes_per_second} bytes a second through a replica, and is "
+                f"{wait_seconds:.1f} s ahead; nothing was written; write less, or raise writeBytesPerSecond"
+            )
+            write.set_exception(AccessDenied(DenialReason.WRITE_LIMIT, detail, user=transaction.user))
+            return write
+        debt.size_bytes += cost.size_bytes
+        if wait_seconds:
+            self._counters.slowed_writes += 1
+            self._waiting.add(write)
+            asyncio.get_running_loop().call_later(wait_seconds, self._start, write, debt, cost.size_bytes, wait_seconds)
+        else:
+            self._start(write, debt, cost.size_bytes, 0.0)
+        return write
+
+    def _find_debt(self, user: str, bytes_per_second: int, now: float) -> _Debt:
+        debt = self._debts.get(user)
+        if debt is None:
+            debt = self._debts[user] = _Debt(now)
+        debt.pay(now)
+        debt.bytes_per_second = bytes_per_second
+        return debt
+
+    def _start(self, write: PendingWrite, debt: _Debt, cost_bytes: int, waited_seconds: float) -> None:
+        if waited_seconds:
+            self._waiting.remove(write)
+        attempt = self._replica.write(write.transaction, waited_seconds)
+        attempt.add_done_callback(functools.partial(_finish, write, debt, cost_bytes))
+
+
+def _finish(write: PendingWrite, debt: _Debt, cost_bytes: int, attempt: Promise[WriteResult]) -> None:
+    error, result = attempt.exception(), attempt.value
+    has_records = isinstance(result, TransactionResult) and result.has_records
+    if not (has_records or isinstance(error, (OutcomeUnknown, StoreFull))):
+        debt.size_bytes = max(0.0, debt.size_bytes - cost_bytes)
+    if write.done():  # the caller has cancelled it
+        return
+    if error is None:
+        write.set_result(attempt.result())
+    else:
+        write.set_exception(error)
