@@ -174,8 +174,8 @@ def _build_parser(*, is_plugin: bool) -> argparse.ArgumentParser:
     backups.add_argument("folder", metavar="FOLDER", type=types.parse_location, help="a path, or s3://BUCKET/FOLDER/")
     add_import = functools.partial(_add_migration, etcd_option="--from", store_option=None if is_plugin else "--to")
     add_export = functools.partial(_add_migration, etcd_option="--to", store_option=None if is_plugin else "--from")
-    add(commands, "import-etcd", "copy all keys and leases of an etcd into an empty store", add_import)
-    add(commands, "export-etcd", "copy all keys and leases of a store into an empty etcd", add_export)
+    add(commands, "import-etcd", "copy the keys, leases and users of an etcd into an empty store", add_import)
+    add(commands, "export-etcd", "copy the keys, leases and users of a store into an empty etcd", add_export)
     add(commands, "status", "show the store's state, and what to do" if is_plugin else "show whether each URL serves")
     if is_plugin:
         add(commands, "console", "serve the store's web console on this machine until Ctrl-C", _add_console)
@@ -387,6 +387,8 @@ def _add_restore(command: argparse.ArgumentParser) -> None:
     add("--cancel", action="store_true", help="delete an unfinished restore, and let the store serve without keys")
     summary = "if the folder can be read and has no backup, let the store serve without keys"
     command.add_argument("--allow-empty", action="store_true", help=summary)
+    summary = "restore only keys and leases, without the users and roles from etcd's API, and without AuthEnable"
+    command.add_argument("--no-users", action="store_true", help=summary)
 
 
 def _add_backup_results(command: argparse.ArgumentParser) -> None:

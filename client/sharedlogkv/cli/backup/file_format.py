@@ -3,6 +3,7 @@
 | line | members |
 |---|---|
 | first | `format`, `version`, and the members in `header.py` |
+| in version 2, any number | `roles`, and then `users`, from `GET /v1/backup` |
 | then any number | `leases`, a page of `GET /v1/backup/leases` |
 | then any number | `items`, a page of `GET /v1/backup/keys` |
 | last | `totals`, and `sha256` of all earlier lines |
@@ -16,7 +17,7 @@ import zlib
 from collections.abc import Callable, Iterator
 from typing import IO, Any, Final
 
-from sharedlogkv.cli.backup.header import FORMAT, VERSION, Header
+from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, FIRST_VERSION, FORMAT, Header
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.client.model import Json
 
@@ -40,15 +41,15 @@ class ForeignFile(NotABackup):
 
 
 class BackupWriter:
-    """Passes the bytes of a backup to `write`. Add all leases before the first item.
+    """Passes the bytes of a backup to `write`. Add the pages in the order of the format.
 
     Attributes:
-        totals: the number of `items` and `leases` so far.
+        totals: the number of entries so far, by the kind of their pages.
         size_bytes: the compressed size so far.
     """
 
     def __init__(self, write: Callable[[bytes], object], header: Header) -> None:
-        self.totals = {"items": 0, "leases": 0}
+        self.totals = dict.fromkeys(header.page_kinds, 0)
         self.size_bytes = 0
         self._write = write
         self._compressor = zlib.compressobj(_COMPRESSION_LEVEL, wbits=_GZIP_WINDOW_BITS)
@@ -56,7 +57,7 @@ class BackupWriter:
         self._add_line(header.build_json())
 
     def add_page(self, kind: str, page: list[Json]) -> None:
-        """Add `items` or `leases`."""
+        """Add a page of one of `Header.page_kinds`."""
         if page:
             self.totals[kind] += len(page)
             self._add_line({kind: page})
@@ -88,12 +89,11 @@ class BackupReader:
 
     Attributes:
         header: the first line.
-        totals: the number of `items` and `leases` so far.
+        totals: the number of entries so far, by the kind of their pages.
         read_bytes: the size of the lines so far.
     """
 
     def __init__(self, file: IO[bytes], name: str) -> None:
-        self.totals = {"items": 0, "leases": 0}
         self.read_bytes = 0
         self._name = name
         self._digest = hashlib.sha256()
@@ -104,6 +104,7 @@ class BackupReader:
         file.seek(0)
         self._lines = gzip.GzipFile(fileobj=file, mode="rb") if magic == _GZIP_MAGIC else file
         self.header = self._read_header()
+        self.totals = dict.fromkeys(self.header.page_kinds, 0)
 
     @property
     def checksum(self) -> str:
@@ -111,7 +112,7 @@ class BackupReader:
         return self._digest.hexdigest()
 
     def read_pages(self) -> Iterator[tuple[str, list[Json]]]:
-        """Yield `leases` or `items` with each page. The pages are valid only if the iteration ends without an error."""
+        """Yield each page with its kind. The pages are valid only if the iteration ends without an error."""
         while True:
             checksum = self.checksum
             try:
@@ -133,8 +134,8 @@ class BackupReader:
         if FORMAT.encode() not in line or not line.startswith(b"{"):
             raise ForeignFile(f"{self._name} is not a backup of SharedLogKV; {_advise(line)}")
         document = self._parse(line)
-        if document.get("version") != VERSION:
-            found = f"has the format version {document.get('version')}, and this release reads {VERSION}"
+        if document.get("version") not in (FIRST_VERSION, ACCOUNTS_VERSION):
+            found = f"has the format version {document.get('version')}, and this release reads up to {ACCOUNTS_VERSION}"
             raise CommandFailed(f"{self._name} {found}; use a later release")
         try:
             return Header.parse(document)

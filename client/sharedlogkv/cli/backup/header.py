@@ -7,7 +7,9 @@ from typing import Any, Final, NamedTuple, Self
 from sharedlogkv.client.model import Json
 
 FORMAT: Final = "sharedlogkv-backup"
-VERSION: Final = 1
+FIRST_VERSION: Final = 1
+ACCOUNTS_VERSION: Final = 2
+"""The version for a store with users or roles from etcd's API. Earlier releases refuse it, and so lose none of them."""
 NO_STORE: Final = ""
 """The store of a backup that names none, as those of version 0.2."""
 
@@ -23,6 +25,33 @@ class Origin(NamedTuple):
     def parse(cls, document: Json | None) -> Self | None:
         """Parse the member `restoredFrom`, which may be missing."""
         return None if document is None else cls(str(document["store"]), str(document["id"]), int(document["revision"]))
+
+
+class AccountSummary(NamedTuple):
+    """The users and roles that the store had from etcd's API.
+
+    Attributes:
+        users: their number.
+        roles: their number.
+        is_auth_enabled: True if `AuthEnable` had closed the store.
+        missing_because: why the backup does not have them; empty if it has.
+    """
+
+    users: int
+    roles: int
+    is_auth_enabled: bool
+    missing_because: str = ""
+
+    @classmethod
+    def parse(cls, document: Json) -> Self:
+        """Parse the member `accounts`."""
+        counts = int(document["userCount"]), int(document["roleCount"])
+        return cls(*counts, bool(document["authEnabled"]), str(document.get("missingBecause", "")))
+
+    def build_json(self) -> Json:
+        """Return the member `accounts`."""
+        document = {"userCount": self.users, "roleCount": self.roles, "authEnabled": self.is_auth_enabled}
+        return {**document, "missingBecause": self.missing_because} if self.missing_because else document
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +70,7 @@ class Header:
         restored_from: the backup from which the store was restored.
         taken_over_from: id of the store before its last take-over.
         adopted_revision: the folder's backups without a store, up to this revision, are of this store too.
+        accounts: None if the store had no users and roles from etcd's API.
     """
 
     revision: int
@@ -54,6 +84,7 @@ class Header:
     restored_from: Origin | None = None
     taken_over_from: str = ""
     adopted_revision: int = 0
+    accounts: AccountSummary | None = None
 
     @classmethod
     def parse(cls, document: Json) -> Self:
@@ -70,6 +101,7 @@ class Header:
             restored_from=Origin.parse(document.get("restoredFrom")),
             taken_over_from=str(document.get("takenOverFrom", "")),
             adopted_revision=int(document.get("adoptedRevision", 0)),
+            accounts=AccountSummary.parse(document["accounts"]) if document["version"] == ACCOUNTS_VERSION else None,
         )
 
     def build_json(self) -> dict[str, Any]:
@@ -84,8 +116,20 @@ class Header:
             "restoredFrom": self.restored_from and self.restored_from._asdict(),
             "takenOverFrom": self.taken_over_from,
             "adoptedRevision": self.adopted_revision,
+            "accounts": self.accounts and self.accounts.build_json(),
         }
-        return {"format": FORMAT, "version": VERSION, **required, **{k: v for k, v in optional.items() if v}}
+        version = FIRST_VERSION if self.accounts is None else ACCOUNTS_VERSION
+        return {"format": FORMAT, "version": version, **required, **{k: v for k, v in optional.items() if v}}
+
+    @property
+    def page_kinds(self) -> tuple[str, ...]:
+        """The kinds of pages that may follow."""
+        return ("items", "leases") if self.accounts is None else ("items", "leases", "roles", "users")
+
+    @property
+    def has_accounts(self) -> bool:
+        """True if the store had users or roles, and the backup has them."""
+        return self.accounts is not None and not self.accounts.missing_because
 
     @property
     def times(self) -> tuple[datetime | None, datetime | None]:

@@ -1,13 +1,15 @@
 """The command `restore`, and `--verify`. A backup is read twice: the store is changed only after it has passed."""
 
 import base64
+import hashlib
 import math
 import os
 import secrets
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
-from typing import IO, Final
+from typing import IO, Final, NamedTuple
 
 from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup, encode_json
 from sharedlogkv.cli.backup.folder import read_folder
@@ -21,13 +23,29 @@ from sharedlogkv.cli.points import format_moment
 from sharedlogkv.cli.results import format_key
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
-from sharedlogkv.client import Refused, Store
+from sharedlogkv.cli.terminal.text import format_names
+from sharedlogkv.client import Refused, Store, Unauthenticated
 from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member
 from sharedlogkv.client.transport import Transport
 
 PART_BYTES: Final = 512 << 10
 """A larger page is sent in halves."""
+
+_ACCOUNT_KINDS: Final = ("roles", "users")
+
+
+class _Verified(NamedTuple):
+    """A backup that has passed. `has_root` is True if it has the user `root` with the role `root`."""
+
+    summary: Summary
+    checksum: str
+    has_root: bool
+
+    def leave_out_accounts(self) -> "_Verified":
+        """Return the backup as `--no-users` restores it. The checksum differs, so no other restore repeats this one."""
+        summary = replace(self.summary, header=replace(self.summary.header, accounts=None))
+        return _Verified(summary, hashlib.sha256(self.checksum.encode()).hexdigest(), has_root=False)
 
 
 def verify_backup(arguments: Namespace) -> None:
@@ -39,7 +57,7 @@ def verify_backup(arguments: Namespace) -> None:
         else source.text
     )
     with source.storage.open(location) as file:
-        summary, _ = _verify(file, location)
+        summary = _verify(file, location).summary
     summary.show("verified", arguments)
 
 
@@ -59,21 +77,27 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
             return
         location = folder.choose(store=arguments.of_store, target_name=target.name, before=arguments.before)
     with source.storage.open(location) as file:
-        summary, checksum = _verify(file, location, item_limit_bytes=target.item_limit_bytes)
-        run = _Run(store.transport)
-        await run.begin(summary.header, checksum, names_origin=target.records_origin)
+        verified = _verify(file, location, item_limit_bytes=target.item_limit_bytes)
+        if arguments.no_users and verified.summary.header.accounts is not None:
+            verified = verified.leave_out_accounts()
+        summary, checksum, has_root = verified
+        run = _Run(store.transport, summary.header)
+        await run.begin(checksum, names_origin=target.records_origin, has_root=has_root)
         if target.leases or (target.keys and target.restore_state == "Running"):
             streams.note(f"the restore replaces {target.describe_content()}")
         try:
             with show_phase("restoring", summary.totals["items"]) as advance:
                 for kind, page in _join_pages(BackupReader(file, location)):
-                    await run.load(kind, page)
+                    if kind in summary.header.page_kinds:
+                        await run.load(kind, page)
                     advance(len(page) if kind == "items" else 0)
             await run.finish(summary.totals["items"])
+        except _ClosedByLogin:
+            raise
         except BaseException:
             streams.note("the store serves nobody until a restore has finished; repeat the command, or use --cancel")
             raise
-    summary.show("restored", arguments)
+    replace(summary, warnings=run.list_warnings()).show("restored", arguments)
 
 
 def _parse_source(arguments: Namespace) -> Location:
@@ -88,8 +112,8 @@ def _parse_source(arguments: Namespace) -> Location:
 
 async def _cancel(transport: Transport) -> None:
     """Restore an empty backup, which removes an unfinished restore."""
-    run = _Run(transport)
-    await run.begin(Header(0, "", 0), "0", cancels=True)
+    run = _Run(transport, Header(0, "", 0))
+    await run.begin("0", cancels=True)
     await run.finish(0)
 
 
@@ -105,17 +129,24 @@ async def _start_empty(transport: Transport, target: Target, folder: str, argume
     show_result(document, f"the folder {folder} has no backup, so the store starts empty", arguments)
 
 
-def _verify(file: IO[bytes], location: str, *, item_limit_bytes: float = math.inf) -> tuple[Summary, str]:
-    """Read a whole backup, and return its summary and its checksum."""
+def _verify(file: IO[bytes], location: str, *, item_limit_bytes: float = math.inf) -> _Verified:
+    """Read a whole backup."""
+    has_root = False
     reader = BackupReader(file, "the input" if location == STANDARD_STREAM else location)
     with show_phase("verifying", reader.header.expected_keys) as advance:
         line_start = reader.read_bytes
         for kind, page in reader.read_pages():
             if kind == "items" and reader.read_bytes - line_start > item_limit_bytes:
                 _check_sizes(page, item_limit_bytes)
+            has_root = has_root or (kind == "users" and any(map(_is_root, page)))
             advance(len(page) if kind == "items" else 0)
             line_start = reader.read_bytes
-    return Summary(location, reader.header, reader.totals, file.seek(0, os.SEEK_END)), reader.checksum
+    summary = Summary(location, reader.header, reader.totals, file.seek(0, os.SEEK_END))
+    return _Verified(summary, reader.checksum, has_root)
+
+
+def _is_root(user: Json) -> bool:
+    return user.get("name") == "root" and isinstance(roles := user.get("roles"), list) and "root" in roles
 
 
 def _check_sizes(items: Sequence[Json], limit_bytes: float) -> None:
@@ -146,21 +177,40 @@ def _join_pages(reader: BackupReader) -> Iterator[tuple[str, list[Json]]]:
         yield joined_kind, joined
 
 
+class _ClosedByLogin(CommandFailed):
+    """The last step was sent again, and the store that it has closed refuses it."""
+
+
 class _Run:
     """The requests of one restore. The store ignores a repeated step, so they need no idempotency key."""
 
-    def __init__(self, transport: Transport) -> None:
+    def __init__(self, transport: Transport, header: Header) -> None:
         self._transport = transport
+        self._header = header
+        self._enables_auth = header.accounts is not None and header.accounts.is_auth_enabled
+        self._manages_users = True  # the store, after `begin`
+        self._kept: dict[str, list[str]] = {kind: [] for kind in _ACCOUNT_KINDS}
         self._path = f"/v1/restores/{secrets.token_hex(8)}"
         self._revision = 0  # of the store, after `begin`
 
-    async def begin(self, header: Header, checksum: str, *, cancels: bool = False, names_origin: bool = False) -> None:
-        origin = {"backupStore": header.store, "backupId": header.id} if names_origin else {}
-        body = encode_json({"backupRevision": header.revision, "checksum": checksum, "cancel": cancels, **origin})
-        answer = await self._send("begin", body)
-        while not answer["done"]:
-            answer = await self._send("begin", body)
-        self._revision = answer["revision"]
+    async def begin(
+        self, checksum: str, *, cancels: bool = False, names_origin: bool = False, has_root: bool = False
+    ) -> None:
+        header = self._header
+        members: dict[str, object] = {"backupRevision": header.revision, "checksum": checksum, "cancel": cancels}
+        if names_origin:
+            members |= {"backupStore": header.store, "backupId": header.id}
+        if header.has_accounts or self._enables_auth:
+            members["accounts"] = {"authEnabled": self._enables_auth, "hasRoot": has_root}
+        try:
+            while not (answer := await self._send("begin", encode_json(members)))["done"]:
+                pass
+        except Refused as error:
+            if error.code != "bad-request" or "accounts" not in members:
+                raise
+            problem = "the replica is of an earlier release, which can't restore users"
+            raise CommandFailed(f"{problem}; upgrade it, or add --no-users", ExitStatus.CONDITION_FAILED) from error
+        self._revision, self._manages_users = answer["revision"], answer.get("userManagement", True)
 
     async def load(self, kind: str, page: Sequence[Json]) -> None:
         body = self._encode({kind: page})
@@ -182,14 +232,35 @@ class _Run:
         return True
 
     async def finish(self, keys: int) -> None:
-        await self._send("finish", self._encode({"keys": keys}))
+        try:
+            await self._send(
+                "finish", self._encode({"keys": keys, **({"authEnabled": True} if self._enables_auth else {})})
+            )
+        except Unauthenticated as error:
+            if not self._enables_auth:
+                raise
+            problem = "the answer to the last step was lost, and the store now needs a login, as the backup's store did"
+            advice = "check as one of its users that `slkv status` shows a finished restore"
+            raise _ClosedByLogin(f"{problem}; {advice}", ExitStatus.ACCESS_DENIED) from error
+
+    def list_warnings(self) -> list[str]:
+        """Return what the user should know about the restored users and roles."""
+        kept = [format_names(kind.removesuffix("s"), names) for kind, names in self._kept.items() if names]
+        warnings = [f"the store keeps its own version of {' and '.join(kept)}"] if kept else []
+        if self._header.has_accounts and not self._manages_users:
+            remedy = "spec.etcd.userManagement or --etcd-user-management"
+            warnings.append(f"the restored users can't log in until the store has {remedy}")
+        return warnings
 
     def _encode(self, members: Json) -> bytes:
         return encode_json({"revision": self._revision, **members})
 
     async def _send(self, step: str, body: bytes) -> Json:
         request = Request("POST", f"{self._path}/{step}", headers={"Content-Type": "application/json"}, body=body)
-        return (await self._transport.call(request)).json()
+        answer: Json = (await self._transport.call(request)).json()
+        for kind, names in answer.get("kept", {}).items():
+            self._kept[kind] += names
+        return answer
 
 
 def _with_base64_value(item: Json) -> Json:

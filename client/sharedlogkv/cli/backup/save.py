@@ -12,7 +12,7 @@ from sharedlogkv.cli.backup.catalog import build_name, find_store_id
 from sharedlogkv.cli.backup.clean_up import clean_up
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES, BackupWriter, NotABackup, parse_head
 from sharedlogkv.cli.backup.folder import Folder, read_folder_if_allowed
-from sharedlogkv.cli.backup.header import NO_STORE, Header, Origin
+from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, Header, Origin
 from sharedlogkv.cli.backup.locations import Location, parse_location
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -22,8 +22,8 @@ from sharedlogkv.cli.points import format_moment
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_count, shorten
-from sharedlogkv.client import Store
-from sharedlogkv.client.model import Json
+from sharedlogkv.client import Refused, Store
+from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.transport import Transport
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
@@ -35,9 +35,10 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     # The folder comes first. So a backup in it that is above the present revision proves a loss.
     folder = read_folder_if_allowed(target) if target.is_folder else None
     transport = store.transport
-    present = await Present.ask(transport, "/v1/backup", {})
+    present = await _ask_summary(transport, with_accounts=arguments.at is None)
     present.require_reached(arguments.at)
-    header = _build_header(present, now=datetime.now(UTC))
+    accounts = present.document.get("accounts", {})
+    header = _build_header(present, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
     if arguments.at is None:
@@ -46,11 +47,11 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
             page["leases"]
             async for page in read_pages(transport, "/v1/backup/leases", {"consistency": present.consistency})
         )
-        summary = await _write(target, header, listed, leases, arguments)
+        summary = await _write(target, header, listed, leases, accounts, arguments)
     else:
         async with open_log_state(transport, b"", arguments.at, consistency=present.consistency) as past:
             header = replace(header, revision=past.revision, expected_keys=past.count_keys())
-            summary = await _write(target, header, past, past.read_leases(), arguments)
+            summary = await _write(target, header, past, past.read_leases(), accounts, arguments)
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
@@ -67,7 +68,23 @@ def _parse_target(arguments: Namespace) -> Location:
     return target
 
 
-def _build_header(present: Present, *, now: datetime) -> Header:
+async def _ask_summary(transport: Transport, *, with_accounts: bool) -> Present:
+    try:
+        return await Present.ask(transport, "/v1/backup", {"accounts": "all" if with_accounts else "count"})
+    except Refused as error:
+        if error.code != "bad-request":
+            raise
+    return await Present.ask(transport, "/v1/backup", {})  # a replica of an earlier release, which has no accounts
+
+
+def _summarize_accounts(document: Json | None, *, is_past: bool) -> AccountSummary | None:
+    if document is None:
+        return None
+    reason = "--at finds only keys and leases" if is_past else "only an admin may save them"
+    return AccountSummary.parse(document)._replace(missing_because="" if "users" in document else reason)
+
+
+def _build_header(present: Present, *, now: datetime, is_past: bool) -> Header:
     header = Header(present.revision, format_moment(now), present.document["keys"])
     store = present.document.get("store")
     if store is None:  # the replica is of version 0.2
@@ -80,6 +97,7 @@ def _build_header(present: Present, *, now: datetime) -> Header:
         store_time=format_moment(datetime.fromisoformat(present.document["time"]), timespec="milliseconds"),
         restored_from=Origin.parse(store.get("restoredFrom")),
         taken_over_from=store.get("takenOverFrom", ""),
+        accounts=_summarize_accounts(present.document.get("accounts"), is_past=is_past),
     )
 
 
@@ -92,7 +110,12 @@ async def _place_in_folder(transport: Transport, folder: Folder, header: Header,
 
 
 async def _write(
-    target: Location, header: Header, state: State, leases: AsyncIterator[list[Json]], arguments: Namespace
+    target: Location,
+    header: Header,
+    state: State,
+    leases: AsyncIterator[list[Json]],
+    accounts: Json,
+    arguments: Namespace,
 ) -> Summary:
     location = target.text + build_name(header) if target.is_folder else target.text
     replaced = None if target.is_folder else _find_replaced(target)
@@ -100,6 +123,9 @@ async def _write(
         raise CommandFailed(f"{location} {doubt}; name another file, or add --replace", ExitStatus.CONDITION_FAILED)
     with target.storage.create(location) as write, show_phase("saving", header.expected_keys) as advance:
         writer = BackupWriter(write, header)
+        for kind in ("roles", "users"):
+            for first in range(0, len(accounts.get(kind, ())), PAGE_ITEMS):
+                writer.add_page(kind, accounts[kind][first : first + PAGE_ITEMS])
         async for page in leases:
             writer.add_page("leases", page)
         async for page in state.read_items():
@@ -133,4 +159,6 @@ def _doubt_replacement(old: Header, new: Header) -> str:
         return f"has {format_count(old.expected_keys, 'key')}, and the new backup would have {new.expected_keys:,}"
     if old.store not in (NO_STORE, new.store):
         return f"is a backup of {old.describe_store()}, and this is {new.describe_store()}"
+    if old.has_accounts and new.accounts is not None and not new.has_accounts:
+        return f"has users and roles, and the new backup would lack them: {new.accounts.missing_because}"
     return ""

@@ -25,10 +25,10 @@ class Summary:
     Attributes:
         location: the path or URL.
         header: the first line.
-        totals: the numbers of `items` and `leases`.
+        totals: the number of entries, by the kind of their pages.
         size_bytes: the size of the file.
         deleted: the number of expired backups that were deleted after it.
-        warnings: all that the user should know about the folder.
+        warnings: all that the user should know about the folder, or about the restored users.
     """
 
     location: str
@@ -43,13 +43,25 @@ class Summary:
         header, keys, leases = self.header, self.totals["items"], self.totals["leases"]
         document: dict[str, Any] = {"location": self.location, "revision": header.revision, "time": header.time}
         document |= {"keys": keys, "leases": leases, "sizeBytes": self.size_bytes, "store": header.store or None}
-        warnings = [shorten(each, _WARNING_CHARACTERS) for each in self.warnings[:_WARNINGS]]
-        document |= {"deleted": self.deleted, "warnings": warnings}
+        warnings = [*self._warn_of_missing_accounts(), *self.warnings]
+        shortened = [shorten(each, _WARNING_CHARACTERS) for each in warnings[:_WARNINGS]]
+        document |= {"deleted": self.deleted, "warnings": shortened}
         content = f"{format_count(keys, 'key')} and {format_count(leases, 'lease')} of revision {header.revision}"
+        if header.accounts is not None:
+            users, roles = self.totals["users"], self.totals["roles"]
+            document |= {"users": users, "roles": roles}
+            content += f", {format_count(users, 'user')} and {format_count(roles, 'role')}"
         line = f"{verb} {content}: {self.location} ({format_size(self.size_bytes)}, {header.time})"
-        for warning in self.warnings:
+        for warning in warnings:
             streams.note(warning)
         show_result(document, line, arguments, is_output_taken=is_output_taken)
+
+    def _warn_of_missing_accounts(self) -> list[str]:
+        accounts = self.header.accounts
+        if accounts is None or not accounts.missing_because:
+            return []
+        content = f"{format_count(accounts.users, 'user')} and {format_count(accounts.roles, 'role')}"
+        return [f"the backup lacks the store's {content} from etcd's API: {accounts.missing_because}"]
 
 
 def show_result(document: Mapping[str, Any], line: str, arguments: Namespace, *, is_output_taken: bool = False) -> None:

@@ -97,6 +97,11 @@ def format_count(count: int, noun: str) -> str:
     return f"{count:,} {noun}{'' if count == 1 else 's'}"
 
 
+def format_names(noun: str, names: Sequence[str]) -> str:
+    """Return `the user 'a'` or `the users 'a', 'b'`."""
+    return f"the {noun}{'' if len(names) == 1 else 's'} " + ", ".join(f"'{name}'" for name in names)
+
+
 def format_lag(lag_seconds: float | None) -> str | None:
     """Return a lag, in milliseconds if it is short. Return None if it is not known."""
     if lag_seconds is None:
