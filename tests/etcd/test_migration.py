@@ -136,7 +136,8 @@ def test_a_copy_has_all_keys_and_leases_at_higher_revisions(move):
 
     copy = read_all(target)
     revisions = {"sourceRevision": revision, "targetRevision": copy["header"]["revision"], "laterRevisions": 0}
-    assert summary == {"keys": 306, "leases": 4, "expiredKeys": 0, "laterKeys": 0, **revisions}
+    accounts = {"users": [], "roles": [], "warnings": []}
+    assert summary == {"keys": 306, "leases": 4, "expiredKeys": 0, "laterKeys": 0, **revisions, **accounts}
     assert read_all(source) == before
     assert content(target) == content(source)
     assert min(each["create_revision"] for each in copy["kvs"]) > revision

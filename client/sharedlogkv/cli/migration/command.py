@@ -56,12 +56,19 @@ def _show(summary: Summary, source: str, target: str, *, as_json: bool) -> None:
     elif summary.later_revisions:
         deletions = format_count(summary.later_revisions, "later deletion")
         streams.note(f"the copy lacks {deletions} in {source}, such as the expiry of a lease")
+    accounts = summary.accounts
+    for warning in accounts.warnings:
+        streams.note(f"warning: {warning}")
     if as_json:
         counts = {"keys": summary.keys, "leases": summary.leases, "expiredKeys": summary.expired_keys}
         revisions = {"sourceRevision": summary.source_revision, "targetRevision": summary.target_revision}
         later = {"laterRevisions": summary.later_revisions, "laterKeys": summary.later_keys}
-        streams.write_json({**counts, **revisions, **later})
+        names = {"users": accounts.users, "roles": accounts.roles, "warnings": accounts.warnings}
+        streams.write_json({**counts, **revisions, **later, **names})
     else:
         copied = f"{format_count(summary.keys, 'key')} and {format_count(summary.leases, 'lease')}"
+        copied += f" of revision {summary.source_revision}"
+        if accounts.users or accounts.roles:
+            copied += f", {format_count(len(accounts.users), 'user')} and {format_count(len(accounts.roles), 'role')}"
         result = f"{target} is at revision {summary.target_revision}"
-        streams.write_lines([f"copied and verified {copied} of revision {summary.source_revision}; {result}"])
+        streams.write_lines([f"copied and verified {copied}; {result}"])

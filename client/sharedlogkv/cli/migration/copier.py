@@ -1,4 +1,4 @@
-"""Copies all keys and leases from one server of etcd's API to another one, and verifies the copy."""
+"""Copies all keys, leases, users and roles from one server of etcd's API to another one, and verifies the copy."""
 
 import hashlib
 import itertools
@@ -6,6 +6,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.migration.accounts import AccountCopier, CopiedAccounts
 from sharedlogkv.cli.migration.gateway import Gateway
 from sharedlogkv.cli.migration.leases import SourceLeases, hold_leases, renew_and_verify_leases
 from sharedlogkv.cli.migration.snapshot import KeyValue, Snapshot
@@ -27,6 +28,7 @@ class Summary:
         later_revisions: number of revisions that the source has added during the copy.
         later_keys: number of keys that clients have written in these revisions.
         target_revision: the revision of the target at the end.
+        accounts: the users and roles.
     """
 
     keys: int
@@ -36,6 +38,7 @@ class Summary:
     later_revisions: int
     later_keys: int
     target_revision: int
+    accounts: CopiedAccounts
 
 
 @dataclass(slots=True)
@@ -63,19 +66,23 @@ async def copy_all(source: Gateway, target: Target) -> Summary:
     leases = await SourceLeases.read(source)
     await target.begin(snapshot)
     try:
-        return await _fill(snapshot, leases, target)
+        accounts = AccountCopier(source, target.gateway)
+        if obstacle := await accounts.prepare():
+            streams.note(f"{obstacle}; if you need them, interrupt the command, remove the cause, and repeat it")
+        return await _fill(snapshot, leases, accounts, target)
     except BaseException:
         streams.note(f"{target.gateway.name} holds an unfinished copy; start no client on it")
         raise
 
 
-async def _fill(snapshot: Snapshot, leases: SourceLeases, target: Target) -> Summary:
+async def _fill(snapshot: Snapshot, leases: SourceLeases, accounts: AccountCopier, target: Target) -> Summary:
     await target.raise_revision(snapshot.revision + target.spare_revisions)
     checksum, leased = await _copy_unleased_keys(snapshot, leases, target)
     # Leases come last, so that they need keepalives only for a short time.
     async with hold_leases(target.gateway, leases.ttls):
         await _copy_leased_keys(leased, target)
         await _verify_keys(target, checksum, leases)
+        copied_accounts = await accounts.copy()  # after the keys, because a role may bring a quota
         later_revisions, later_keys = await _count_later_changes(snapshot, max_revisions=target.spare_revisions - 1)
         await renew_and_verify_leases(target.gateway, leases.ttls)
         return Summary(
@@ -86,6 +93,7 @@ async def _fill(snapshot: Snapshot, leases: SourceLeases, target: Target) -> Sum
             later_revisions=later_revisions,
             later_keys=later_keys,
             target_revision=await target.finish(),
+            accounts=copied_accounts,
         )
 
 

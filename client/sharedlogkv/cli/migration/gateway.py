@@ -24,7 +24,7 @@ RETRY_SECONDS: Final = 0.5
 
 _TEMPORARY_CODES: Final = (4, 14)  # gRPC's DEADLINE_EXCEEDED and UNAVAILABLE
 _DENIED_CODES: Final = (7, 16)  # PERMISSION_DENIED and UNAUTHENTICATED
-_DENIED_TEXTS: Final = ("user name is empty", "authentication failed")
+_DENIED_TEXTS: Final = ("user name is empty", "authentication failed", "revision of auth store is old")
 
 
 class Login(NamedTuple):
@@ -35,9 +35,10 @@ class Login(NamedTuple):
 
 
 class CallRefused(CommandFailed):
-    """The server has answered with an error. `reason` is its text, such as `lease already exists`."""
+    """The server has answered with an error. `code` is gRPC's, and `reason` a text such as `lease already exists`."""
 
     def __init__(self, server: str, code: int, text: str) -> None:
+        self.code = code
         self.reason = text.removeprefix("etcdserver: ").removeprefix("mvcc: ")
         if code in _DENIED_CODES or self.reason.startswith(_DENIED_TEXTS):
             advice = "pass the credentials of a user with rights on all keys (see --help)"
@@ -73,7 +74,12 @@ class Gateway:
             for url in connection.urls
         ]
 
-    async def call(self, path: str, **request: object) -> Message:
+    @property
+    def has_logged_in(self) -> bool:
+        """True once the server has asked for the login, and has accepted it."""
+        return self._login is not None and self._token is not None
+
+    async def call(self, path: str, /, **request: object) -> Message:
         """Return the response of the route `/v3/PATH`. The request is repeated, so it must be idempotent.
 
         Raises:
@@ -93,7 +99,7 @@ class Gateway:
             await asyncio.sleep(RETRY_SECONDS)
 
     async def _post_logged_in(self, url: str, path: str, request: Message) -> Message:
-        """Post a request. Log in if etcd asks for it: at the first request, and when its token has expired."""
+        """Post a request. Log in if etcd asks for it: at the first request, and when its token is no longer valid."""
         try:
             return await self._post(url, path, request, self._token() if callable(self._token) else self._token)
         except CallRefused as error:
