@@ -68,7 +68,7 @@ def test_a_single_large_holding_shuts_out_only_its_tenant(capacity, size):
 
 
 def test_a_tiny_pool_is_usable():
-    assert [take_all(Pool("things", lambda size=size: size), "a") for size in (1, 2, 3, 4)] == [1, 1, 2, 2]
+    assert [take_all(Pool("things", lambda size=size: size), "a") for size in (1, 2, 3, 4)] == [1, 2, 3, 2]
 
 
 @given(st.lists(st.sampled_from(["a", "b", "c", None])))

@@ -19,13 +19,15 @@ from typing import Final, final
 
 NO_TENANT: Final = ""
 
+_MIN_DIVIDED: Final = 4  # a smaller pool has only its common part
+
 
 def _count_reserve(capacity: int) -> int:
-    return 0 if capacity < 4 else (capacity + 63) // 64
+    return 0 if capacity < _MIN_DIVIDED else (capacity + 63) // 64
 
 
 def _count_common(capacity: int) -> int:
-    return capacity - _count_reserve(capacity) - (capacity + 11) // 12
+    return capacity if capacity < _MIN_DIVIDED else capacity - _count_reserve(capacity) - (capacity + 11) // 12
 
 
 @final

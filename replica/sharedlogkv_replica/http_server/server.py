@@ -19,6 +19,7 @@ from sharedlogkv_replica.ports.connection import ServedConnection
 
 _SWEEP_CONNECTIONS = 500  # connections checked in one turn of the loop, about a microsecond each
 _SHED_CONNECTIONS = 128  # connections that end at the same time in a shortage; with TLS, they free about 4 MiB
+_CONNECTION_BYTES = 32 * 1024
 
 
 class HttpServer:
@@ -26,8 +27,18 @@ class HttpServer:
 
     def __init__(self, state: ServerState) -> None:
         self.state = state
+        state.handler.guard.connections.find_capacity = self._count_affordable_connections
         self._connections: Listener[ServedConnection] = Listener()
         self._sweeper: asyncio.TimerHandle | None = None
+
+    def _count_affordable_connections(self) -> int:
+        """Return the number of connections that the callers share.
+
+        A small replica is short of memory long before it has `Limits.connections`, and a shortage hits all clients.
+        """
+        state = self.state
+        affordable = state.transfers.budget.count_affordable(state.handler.guard.connections.total, _CONNECTION_BYTES)
+        return min(state.limits.connections, max(MIN_CONNECTIONS, affordable))
 
     @property
     def port(self) -> int:

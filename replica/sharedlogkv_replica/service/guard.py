@@ -10,12 +10,15 @@ from typing import Final, final
 from sharedlogkv_replica.core.access.access_policy import NO_LIMITS, AccessPolicy
 from sharedlogkv_replica.core.access.authentication import Authenticated, Credentials, authenticate
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, is_allowed, key_end
+from sharedlogkv_replica.core.shares import NO_TENANT, Pool
+from sharedlogkv_replica.core.storage.store import NO_LIMIT
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, printable
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.permissions import Permission, require_permission
 from sharedlogkv_replica.service.session import Session, Usage
+from sharedlogkv_replica.service.tenants import tenant_of
 
 MAX_CACHED_CREDENTIALS: Final = 4096
 
@@ -31,12 +34,14 @@ class Guard:
         is_open: whether requests need no credentials.
         unlimited_caller: the anonymous caller if the port is open and has no limits, otherwise None.
         policy_listeners: called after each change of the policy.
+        connections: the connections that have a caller. The port's server sets the capacity.
     """
 
     def __init__(self, policy: AccessPolicy, *, clock: CoarseClock, audit: AuditLog) -> None:
         self.clock = clock
         self.audit = audit
         self.policy_listeners: list[Callable[[], None]] = []
+        self.connections = Pool("connections", lambda: NO_LIMIT)
         self._cache: dict[Credentials, Authenticated] = {}  # only valid credentials, the oldest first
         self._usages: dict[str, Usage] = {}
         self._unauthenticated: dict[Session, float] = {}  # connections with the time of their start, the oldest first
@@ -68,7 +73,15 @@ class Guard:
     def discard(self, session: Session) -> None:
         """Remove a closed connection."""
         self._unauthenticated.pop(session, None)
-        session.count_for(None)
+        self._count_for(session, None, NO_TENANT)
+
+    def _count_for(self, session: Session, usage: Usage | None, tenant: str) -> None:
+        if session.usage is not None:
+            self.connections.add(session.tenant, -1)
+        if usage is not None:
+            self.connections.add(tenant, 1)
+        session.count_for(usage)
+        session.tenant = tenant
 
     def unauthenticated_seconds(self, session: Session) -> float:
         """Return the age of a connection that still has to send valid credentials; 0 for any other."""
@@ -99,11 +112,14 @@ class Guard:
             return self.unlimited_caller
         session, credentials = _session_of(call), self._credentials_of(call)
         caller = self._find_cached(credentials) or self._authenticate(credentials)
-        usage = self._usage_of(caller)
+        usage, tenant = self._usage_of(caller), tenant_of(caller)
         session.credentials = credentials
-        session.count_for(usage)
+        if session.usage is not usage and not self.connections.allows(tenant, 1):
+            raise AccessDenied(DenialReason.CONNECTION_LIMIT, self.connections.explain_refusal(tenant), user=tenant)
+        if session.usage is not usage or session.tenant != tenant:
+            self._count_for(session, usage, tenant)
         if usage.has_too_many_connections():
-            session.count_for(None)
+            self._count_for(session, None, NO_TENANT)
             detail = f"this caller may have {usage.connection_limit} connections to a replica; use fewer"
             raise AccessDenied(DenialReason.CONNECTION_LIMIT, detail, user=caller.name)
         self._unauthenticated.pop(session, None)

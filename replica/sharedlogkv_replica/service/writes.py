@@ -106,8 +106,7 @@ class Writes:
         return self._send(write.transaction, write.deadline)
 
     def _send(self, transaction: Transaction, deadline: float) -> FutureLike:
-        policy = self._guard.policy
-        bytes_per_second = policy.limits.get(transaction.user, policy.default_limits).write_bytes_per_second
+        bytes_per_second = self._guard.policy.limits_of(transaction.user).write_bytes_per_second
         if not bytes_per_second:
             return self._replica.write(transaction)
         return self._limiter.send(transaction, bytes_per_second=bytes_per_second, deadline=deadline)

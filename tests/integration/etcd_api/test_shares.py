@@ -1,0 +1,110 @@
+"""A user who takes all that it can get leaves room for the other users, and for admins."""
+
+import asyncio
+
+import pytest
+import pytest_asyncio
+
+from sharedlogkv_replica.errors import DenialReason
+from sharedlogkv_replica.etcd_api import messages_pb2 as pb
+from sharedlogkv_replica.ports.limits import Limits
+from tests.support.eventually import eventually
+from tests.support.replica.access import bearer, build_policy, build_user, token_of
+from tests.support.replica.etcd import connect, refused, serving_etcd
+from tests.support.replica.http import request
+
+pytestmark = pytest.mark.asyncio
+
+USERS = (
+    build_user("flood", "read", "write", prefix="flood/"),
+    build_user("quiet", "read", "write", prefix="quiet/"),
+    build_user("slow", "read", "write", prefix="slow/", limits={"writeBytesPerSecond": 1}),
+    build_user("admin", "admin"),
+)
+TOO_MANY = 8, "etcdserver: too many requests"
+USED_UP = "the user 'flood' has used up its share of this replica's"
+
+
+@pytest_asyncio.fixture
+async def store():
+    async with serving_etcd(policy=build_policy(*USERS), limits=Limits(connections=40)) as service:
+        yield service
+
+
+async def log_in(store, user):
+    return await connect(store, metadata={"authorization": token_of(user)})
+
+
+def watch_of(key, **fields):
+    return pb.WatchRequest(create_request={"key": key, **fields})
+
+
+async def open_watches(store, user, count):
+    """Ask for `count` watches on one stream, and return the reasons of the refused ones."""
+    requests = [watch_of(b"%b/%d" % (user.encode(), number)) for number in range(count)]
+    stream = await (await log_in(store, user)).open("Watch", *requests)
+    return [reason for _ in requests if (reason := (await stream.receive()).cancel_reason)]
+
+
+async def test_a_user_who_leaks_watches_leaves_room_for_others_and_gets_its_share_back(store):
+    memory = store.rules.watches.memory
+    memory.find_capacity = lambda: 270_000  # 100 watches
+    reasons = await open_watches(store, "flood", 100)
+    assert len(reasons) == store.rules.guard.audit.refusals[DenialReason.SHARE_LIMIT] == 10
+    assert f"{TOO_MANY[1]}: {USED_UP} memory for watches" in reasons[0]
+    flood = await log_in(store, "flood")
+    await flood.call("Lock", name=b"flood/lock")
+    assert await refused(flood.call("Lock", name=b"flood/lock")) == TOO_MANY
+    assert await open_watches(store, "quiet", 4) == await open_watches(store, "admin", 4) == []
+    for client in store.clients:
+        await client.close()
+    await eventually(lambda: memory.total == 0)
+    assert await open_watches(store, "flood", 4) == []
+
+
+async def test_a_user_who_opens_all_connections_leaves_room_for_others(store):
+    replies = [await (await store.connect()).ask("GET", "/v1/whoami", authorization=bearer("flood")) for _ in range(45)]
+    assert [reply.status for reply in replies] == [200] * 35 + [429] * 10
+    assert USED_UP.encode() in replies[-1].body
+    assert await refused((await log_in(store, "flood")).call("Status")) == TOO_MANY
+    for user in ("quiet", "quiet", "admin", "admin"):
+        await (await log_in(store, user)).call("Status")
+
+
+async def test_a_user_whose_calls_stay_open_leaves_room_for_others(store):
+    calls = store.etcd._context.calls
+    calls.find_capacity = lambda: 24
+    flood = await log_in(store, "flood")
+    for _ in range(21):
+        await (await flood.open("Watch", watch_of(b"flood/key"))).receive()
+    assert await refused(flood.call("Status")) == TOO_MANY
+    for user in ("quiet", "admin"):
+        await (await log_in(store, user)).call("Status")
+    await flood.close()
+    await eventually(lambda: calls.total == 0)
+
+
+async def test_a_user_who_scans_the_past_leaves_a_scan_to_another_user_and_one_to_admins(store):
+    async def stall():
+        await asyncio.Event().wait()
+
+    async def scan(user):
+        client = await store.connect()
+        await client.send(request("GET", f"/v1/past?at=1&prefix={user}/", authorization=bearer(user)))
+
+    store.replica.log.beginning, scans = stall, store.rules.past.scans
+    for count, user in enumerate(("flood", "flood", "quiet", "admin"), start=1):
+        await scan(user)
+        await eventually(lambda count=count: scans.total == count)
+        if count == 2:
+            assert (await store.ask("GET", "/v1/past?at=1&prefix=flood/", authorization=bearer("flood"))).status == 429
+
+
+async def test_both_apis_share_the_limit_of_written_bytes(store):
+    slow = await log_in(store, "slow")
+    await slow.call("Put", key=b"slow/a", value=bytes(10_000))
+    assert await refused(slow.call("Put", key=b"slow/b")) == TOO_MANY
+    reply = await store.ask("PUT", "/v1/kv/slow/b", body=b"", authorization=bearer("slow"))
+    assert (reply.status, b"nothing was written" in reply.body) == (429, True)
+    assert (await slow.call("DeleteRange", key=b"slow/a")).deleted == 1
+    assert len(store.replica.store) == 0
