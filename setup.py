@@ -31,6 +31,8 @@ COMPILED = (
     #
     "core/access/authorization",
     "core/access/token_bucket",
+    "core/changes/deleted_keys",
+    "core/changes/deletions",
     "core/changes/event_list",
     "core/changes/feeds",
     "core/changes/history",

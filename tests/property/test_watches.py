@@ -6,6 +6,7 @@ tests/models/Watch.tla is the model of these rules.
 """
 
 import asyncio
+import functools
 import itertools
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -15,7 +16,9 @@ from unittest.mock import patch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.changes import feeds, history, history_index, past_view
+from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.changes import deletions, feeds, history, history_index, past_view, quiet_ranges
+from sharedlogkv_replica.core.changes.deleted_keys import DeletedKeys
 from sharedlogkv_replica.core.changes.event_list import EventList
 from sharedlogkv_replica.core.changes.feeds import Changes, Ranges, Watch
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
@@ -30,7 +33,7 @@ from tests.support.log.slow_log import BreakingLog
 from tests.support.replica.app import build_follower
 
 SEEDS = st.integers(min_value=0, max_value=1 << 32)
-BOUNDS = (b"", b"a", b"a/1", b"a/2", b"a/3", b"a0", b"b", b"c")
+BOUNDS = (b"", b"a", b"a/1", b"a/1\0", b"a/2", b"a/3", b"a0", b"b", b"c")
 
 
 @dataclass(frozen=True)
@@ -44,6 +47,7 @@ class Scenario:
         has_foreign_records: another program writes to the log.
         changes_numbering: the store is taken over, or changes its write mode.
         is_fault_free: the replicas have no faults and no small histories, so no watch may fail.
+        has_quiet_keys: most keys stay unchanged for long, and clients often return after a long time.
     """
 
     is_led: bool
@@ -52,6 +56,7 @@ class Scenario:
     has_foreign_records: bool = False
     changes_numbering: bool = False
     is_fault_free: bool = False
+    has_quiet_keys: bool = False
 
 
 class Replica:
@@ -82,6 +87,9 @@ class Client:
         self.world = world
         bounds = sorted(random.sample(BOUNDS, random.randint(1, 4)))
         self.ranges: Ranges = tuple(itertools.zip_longest(bounds[::2], bounds[1::2]))
+        if world.scenario.has_quiet_keys:
+            at = random.randrange(len(BOUNDS) - 2)
+            self.ranges = ((BOUNDS[at], BOUNDS[at + random.choice((1, 1, 2))]),)
         if world.clients and random.random() < 0.4:
             self.ranges = random.choice(world.clients).ranges
         self.keys = {key for key in KEYS for start, end in self.ranges if start <= key and (end is None or key < end)}
@@ -106,7 +114,11 @@ class Client:
 
     def _open(self, replica: Replica) -> None:
         self.watch = replica.watches.open(
-            self.ranges, after=Revision(self.revision), with_previous=self.with_previous, on_ready=self.read
+            self.ranges,
+            after=Revision(self.revision),
+            with_previous=self.with_previous,
+            on_ready=self.read,
+            takes_last_write=self.world.random.random() < 0.5,
         )
         self.replica = replica
         replica.watches.wake(self.watch)
@@ -174,7 +186,7 @@ class World:
         self.scenario = scenario
         self.broker = MemoryBroker(
             compaction_lag_seconds=6.0 if scenario.has_short_lag else 10.0,
-            tombstone_seconds=random.choice((30.0, 3600.0, 3600.0)),
+            tombstone_seconds=random.choice((12.0, 60.0) if scenario.has_quiet_keys else (30.0, 3600.0, 3600.0)),
         )
         self.log = WrittenLog(self.broker, random)
         self.replicas: list[Replica] = []
@@ -199,6 +211,8 @@ class World:
     def change_log(self) -> None:
         """Apply one random event to the log."""
         random, scenario, log = self.random, self.scenario, self.log
+        if scenario.has_quiet_keys:
+            self._change_quiet_keys()
         match random.choices(("write", "marker", "compact", "foreign", "claim", "numbering"), (30, 1, 6, 6, 1, 2))[0]:
             case "marker":
                 log.add_marker()
@@ -216,6 +230,19 @@ class World:
                 first, entries = log.write()
                 if log.is_led and self.replicas and random.random() < 0.3:
                     self.replicas[0].follower.state.apply_own_batch(first, entries)
+
+    def _change_quiet_keys(self) -> None:
+        """Sometimes let other keys become busy, and sometimes append a replica's summary of the deletions."""
+        random, log = self.random, self.log
+        if random.random() < 0.15:
+            log.busy_keys = random.sample(KEYS, random.choice((1, 1, 2)))
+        states = [replica.follower.state for replica in self.ready_replicas]
+        current = [state for state in states if state.position == self.broker.end]
+        if log.is_led and current and random.random() < 0.4:
+            known = random.choice(current).recorder.history.deletions
+            entry = known.summarize(Revision(log.revision), now_ms=clock.unix_ms(), room_bytes=1000)
+            assert entry is not None
+            log.write_record(entry)
 
     def _change_numbering(self) -> None:
         """Take the store over, or change the write mode.
@@ -258,7 +285,7 @@ class World:
         client.is_reading = random.random() < 0.8
         client.read()
         if self.ready_replicas and (client.watch is None or random.random() < 0.4):
-            if random.random() < 0.3:
+            if random.random() < (0.9 if self.scenario.has_quiet_keys else 0.3):
                 client.disconnect()
                 client.revision = self._draw_revision() + random.choice((0, 0, 5))
             client.connect(random.choice(self.ready_replicas))
@@ -361,6 +388,8 @@ def check(random: Random, scenario: Scenario) -> None:
         patch.object(history, "EventList", lambda _: EventList(chunk_events)),
         patch.multiple(feeds, **{name: random.choice(values) for name, values in limits.items()}),
         patch.object(history_index, "BLOCK_EVENTS", random.choice((1, 3, 1024))),
+        patch.object(quiet_ranges, "STEP_KEYS", random.choice((1, 256))),
+        patch.object(deletions, "DeletedKeys", functools.partial(DeletedKeys, max_spans=random.choice((1, 2, 512)))),
         patch.object(past_view, "STEP_EVENTS", random.choice((2, 2000))),
     ):
         virtual_time.run(run(random, scenario))
@@ -394,3 +423,12 @@ def test_no_watch_continues_across_a_take_over_or_into_a_numbering_by_offsets(se
     random = Random(seed)
     is_led, compacts = (random.random() < 0.6 for _ in range(2))
     check(random, Scenario(is_led, compacts=compacts, has_foreign_records=True, changes_numbering=True))
+
+
+@given(SEEDS)
+@settings(max_examples=20)
+def test_a_watch_continues_from_before_the_history_only_if_it_misses_nothing(seed: int) -> None:
+    random = Random(seed)
+    is_led, has_foreign_records, changes_numbering = (random.random() < share for share in (0.85, 0.15, 0.2))
+    faults = {"has_foreign_records": has_foreign_records, "changes_numbering": changes_numbering}
+    check(random, Scenario(is_led, compacts=True, has_quiet_keys=True, **faults))

@@ -48,6 +48,7 @@ class WrittenLog:
         foreign: offset and value of each foreign record that the leader has not written again, by key.
         foreign_keys: all keys that ever had a foreign record.
         is_led: True while a leader numbers the changes.
+        busy_keys: the keys that `write` changes.
         appends: first offset and resulting revision of each append, except claims and foreign records.
     """
 
@@ -58,12 +59,14 @@ class WrittenLog:
         self.foreign: dict[bytes, tuple[Offset, bytes | None]] = {}
         self.foreign_keys: set[bytes] = set()
         self.is_led = False
+        self.busy_keys = list(KEYS)
         self.appends: list[tuple[Offset, int]] = []
         self._broker = broker
         self._random = random
         self._keys: dict[bytes, ModelValue] = {}
         self._term = Term(0)
         self._writes = 0
+        self._store_id = ""
 
     def state_at(self, revision: int) -> State:
         """Return the keys at a revision, without foreign records."""
@@ -101,7 +104,8 @@ class WrittenLog:
     def name_owner(self, *, takes_over: bool) -> None:
         """Append the record about the owner."""
         self.revision += TAKE_OVER_REVISIONS if takes_over and self.is_led else 0
-        self._append([], Ownership("", self._broker.log_id, f"store-{self._broker.end}"))
+        previous, self._store_id = self._store_id, f"store-{self._broker.end}"
+        self._append([], Ownership("", self._broker.log_id, self._store_id, previous))
         if takes_over:
             self.discontinuities.append(self.revision)
 
@@ -117,12 +121,16 @@ class WrittenLog:
         self.foreign_keys.add(key)
         self.transactions[-1].foreign[key] = value
 
+    def write_record(self, entry: Entry) -> None:
+        """Append a batch of the leader with one record that changes no key."""
+        self._append([entry])
+
     def write(self) -> tuple[Offset, list[Entry]]:
         """Append a batch of transactions, of rewrites, or a heartbeat. Return its first offset and its records."""
         random, entries = self._random, list[Entry]()
         if not self.is_led:
             self.revision = self._broker.end
-            for key in random.choices(KEYS, k=random.randint(1, 4)):
+            for key in random.choices(self.busy_keys, k=random.randint(1, 4)):
                 entries += self._transact({key: self._draw_value()})
         elif self.foreign and random.random() < 0.5:
             for key, (_, value) in list(self.foreign.items()):
@@ -130,7 +138,8 @@ class WrittenLog:
             return self._append(entries, rewrites_below=self._broker.end)
         else:
             for _ in range(random.randrange(4)):
-                changes = {key: self._draw_value() for key in random.sample(KEYS, random.choice((1, 1, 2, 4)))}
+                count = min(random.choice((1, 1, 2, 4)), len(self.busy_keys))
+                changes = {key: self._draw_value() for key in random.sample(self.busy_keys, count)}
                 existing = self._keys.keys() - self.foreign.keys()
                 entries += self._transact({key: value for key, value in changes.items() if value or key in existing})
         return self._append(entries)

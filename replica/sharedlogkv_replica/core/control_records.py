@@ -20,6 +20,7 @@ newer one tells how the changes are numbered.
 | `\0Slkv/restore` | `Restore` | How far the restore of a backup has come (`core/writes/restore_planner.py`). |
 | `\0Slkv/loss` | `LossReport` | A replica knows that the log has lost records (`core/lost_revisions.py`). |
 | `\0Slkv/skip` | `RevisionSkip` | The revisions continue above the lost ones, and the history begins here. |
+| `\0Slkv/deletions` | `DeletionSummary` | The deletions so far, for replicas that come after their tombstones. |
 
 **Batches.** A batch is one atomic append, so its records follow the batch header without a gap. A batch header without
 records is a heartbeat. Every batch shows that the leader is alive. The header is a record of its own, so user records
@@ -37,6 +38,7 @@ repeated request is not carried out again.
 """
 
 import enum
+import itertools
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final, NewType, TypeAlias
@@ -56,6 +58,7 @@ COMPACTION_KEY: Final = EXTENSION_PREFIX + b"compact"
 RESTORE_KEY: Final = EXTENSION_PREFIX + b"restore"
 LOSS_KEY: Final = EXTENSION_PREFIX + b"loss"
 SKIP_KEY: Final = EXTENSION_PREFIX + b"skip"
+DELETIONS_KEY: Final = EXTENSION_PREFIX + b"deletions"
 
 LEADER_VERSION: Final = 5
 """Version of the rules that a leader follows. A claim without a version has version 1."""
@@ -287,6 +290,29 @@ class RevisionSkip:
     time_ms: int
 
 
+DeletedSpan: TypeAlias = tuple[bytes, bytes, Revision, Revision]
+"""First and last key of a span (`core/changes/deleted_keys.py`), and its two highest revisions. The second may be 0."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class DeletionSummary:
+    """The deletions up to `revision`, as a leader knows them. `core/changes/deletions.py` explains the other revisions.
+
+    Attributes:
+        time_ms: the time by the leader's clock, since the epoch.
+        tombstone_ms: the topic's `delete.retention.ms`, as the leader knows it.
+        spans: the deleted keys. The JSON has each byte of a key as one character.
+    """
+
+    revision: Revision
+    beginning: Revision
+    known_after: Revision
+    replaced_through: Revision
+    time_ms: int
+    tombstone_ms: int
+    spans: tuple[DeletedSpan, ...]
+
+
 ControlRecord: TypeAlias = (
     Claim
     | Resignation
@@ -301,6 +327,7 @@ ControlRecord: TypeAlias = (
     | Restore
     | LossReport
     | RevisionSkip
+    | DeletionSummary
 )
 
 
@@ -381,6 +408,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
             return Entry(LOSS_KEY, orjson.dumps({"revision": revision}))
         case RevisionSkip(revision=revision, time_ms=time_ms):
             return Entry(SKIP_KEY, orjson.dumps({"revision": revision, "timeMs": time_ms}))
+        case DeletionSummary():
+            return Entry(DELETIONS_KEY, orjson.dumps(_summary_fields(record)))
 
 
 def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | None:
@@ -475,7 +504,42 @@ def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord
         return LossReport(Revision(_integer(fields["revision"])))
     if key == SKIP_KEY:
         return RevisionSkip(Revision(_integer(fields["revision"])), _integer(fields["timeMs"]))
+    if key == DELETIONS_KEY:
+        return _decode_summary(fields)
     return None
+
+
+def _summary_fields(summary: DeletionSummary) -> dict[str, object]:
+    return {
+        "revision": summary.revision,
+        "beginning": summary.beginning,
+        "knownAfter": summary.known_after,
+        "replacedThrough": summary.replaced_through,
+        "timeMs": summary.time_ms,
+        "tombstoneMs": summary.tombstone_ms,
+        "spans": [(span[0].decode("latin-1"), span[1].decode("latin-1"), span[2], span[3]) for span in summary.spans],
+    }
+
+
+def _decode_summary(fields: Mapping[str, object]) -> DeletionSummary:
+    items = fields["spans"]
+    if not isinstance(items, list):
+        raise TypeError("the spans of a summary must be a list")
+    spans = tuple(
+        (bytes(first, "latin-1"), bytes(last, "latin-1"), Revision(_integer(newest)), Revision(_integer(earlier)))
+        for first, last, newest, earlier in items
+    )
+    if any(first > last for first, last, _, _ in spans) or any(a[1] >= b[0] for a, b in itertools.pairwise(spans)):
+        raise ValueError("the spans of a summary must ascend")
+    return DeletionSummary(
+        revision=Revision(_integer(fields["revision"])),
+        beginning=Revision(_integer(fields["beginning"])),
+        known_after=Revision(_integer(fields["knownAfter"])),
+        replaced_through=Revision(_integer(fields["replacedThrough"])),
+        time_ms=_integer(fields["timeMs"]),
+        tombstone_ms=_integer(fields["tombstoneMs"]),
+        spans=spans,
+    )
 
 
 def _decode_restore(fields: Mapping[str, object]) -> Restore:

@@ -19,7 +19,6 @@ from sharedlogkv_replica.core.changes.feeds import Changes, Feed, Ranges, Watch,
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES
 from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.revisions import FOREIGN_REV, revision_of
 from sharedlogkv_replica.core.shares import Pool
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, HistoryGone, Overloaded, TokenOfAnotherLog
 from sharedlogkv_replica.replication.replica import Replica
@@ -82,7 +81,7 @@ class WatchService:
 
         Raises:
             AccessDenied: the caller may not read the whole range, and has to.
-            HistoryGone: the history does not reach back to the start.
+            HistoryGone: the history does not reach back to the start, and the keys may have changed since.
             TokenOfAnotherLog: the start is a token of another log.
             Overloaded: there is no room for another range.
         """
@@ -98,20 +97,15 @@ class WatchService:
 
         The caller must be allowed to read the whole range, and `Compact` limits the start. A connection can have any
         number of such watchers, so their memory is limited here, and each tenant has a share of it.
-
-        A client resumes a quiet watch at its old start. So a watch of one key may start before the history, if the key
-        has not changed since then.
         """
         self.guard.require(call, Action.READ, key_range)
         size_bytes = WATCHER_BYTES + 2 * (len(key_range[0]) + len(key_range[1] or b""))
         require_share(self.guard.audit, call, self.memory, size_bytes)
         self._require_room(size_bytes)
-        history = self.history
         self.require_not_compacted(after)
-        oldest = history.oldest_exact_revision if with_previous else history.oldest_revision
-        if after < oldest and self._is_unchanged_key(key_range, since=after):
-            after = history.revision
-        watch = self.watches.open((key_range,), after=after, with_previous=with_previous, on_ready=_do_nothing)
+        watch = self.watches.open(
+            (key_range,), after=after, with_previous=with_previous, on_ready=_do_nothing, takes_last_write=True
+        )
         watcher = Watcher(self, watch, call, key_range)
         watcher.reserved_bytes = size_bytes
         self.memory.add(watcher.tenant, size_bytes)
@@ -136,11 +130,6 @@ class WatchService:
     def _require_room(self, size_bytes: int) -> None:
         if self.memory.total + size_bytes > self.watches.budget.watchers_bytes:
             raise Overloaded("this replica has no memory for another watch; retry on another one")
-
-    def _is_unchanged_key(self, key_range: KeyRange, *, since: Revision) -> bool:
-        key, end = key_range
-        found = self._replica.store.get_visible(key) if end == key_end(key) else None
-        return found is not None and found[0] != FOREIGN_REV and revision_of(found[0]) <= since
 
     def _find_start(self, after: Start, *, with_previous: bool) -> Revision:
         history = self.history

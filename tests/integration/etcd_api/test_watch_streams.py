@@ -74,20 +74,28 @@ async def test_a_watch_can_start_at_the_compact_revision_and_not_before() -> Non
 
 
 @pytest.mark.asyncio
-async def test_only_the_watch_of_an_unchanged_key_can_start_before_the_history() -> None:
+async def test_only_the_watch_of_unchanged_keys_can_start_before_the_history() -> None:
     async with etcd_calls(history_bytes=2000) as store:
         start = await store.write(Put(b"quiet", b"")) + 1
+        await store.write(Put(b"deleted", b""))
+        await store.write(Delete(b"deleted"))
         await store.write(Put(b"changed", b""))
         for _ in range(20):
             await store.write(Put(b"busy", b""))
         stream = store.watch()
-        for key, end in ((b"changed", b""), (b"missing", b""), (b"quiet", b"quieu")):
+        for key, end in ((b"changed", b""), (b"deleted", b""), (b"c", b"d"), (b"d", b"e")):
             await stream.open(key, end, start_revision=start)
             lowest_start = (await stream.next()).compact_revision
             assert lowest_start == store.replica.history.oldest_revision + 1
         await stream.open(b"quiet", start_revision=start)
+        await stream.open(b"missing", start_revision=start)
+        await stream.open(b"quiet", b"quieu", start_revision=start, prev_kv=True)
         await store.write(Delete(b"quiet"))
-        assert keys_of(await stream.next()) == [b"quiet"]
+        assert [keys_of(await stream.next()) for _ in range(2)] == [[b"quiet"], [b"quiet"]]
+        await store.write(Compact(await store.write(Put(b"missing", b""))))
+        assert keys_of(await stream.next()) == [b"missing"]
+        await stream.open(b"never", start_revision=start)
+        assert (await stream.next()).compact_revision == store.replica.state.compact_revision
 
 
 @pytest.mark.parametrize("is_compacted", [False, True])

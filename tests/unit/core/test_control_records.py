@@ -8,12 +8,14 @@ from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     CLAIM_KEY,
     COMPACTION_KEY,
+    DELETIONS_KEY,
     OWNERSHIP_KEY,
     PRODUCER_KEY_PREFIX,
     BatchHeader,
     Claim,
     Compaction,
     ControlRecord,
+    DeletionSummary,
     OffsetNumbering,
     Ownership,
     ProducerFenced,
@@ -31,6 +33,7 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.keys import is_reserved
 from sharedlogkv_replica.core.records import Offset, Revision
 
+SUMMARY_FIELDS = b'"revision": 2, "beginning": 0, "knownAfter": 0, "replacedThrough": 0, "timeMs": 1, "tombstoneMs": 1'
 CLAIM = Claim(ProducerIdentity(7, 3), "store-abc", "198.18.1.2:8081", 3000, read_lease_ms=300)
 
 
@@ -44,6 +47,15 @@ CLAIM = Claim(ProducerIdentity(7, 3), "store-abc", "198.18.1.2:8081", 3000, read
         ProducerFenced(4_000),
         OffsetNumbering(),
         Compaction(Revision(812)),
+        DeletionSummary(
+            revision=Revision(9),
+            beginning=Revision(1),
+            known_after=Revision(2),
+            replaced_through=Revision(3),
+            time_ms=1000,
+            tombstone_ms=2000,
+            spans=((b"\x00", b"a", Revision(8), Revision(7)), (b"\xff", b"\xff", Revision(4), Revision(0))),
+        ),
         Ownership("prod/team/store", "31p46z8rQ1CUmOLGhmY2OQ", "9f86d081884c7d65"),
         UnreachableReport(Term(7), "replica-1", is_candidate=False),
         BatchHeader(Term(41), 1, 0, Revision(5)),
@@ -110,6 +122,10 @@ def test_the_leader_of_a_claim_without_a_read_lease_reads_under_its_long_lease()
         (BATCH_HEADER_KEY, b'{"term": 1, "batch": 1, "records": 1, "revision": 1, "standbys": "store-def"}'),
         (COMPACTION_KEY, b'{"revision": -1}'),
         (COMPACTION_KEY, b"{}"),
+        *(
+            (DELETIONS_KEY, b'{%b, "spans": %b}' % (SUMMARY_FIELDS, spans))
+            for spans in (b"1", b"[[1, 2, 3, 4]]", b'[["b", "a", 1, 0]]', b'[["a", "b", 1, 0], ["b", "c", 2, 0]]')
+        ),
         (b"\x00B", b"{}"),
         (b"\x00B", None),
         (PRODUCER_KEY_PREFIX, b"{}"),

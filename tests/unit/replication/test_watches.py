@@ -8,8 +8,8 @@ from sharedlogkv_replica.core.access.authorization import KeyRange
 from sharedlogkv_replica.core.changes.feeds import MAX_INDEX_ENTRIES, Watch
 from sharedlogkv_replica.core.changes.history import History
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, plan_memory
-from sharedlogkv_replica.core.records import Entry, Revision
-from sharedlogkv_replica.core.storage.store import Event
+from sharedlogkv_replica.core.records import Entry, Offset, Revision
+from sharedlogkv_replica.core.storage.store import Event, Store
 from sharedlogkv_replica.core.writes.transactions import Put, Transaction
 from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
 from sharedlogkv_replica.replication.replica import Replica
@@ -105,7 +105,7 @@ def open_ranges(watches: Watches, *ranges: KeyRange) -> Watch:
 
 
 def test_overlapping_ranges_leave_room_for_other_watches() -> None:
-    watches = Watches(History(), MemoryBudget(), max_ranges=plan_memory(256 << 20).watched_ranges)
+    watches = Watches(Store(), History(), MemoryBudget(), max_ranges=plan_memory(256 << 20).watched_ranges)
     for number in range(2000):
         open_ranges(watches, (b"a", b"b%04d" % number))
     open_ranges(watches, (b"x", b"y"), (b"z", None))
@@ -113,7 +113,7 @@ def test_overlapping_ranges_leave_room_for_other_watches() -> None:
 
 
 def test_a_full_index_refuses_only_a_new_watch_of_several_ranges() -> None:
-    watches, several = Watches(History(), MemoryBudget(), max_ranges=3), ((b"a", b"b"), (b"c", b"d"))
+    watches, several = Watches(Store(), History(), MemoryBudget(), max_ranges=3), ((b"a", b"b"), (b"c", b"d"))
     first = open_ranges(watches, *several)
     with pytest.raises(Overloaded):
         open_ranges(watches, (b"e", b"f"), (b"g", b"h"))
@@ -124,10 +124,11 @@ def test_a_full_index_refuses_only_a_new_watch_of_several_ranges() -> None:
     open_ranges(watches, (b"e", b"f"), (b"g", b"h"))
 
 
-def commit(history: History, watches: Watches, *transactions: list[bytes]) -> None:
-    """Record one batch of transactions that create these keys."""
+def commit(store: Store, history: History, watches: Watches, *transactions: list[bytes]) -> None:
+    """Record one batch of transactions that write these keys."""
     numbered = enumerate(transactions, history.revision + 1)
-    events: list[Event] = [(key, b"%d" % revision, b"", None) for revision, keys in numbered for key in keys]
+    events: list[Event] = []
+    store.apply([(Offset(0), key, b"", b"%d" % revision) for revision, keys in numbered for key in keys], events)
     history.add(events, Revision(history.revision + len(transactions)))
     watches.add(events)
 
@@ -146,18 +147,18 @@ def test_a_quiet_watch_is_gone_only_if_the_history_drops_an_unread_event(
     sizes: tuple[int, ...], is_one_batch: bool
 ) -> None:
     async def main() -> None:
-        history = History()
-        watches = Watches(history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
+        store, history = Store(), History()
+        watches = Watches(store, history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
         early, late, slow = (
             watches.open(((b"a", b"b"),), after=Revision(0), with_previous=True, on_ready=list) for _ in range(3)
         )
-        commit(history, watches, [b"a"])
+        commit(store, history, watches, [b"a"])
         assert read_all(watches, early) == read_all(watches, late) == [(1, 1)]
-        commit(history, watches, [b"b"])
+        commit(store, history, watches, [b"b"])
         assert read_all(watches, late) == []
         transactions = [[b"b"], *([b"a%d" % number for number in range(size)] for size in sizes)]
         for batch in [transactions] if is_one_batch else [[each] for each in transactions]:
-            commit(history, watches, *batch)
+            commit(store, history, watches, *batch)
         history.forget_through(Revision(3))
         watches.history_trimmed()
         assert read_all(watches, early) == read_all(watches, late) == list(enumerate(sizes, 4))
@@ -169,10 +170,11 @@ def test_a_quiet_watch_is_gone_only_if_the_history_drops_an_unread_event(
 
 def test_a_quiet_watch_does_not_skip_a_restart_of_the_history_before_its_first_unread_event() -> None:
     async def main() -> None:
-        history = History()
-        watches = Watches(history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
+        store, history = Store(), History()
+        watches = Watches(store, history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
         watch = watches.open(((b"a", b"b"),), after=Revision(0), with_previous=False, on_ready=list)
-        commit(history, watches, [b"b"], [b"a%d" % number for number in range(513)])
+        commit(store, history, watches, [b"b"], [b"a%d" % number for number in range(513)])
+        history.deletions.begin_at(Revision(1))
         history.forget_through(Revision(1))
         watches.history_restarted()
         with pytest.raises(HistoryGone):
@@ -183,11 +185,11 @@ def test_a_quiet_watch_does_not_skip_a_restart_of_the_history_before_its_first_u
 
 def test_a_batch_is_not_copied_to_each_of_many_overlapping_feeds() -> None:
     async def main() -> None:
-        history = History()
-        watches = Watches(history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
+        store, history = Store(), History()
+        watches = Watches(store, history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
         opened = [open_ranges(watches, (b"%03d" % number, None)) for number in range(500)]
         numbers = [number * 7 % 500 for number in range(500)]
-        commit(history, watches, *([b"%03d" % number] for number in numbers))
+        commit(store, history, watches, *([b"%03d" % number] for number in numbers))
         assert sum(len(watch.feed.numbers) for watch in opened) <= 20_000
         history.forget_through(Revision(20))
         watches.history_trimmed()

@@ -6,7 +6,7 @@ A watch has no queue. It stores only the last revision that it has read, like a 
 |---|---|
 | at least `Feed.oldest_revision` | its feed, which has only the events of its ranges |
 | lower, but within the history | the history, with an index (`core/changes/history_index.py`) |
-| lower than both | nothing: it gets `HistoryGone` |
+| lower than both | nothing: `HistoryGone`, unless its ranges were quiet (`core/changes/quiet_ranges.py`) |
 
 So a slow watch costs no memory. A watch of a quiet range survives any number of other writes, because its feed loses no
 event when the history drops some. If the feed overflows, each watch notes where its unread events begin
@@ -77,9 +77,10 @@ class Watch:
         on_ready: called in a round (`replication/state/watches.py`) when a read may return something new. It must not
             raise.
         has_lost_map: True if the map was dropped while the watch was open.
+        takes_last_write: True if its next event may come from the map (`core/changes/quiet_ranges.py`).
     """
 
-    __slots__ = ("feed", "has_lost_map", "on_ready", "quiet_through", "revision", "with_previous")
+    __slots__ = ("feed", "has_lost_map", "on_ready", "quiet_through", "revision", "takes_last_write", "with_previous")
 
     def __init__(self, feed: "Feed", revision: Revision, with_previous: bool, on_ready: Callable[[], None]) -> None:
         self.feed = feed
@@ -88,6 +89,7 @@ class Watch:
         self.with_previous = with_previous
         self.on_ready = on_ready
         self.has_lost_map = False
+        self.takes_last_write = False
 
 
 @final
@@ -161,6 +163,7 @@ class Feeds:
 
     Attributes:
         max_index_entries: limit of the size of the index.
+        history_index: finds the events of a range in the history.
     """
 
     def __init__(self, history: History, *, max_index_entries: int = MAX_INDEX_ENTRIES) -> None:
@@ -169,7 +172,7 @@ class Feeds:
         self._feeds: dict[Ranges, Feed] = {}
         self._last_serial = 0
         self._index: RangeTree[Feed] = RangeTree()
-        self._history_index = HistoryIndex(history)
+        self.history_index: Final = HistoryIndex(history)
         self._last_read: _Read | None = None
 
     def open(self, ranges: Ranges) -> Feed:
@@ -213,14 +216,14 @@ class Feeds:
     def trim(self) -> None:
         """Drop the events that the history has dropped for lack of room."""
         self._last_read = None
-        self._history_index.trim()
+        self.history_index.trim()
         for feed in self._feeds.values():
             feed.forget(bisect_left(feed.numbers, self._history.events.first))
 
     def restart(self) -> None:
         """Drop all events. Call it when the history may have missed events, which may belong to any feed."""
         self._last_read = None
-        self._history_index.trim()
+        self.history_index.trim()
         for feed in self._feeds.values():
             feed.clear()
             feed.oldest_revision = self._history.revision
@@ -260,7 +263,7 @@ class Feeds:
 
     def _search(self, ranges: Ranges, after: Revision, collector: "_Collector") -> Revision:
         """Pass the history's events in `ranges` to `collector`. Return the revision up to which the search got."""
-        history, index = self._history, self._history_index
+        history, index = self._history, self.history_index
         events, blocks = history.events, 0
         end = events.number_after(after)
         for found, block_end in index.search(ranges, end, max_new_blocks=SEARCH_NEW_BLOCKS):

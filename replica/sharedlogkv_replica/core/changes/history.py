@@ -13,7 +13,8 @@ never returns a part of the events. tests/models/Watch.tla checks this rule.
 | The store skips revisions, because the log has lost records. | at the new revision |
 
 A new replica fills the history during its replay. Compaction leaves no gap among young records. So a watch can move to
-a new replica if its last revision is younger than the topic's `min.compaction.lag.ms`.
+a new replica if its last revision is younger than the topic's `min.compaction.lag.ms`. An older watch can move if its
+keys have not changed (`quiet_ranges.py`).
 
 **Previous values.** An event also has the value that it replaced. After a gap, the map may have lacked this value until
 the follower had caught up. The headers `slkv-rev` show whether it was the right one. If they don't,
@@ -36,6 +37,7 @@ from collections.abc import Sequence
 from operator import itemgetter
 from typing import Final, NamedTuple, final
 
+from sharedlogkv_replica.core.changes.deletions import Deletions
 from sharedlogkv_replica.core.changes.event_list import CHUNK_EVENTS, Chunk, EventList
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_successor, revision_of
@@ -83,6 +85,7 @@ class History:
         previous_unreliable_through: the events up to this revision may have a wrong previous value.
         restarts: number of calls of `restart`. After a restart, a revision may have other events than before.
         hidden_by_foreign: for each key with a foreign record, the value that the key had before.
+        deletions: the deleted keys. They outlast the events.
     """
 
     def __init__(self, limit_bytes: int = DEFAULT_LIMIT_BYTES, *, chunk_events: int = CHUNK_EVENTS) -> None:
@@ -92,6 +95,7 @@ class History:
         self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
         self.hidden_by_foreign: Final[dict[bytes, Versioned | None]] = {}
+        self.deletions = Deletions()
         self.restarts = 0
         self._merged: list[MergedRevisions] = []
 

@@ -22,6 +22,7 @@ from sharedlogkv_replica.core.control_records import (
     Claim,
     Compaction,
     ControlRecord,
+    DeletionSummary,
     LeaderNumbering,
     LossReport,
     OffsetNumbering,
@@ -183,6 +184,7 @@ class LeaderHistory:
                 | Restore()
                 | LossReport()
                 | RevisionSkip()
+                | DeletionSummary()
             ):
                 return False
 

@@ -14,10 +14,12 @@ with a record that says so (`core/revisions.py`).
 | The map has not applied the leader's last batch. | none: writes can't be planned, and heartbeats continue |
 | The log does not name its owner yet (`core/leadership/ownership.py`). | the owner; writes wait until the map has it |
 | The log has lost records (`core/lost_revisions.py`). | a skip; writes wait until the map has it |
+| The log's summary of the deletions is getting old (`core/changes/deletions.py`). | a new summary |
 | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
 | otherwise | the effects of the waiting writes |
 """
 
+import math
 from collections.abc import Callable
 from typing import Final
 
@@ -44,6 +46,9 @@ from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 REWRITE_INTERVAL_SECONDS: Final = 1.0
 """Shortest time between two batches that rewrite foreign records, so that writes of clients are not held up."""
+
+FIRST_SUMMARY_SECONDS: Final = 3.0
+"""Time from a claim to the leader's first summary. The writes that have waited for a leader go first."""
 
 
 class BatchBuilder:
@@ -78,6 +83,7 @@ class BatchBuilder:
         self._batch_number = 0
         self._producer_id = -1  # of the last claim
         self._next_rewrite_at = clock.monotonic()
+        self._next_summary_at = math.inf
         self._is_clients_turn = False  # True after a rewrite, so that slow rewrites do not starve clients
 
     @property
@@ -88,6 +94,7 @@ class BatchBuilder:
     def note_claim(self, offset: Offset, producer_id: int) -> None:
         """Note that a claim was acknowledged at `offset`. The following batches belong to its term."""
         self.committed_offset, self._producer_id, self._batch_number = offset, producer_id, 0
+        self._next_summary_at = clock.monotonic() + FIRST_SUMMARY_SECONDS
 
     def build(self, term: Term | None, *, is_writer: bool, is_due: bool) -> SentBatch | None:
         """Return the next batch, with its writes taken from the queue. Return None if there is nothing to append.
@@ -106,6 +113,8 @@ class BatchBuilder:
             planner.entries.append(encode_control_record(ownership))
         elif skips:
             planner.entries.extend(self._fill_lost_offsets() if term is None else self._skip_lost_revisions(planner))
+        elif is_writer and term is not None and not is_map_behind and (summary := self._take_due_summary()):
+            planner.entries.append(summary)
         elif not is_map_behind:
             self._is_clients_turn = is_writer and term is not None and self._is_rewrite_due()
             if self._is_clients_turn:
@@ -160,6 +169,14 @@ class BatchBuilder:
             compact_revision=state.compact_revision,
             restore=state.restore,
         )
+
+    def _take_due_summary(self) -> Entry | None:
+        state, now = self._state, clock.monotonic()
+        if now < self._next_summary_at or not state.has_map:
+            return None
+        deletions, room_bytes = state.recorder.history.deletions, self._queue.batch_room_bytes
+        self._next_summary_at = now + deletions.summary_seconds
+        return deletions.summarize(state.revisions.revision, now_ms=clock.unix_ms(), room_bytes=room_bytes)
 
     def _is_rewrite_due(self) -> bool:
         if not self._state.store.foreign.pending or clock.monotonic() < self._next_rewrite_at:

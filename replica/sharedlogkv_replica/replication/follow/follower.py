@@ -300,6 +300,9 @@ class Follower:
             has_log_clock=description.has_clock,
         )
         self.state.recorder.history.has_every_change = description.compaction_lag_seconds >= MIN_COMPACTION_LAG_SECONDS
+        self.state.recorder.history.deletions.set_log(
+            compaction_lag_seconds=description.compaction_lag_seconds, tombstone_seconds=description.tombstone_seconds
+        )
         self._skipped_at_start = self._log.counters.undecodable_records
         self._deleted_at_start = self._log.counters.deleted_unread_offsets
         await self.ask_end()
@@ -419,7 +422,7 @@ class Follower:
         self.state.lost.end_replay(self.state.revisions.revision)
         self._signal_loss()
         self.state.has_map = self._has_had_map = True
-        self.state.recorder.map_complete()
+        self.state.recorder.map_complete(self.state.completeness, has_skipped_records=self.state.has_skipped_records)
         self.state.check_owner()
         logger.info("replay finished", extra={**replay.describe(now), "keys": len(self.state.store)})
 

@@ -235,7 +235,7 @@ class AppliedState:
             _, batch = batch.split(self.position)
         position, revision, completeness = self.position, self.revisions.revision, self.completeness
         self.apply(batch)
-        self.recorder.map_complete()
+        self.recorder.map_complete(completeness, has_skipped_records=self.has_skipped_records)
         if not self.recorder.history.has_every_change and completeness.gapless_from > position:
             self.recorder.record_merged(revision, may_lack_records=completeness.intact_from > position)
 
@@ -265,17 +265,18 @@ class AppliedState:
     def _advance(self, batch: Batch) -> Sequence[tuple[Offset, ControlRecord]]:
         self.load.begin_batch()
         control_records: list[tuple[Offset, ControlRecord]] = []
+        before_restart: list[Event] = []
         rest, may_merge = batch, self.has_map and not self.revisions.is_numbered_by_leader
         restart = self.recorder.note_gap_and_find_restart(batch, self.position, self.completeness, may_merge=may_merge)
         if restart is not None:
             before, rest = batch.split(restart)
-            control_records, _ = self._apply_to_store(before)
+            control_records, before_restart = self._apply_to_store(before)
             self.recorder.restart(self.revisions.revision)
         later_control_records, events = self._apply_to_store(rest)
         control_records += later_control_records
         if self.has_skipped_records and self.revisions.is_numbered_by_leader:
             self.recorder.history.verify_previous(events)
-        self.recorder.record(events, control_records, self.revisions)
+        self.recorder.record(events, control_records, self.revisions, before_restart=before_restart)
         for offset, record in control_records:
             self.checkpoint_epoch.apply(offset, record)
             if not isinstance(record, BatchHeader):
@@ -326,6 +327,8 @@ class AppliedState:
             count = store.foreign.apply(batch.records, dict(control_records), leader_offset=leader_offset)
             if self.has_map:
                 self.foreign_records += count
+            if count:
+                self.recorder.history.deletions.note_foreign_record()
             if leader_offset is not None:
                 is_foreign = find_foreign(batch.records, leader_offset=leader_offset)
                 events = self.recorder.history.convert_foreign(events, is_foreign)

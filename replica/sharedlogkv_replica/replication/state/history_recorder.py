@@ -3,7 +3,7 @@
 `AppliedState` makes these calls for each batch:
 
 1. `note_gap_and_find_restart`. If it returns a position, the follower applies the records before it, and calls
-   `restart`.
+   `restart`. Their events only count as deletions.
 2. `record`, after it has applied the other records.
 3. `map_complete`, unless it still replays the log.
 4. `record_merged`, if the batch has crossed a gap on a topic with a short compaction lag.
@@ -11,12 +11,16 @@
 
 from collections.abc import Sequence
 
+from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.changes.deletions import Deletions
 from sharedlogkv_replica.core.changes.history import History, MergedRevisions
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     BatchHeader,
     ControlRecord,
+    DeletionSummary,
+    LeaderNumbering,
     OffsetNumbering,
     Ownership,
     Restore,
@@ -43,7 +47,7 @@ class HistoryRecorder:
         self._garbage = store.garbage
         self.history = History(plan.history_bytes)
         self.past_views = PastViews(store, self.history)
-        self.watches = Watches(self.history, budget, max_ranges=plan.watched_ranges)
+        self.watches = Watches(store, self.history, budget, max_ranges=plan.watched_ranges)
         self._may_lack_records = False  # the map has crossed a gap, and is not complete yet
         self._awaits_header = False  # no batch header has followed this gap yet
         self._store_id: str | None = None
@@ -73,16 +77,23 @@ class HistoryRecorder:
     def restart(self, revision: Revision) -> None:
         """Begin the history again at `revision`, which the map has now."""
         self.history.restart(revision)
+        self.history.deletions.note_gap(revision)
         self.past_views.clear()
         self.watches.history_restarted()
 
     def record(
-        self, events: list[Event], control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker
+        self,
+        events: list[Event],
+        control: Sequence[tuple[Offset, ControlRecord]],
+        revisions: RevisionTracker,
+        *,
+        before_restart: list[Event],
     ) -> None:
         """Add the events of records that the map has applied. `control` has all control records of the batch."""
         history, earlier_revision = self.history, self.history.revision
         if revisions.revision < history.revision:  # the log has lost its end, and a new leader continues it
             self.restart(revisions.revision)
+            history.deletions.restart(revisions.revision)
             self.watches.map_lost()
             events = []
         history.add(events, revisions.revision)
@@ -92,13 +103,14 @@ class HistoryRecorder:
             history.previous_unreliable_through = revisions.revision
         self.watches.add(events)
         if control:
-            self._check_new_numbering(control, revisions, earlier_revision)
+            self._apply_control(control, revisions, earlier_revision)
+        history.deletions.add(before_restart + events if before_restart else events)
         if history.size_bytes > history.limit_bytes:
             history.trim()
             self.past_views.forget_unreachable()
             self.watches.history_trimmed()
 
-    def _check_new_numbering(
+    def _apply_control(
         self, control: Sequence[tuple[Offset, ControlRecord]], revisions: RevisionTracker, header_revision: Revision
     ) -> None:
         """Drop the events before a take-over, a skip, the end of a restore, or the change to numbering by offsets.
@@ -106,24 +118,37 @@ class HistoryRecorder:
         After a take-over or a skip, a client may know revisions that the log lacks. The events of a restore have the
         old versions of their keys, in no order. After a change of the numbering, foreign records will never get their
         events. `header_revision` is the revision before `control`.
+
+        The deletions learn of the same records, and of a leader's summary.
         """
-        new_oldest_revision = None
+        deletions, new_oldest_revision = self.history.deletions, None
         for offset, record in control:
             if isinstance(record, BatchHeader):
                 header_revision = record.revision
             elif isinstance(record, OffsetNumbering):
                 header_revision = new_oldest_revision = Revision(offset + 1)
+                deletions.begin_at(new_oldest_revision)
             elif isinstance(record, Restore):
                 new_oldest_revision = header_revision
+                deletions.begin_at(Revision(record.revision))
                 self.watches.map_lost()
             elif isinstance(record, RevisionSkip):
                 new_oldest_revision = record.revision if revisions.is_numbered_by_leader else Revision(offset + 1)
+                deletions.begin_at(new_oldest_revision)
             elif isinstance(record, Ownership):
                 had_owner = self._store_id is not None or self._may_lack_records  # compaction may have removed it
                 if had_owner and record.store_id != self._store_id:
                     is_numbered_by_leader = revisions.leader_offset is not None and offset > revisions.leader_offset
                     new_oldest_revision = header_revision if is_numbered_by_leader else Revision(offset + 1)
+                    if not self._may_lack_records:
+                        deletions.begin_at(new_oldest_revision)
+                    elif self._store_id is not None or record.previous_store_id:
+                        deletions.note_take_over()
                 self._store_id = record.store_id
+            elif isinstance(record, LeaderNumbering):
+                deletions.note_first_leader()
+            elif isinstance(record, DeletionSummary):
+                deletions.apply_summary(record)
         if new_oldest_revision is not None:
             self.history.forget_through(min(new_oldest_revision, revisions.revision))
             self.past_views.forget_unreachable()
@@ -134,15 +159,22 @@ class HistoryRecorder:
         if after < self.history.revision:
             self.history.add_merged(MergedRevisions(after, self.history.revision, may_lack_records))
 
-    def map_complete(self) -> None:
-        """Note that the map lacks no record any more."""
+    def map_complete(self, completeness: Completeness, *, has_skipped_records: bool) -> None:
+        """Note that the map lacks no record any more, except for skipped ones."""
         self._may_lack_records = self._awaits_header = False
+        self.history.deletions.map_complete(
+            self.history.revision,
+            intact_from=completeness.intact_from,
+            has_lost_records=has_skipped_records or completeness.may_lack_deletions,
+            now_ms=clock.unix_ms(),
+        )
 
     def map_lost(self) -> None:
         """Forget everything, and end all watches."""
         self._garbage.add([self.history.restart(Revision(0))])
         self.past_views.clear()
         self.history.hidden_by_foreign.clear()
+        self.history.deletions = Deletions()
         self.watches.map_lost()
-        self.map_complete()
+        self._may_lack_records = self._awaits_header = False
         self._store_id = None

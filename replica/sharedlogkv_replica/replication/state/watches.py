@@ -13,10 +13,11 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
 from sharedlogkv_replica.core.changes.feeds import Changes, Feed, Feeds, Ranges, Watch
 from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.changes.quiet_ranges import QuietRanges
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Revision
-from sharedlogkv_replica.core.storage.store import Event
-from sharedlogkv_replica.errors import NotReady
+from sharedlogkv_replica.core.storage.store import Event, Store
+from sharedlogkv_replica.errors import HistoryGone, NotReady
 
 MIN_PAUSE_SECONDS: Final = 0.001
 """A shorter round is not followed by a pause."""
@@ -26,15 +27,17 @@ class Watches:
     """The open watches on one history; for use on one event loop.
 
     Args:
-        history: the events.
+        store: the map.
+        history: its events.
         budget: the memory of the replica.
         max_ranges: limit of the index of the watched ranges. It can fill up between two measurements.
     """
 
-    def __init__(self, history: History, budget: MemoryBudget, *, max_ranges: int) -> None:
+    def __init__(self, store: Store, history: History, budget: MemoryBudget, *, max_ranges: int) -> None:
         self.budget = budget
         self._history = history
         self._feeds = Feeds(history, max_index_entries=max_ranges)
+        self._quiet = QuietRanges(store, history, self._feeds.history_index)
         self._watches: set[Watch] = set()
         self._changed_feeds: set[Feed] = set()
         self._woken: dict[Watch, None] = {}
@@ -48,17 +51,32 @@ class Watches:
 
     # --- for the owner of a watch ---
 
-    def open(self, ranges: Ranges, *, after: Revision, with_previous: bool, on_ready: Callable[[], None]) -> Watch:
+    def open(
+        self,
+        ranges: Ranges,
+        *,
+        after: Revision,
+        with_previous: bool,
+        on_ready: Callable[[], None],
+        takes_last_write: bool = False,
+    ) -> Watch:
         """Open a watch of the events after the revision `after`, which may be in the future. The caller must close it.
 
         Raises:
-            HistoryGone: the history does not reach back to this revision.
+            HistoryGone: the history does not reach back to this revision, and the ranges may have changed since. If
+                this takes long to find out, `read` raises it instead.
             Overloaded: there is no room for another range.
         """
-        self._history.require_events(after, with_previous=with_previous)
         watch = Watch(self._feeds.open(ranges), after, with_previous, on_ready)
+        watch.takes_last_write = takes_last_write
         self._watches.add(watch)
         watch.feed.watches[watch] = None
+        try:
+            self._history.require_events(after, with_previous=with_previous)
+        except HistoryGone:
+            if self._quiet.advance(watch) is None:
+                self.close(watch)
+                raise
         return watch
 
     def close(self, watch: Watch) -> None:
@@ -69,17 +87,24 @@ class Watches:
         del watch.feed.watches[watch]
         if not watch.feed.watches:
             self._feeds.close(watch.feed)
+            self._quiet.close(watch.feed)
 
     def read(self, watch: Watch) -> list[Changes]:
         """Return the next changes of a watch, and advance it. If there are more, `on_ready` is called again.
 
         Raises:
-            HistoryGone: the watch has fallen behind the history.
+            HistoryGone: the watch has fallen behind the history, and may have missed a change.
             NotReady: the map was dropped.
         """
         if watch.has_lost_map:
             raise NotReady("the replica reads the log again; continue the watch at another replica")
-        changes, watch.revision = self._feeds.read(watch)
+        try:
+            changes, watch.revision = self._feeds.read(watch)
+        except HistoryGone:
+            skipped = self._quiet.advance(watch)
+            if skipped is None:
+                raise
+            changes, watch.revision = skipped
         if not self.is_current(watch):
             self.wake(watch)
         return changes
@@ -114,6 +139,7 @@ class Watches:
     def history_restarted(self) -> None:
         """Note that the history may have missed events. Each watch learns whether it is affected."""
         self._feeds.restart()
+        self._quiet.clear()
         self.wake_all()
 
     def map_lost(self) -> None:
