@@ -66,6 +66,7 @@ COMPILED = (
     "core/storage/foreign_records",
     "core/storage/garbage",
     "core/storage/key_index",
+    "core/storage/quotas",
     "core/storage/sharded_dict",
     "core/storage/sorted_map",
     "core/storage/store",
@@ -74,7 +75,9 @@ COMPILED = (
     "core/writes/branch_rules",
     "core/writes/draft",
     "core/writes/idempotency",
+    "core/writes/quota_ledger",
     "core/writes/record_writer",
+    "core/writes/request_shares",
     #
     "etcd_api/api",
     "etcd_api/encoding",

@@ -275,6 +275,7 @@ class App:
             logger.warning(
                 "parts of the access file are ignored", extra={"file": content.name, "parts": policy.ignored}
             )
+        self.replica.quota_keeper.set_policy(policy)
         self._data_guard.set_policy(policy)
         self._admin_guard.set_policy(policy.for_admin_port())
 

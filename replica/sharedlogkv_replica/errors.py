@@ -193,6 +193,17 @@ class StoreFull(ReplicaError):
     """The write would make the store larger than its size limit, `maxBytes`. Nothing was written."""
 
 
+class QuotaExceeded(StoreFull):
+    """The write would exceed a quota (`core/writes/quota_ledger.py`). Nothing was written.
+
+    The text reveals the use of `keys`, a range. By default this range is empty, as for a user's own leases.
+    """
+
+    def __init__(self, message: str, keys: tuple[bytes, bytes | None] = (b"", b"")) -> None:
+        super().__init__(message)
+        self.keys = keys
+
+
 class LogRefused(ReplicaError):
     """The log refuses permanently: the topic is missing or unsuitable, or permissions are missing. Do not retry."""
 

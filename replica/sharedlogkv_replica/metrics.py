@@ -23,6 +23,7 @@ from sharedlogkv_replica.aio.tls_server import TlsServer
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.leadership.leader_view import Role
+from sharedlogkv_replica.core.storage.quotas import Quotas
 from sharedlogkv_replica.errors import PeerFault
 from sharedlogkv_replica.grpc_server.call import Method
 from sharedlogkv_replica.grpc_server.status import CODE_NAMES
@@ -30,6 +31,7 @@ from sharedlogkv_replica.log.counters import LogCounters
 from sharedlogkv_replica.peers.counters import PeerCounters
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter
+from sharedlogkv_replica.replication.quota_status import label_of
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.resources.cgroup import read_cpu_limit
 from sharedlogkv_replica.replication.resources.meter import Meter
@@ -44,6 +46,9 @@ gauge keys: Keys in the map.
 gauge data_bytes: Size of the keys and values in the map, without the map's own overhead.
 gauge size_bytes: Size of the store as its limit counts it: keys, values, 300 bytes a key, and 600 bytes a lease.
 gauge max_bytes: Size limit of the store.
+gauge quota_used_bytes{prefix}: Size of the keys that a quota covers, with 300 bytes a key.
+gauge quota_limit_bytes{prefix}: Size that a quota allows.
+counter quota_refusals{prefix}: Writes that this replica has refused because the quota had no room.
 gauge leases: Leases of clients that have not ended.
 gauge history_bytes: Approximate memory of the history, which serves watches and reads of past revisions.
 gauge history_oldest_revision: Oldest revision from which a watch can begin.
@@ -241,10 +246,22 @@ def _read_writes(replica: Replica) -> dict[str, Value]:
         "queued_writes": len(committer.queue) + committer.queue.held_writes,
         "committed_batches": counters.batches,
         "committed_records": counters.written,
-        "failed_writes": _select(counters, "unavailable", "unknown", "refused", "too_large", "invalid", "store_full"),
+        "failed_writes": _select(
+            counters, "unavailable", "unknown", "refused", "too_large", "invalid", "store_full", "over_quota"
+        ),
         "quota_delayed_writes": counters.quota_delayed,
         "quota_refused_writes": counters.quota_refused,
         "barriers": barrier_committer.barriers,
+    }
+
+
+def _read_quotas(quotas: Quotas) -> dict[str, Value]:
+    """Return the metrics of the quotas of bytes."""
+    by_label = {label_of(quota): quota for quota in quotas.all}
+    return {
+        "quota_used_bytes": {label: quota.used_bytes for label, quota in by_label.items()},
+        "quota_limit_bytes": {label: quota.max_bytes for label, quota in by_label.items()},
+        "quota_refusals": {label: quota.refusals for label, quota in by_label.items()},
     }
 
 
@@ -372,7 +389,7 @@ class Metrics(Collector):
     def collect(self) -> Iterator[Metric]:
         """Return all metrics of the replica. The registry adds the metrics of the process and of Python."""
         values = _read_replica(self._replica, self._service, self._http) | _read_writes(self._replica)
-        values |= _read_leader_mode(self._replica) | _read_tls(self._tls)
+        values |= _read_leader_mode(self._replica) | _read_quotas(self._replica.store.quotas) | _read_tls(self._tls)
         values |= {f"log_{name}": value for name, value in asdict(self._log).items()}
         values |= _select(self._budget, "used_bytes", "limit_bytes", "shortage", prefix="memory_")
         values |= _select(self._budget, "transfer_bytes", "transfer_limit_bytes", prefix="memory_")

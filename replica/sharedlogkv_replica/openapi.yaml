@@ -1343,6 +1343,20 @@ components:
       description: The state of one replica. Later releases may add members.
       type: object
       required: [name, version, writeMode, ready, reason, message, log, leader, load, store]
+      properties:
+        quotas:
+          description: The fullest quotas of bytes, at most 100. It is missing if the store has none.
+          type: array
+          items:
+            type: object
+            required: [prefix, usedBytes, maxBytes]
+            properties:
+              prefix: {description: "The prefix, or the first key of a range.", type: string}
+              rangeEnd: {description: The end of a range that is no prefix; empty if it has no end., type: string}
+              usedBytes: {description: "The size of the keys and values, and 300 bytes for each key.", type: integer}
+              maxBytes: {type: integer}
+              counting: {description: Present while a new quota is counted. `usedBytes` is too low then., const: true}
+        quotaCount: {description: The number of all quotas., type: integer}
     Revision:
       type: integer
       minimum: 0
@@ -1746,7 +1760,7 @@ components:
       headers: *problem-headers
       content: *problem
     StoreFull:
-      description: "`store-full`: the write would make the store larger than its size limit. Nothing was written."
+      description: "`store-full`: the write would exceed the size limit of the store, or a quota. Nothing was written."
       headers: *problem-headers
       content: *problem
     HeadProblem:

@@ -32,6 +32,7 @@ from sharedlogkv_replica.errors import (
     FutureRevision,
     InvalidTransaction,
     LeaseNotFound,
+    QuotaExceeded,
     RevisionCompacted,
     StoreFull,
     TransactionTooLarge,
@@ -40,6 +41,7 @@ from sharedlogkv_replica.errors import (
 KEYS: Final = (b"a", b"a/1", b"a/2", b"a/3", b"a0", b"b", b"\xff")
 PREFIXES: Final = (b"", b"a", b"a/", b"b", b"c", b"\xff")
 VALUES: Final = (b"", b"1", b"2", b"v" * 200)
+RANGES: Final = ((b"", None), (b"a", b"b"), (b"a/", b"a0"), (b"a/2", b"b\x00"), (b"a/2", b"a/3"), (b"\xff", None))
 LEASES: Final = tuple(LeaseId(digit * 16) for digit in "0af")
 UNLIMITED: Final = 1 << 40
 
@@ -78,6 +80,7 @@ class StoreModel:
     keys: dict[bytes, ModelValue] = field(default_factory=dict)
     leases: dict[LeaseId, ModelLease] = field(default_factory=dict)
     max_bytes: int = UNLIMITED
+    quotas: dict[tuple[bytes, bytes | None], int] = field(default_factory=dict)
     max_keys_of_lease: int = UNLIMITED
     compact_revision: int = 0
     states: dict[int, dict[bytes, ModelValue]] = field(default_factory=lambda: {1: {}}, repr=False)
@@ -91,6 +94,15 @@ class StoreModel:
     def stored(self) -> dict[bytes, tuple[bytes, bytes]]:
         """Header and value of each key, in the order of the keys."""
         return {key: self.keys[key].stored for key in sorted(self.keys)}
+
+    def used_bytes(self, start: bytes, end: bytes | None) -> int:
+        """Return the size that a quota of this range limits."""
+        keys = [key for key in self.keys if start <= key and (end is None or key < end)]
+        return sum(len(key) + len(self.keys[key].value) + 300 for key in keys)
+
+    def exceeds_quota(self, before: "StoreModel") -> bool:
+        """Return whether a range has grown since `before`, and is above its quota."""
+        return any(self.used_bytes(*keys) > max(before.used_bytes(*keys), most) for keys, most in self.quotas.items())
 
     def keys_of(self, lease: LeaseId) -> list[bytes]:
         """Return the keys of a lease in their order."""
@@ -115,6 +127,8 @@ class StoreModel:
         for lease_id, lease in list(self.leases.items()):
             if lease.ends_when_empty and not self.keys_of(lease_id):
                 del self.leases[lease_id]
+        if self.exceeds_quota(before):
+            raise QuotaExceeded("a range is above its quota")
         creates = has_new_lease or bool(self.keys.keys() - before.keys.keys())
         if self.size_bytes > max(before.size_bytes, self.max_bytes if creates else self.max_bytes * 11 // 10):
             raise StoreFull
@@ -233,6 +247,11 @@ def draw_transaction(random: Random, model: StoreModel) -> Transaction:
         except InvalidTransaction:
             continue
         return transaction
+
+
+def draw_quotas(random: Random) -> dict[tuple[bytes, bytes | None], int]:
+    """Return some quotas, or none. Their ranges may be nested or overlap, and three small keys fit 909 exactly."""
+    return {keys: random.choice((400, 909, 2000)) for keys in random.sample(RANGES, random.choice((0, 1, 2, 4)))}
 
 
 def draw_lease(random: Random, model: StoreModel) -> LeaseId:

@@ -44,7 +44,7 @@ from sharedlogkv_replica.core.writes.transactions import (
 )
 from sharedlogkv_replica.errors import ReplicaError, TransactionTooLarge
 from tests.property.branch_model import draw_etcd_transaction, run_transaction
-from tests.property.store_model import UNLIMITED, StoreModel, draw_transaction
+from tests.property.store_model import UNLIMITED, StoreModel, draw_quotas, draw_transaction
 
 SMALL_ROOM_BYTES = 1000
 """A batch of this size has room for some records, and a lease may have four keys."""
@@ -62,6 +62,7 @@ class Leader:
         )
         self.store, self.revisions, self.window = Store(), RevisionTracker(), IdempotencyWindow()
         self.store.max_bytes = self.model.max_bytes
+        self._change_quotas()
         self.timers = self.store.leases.start_timers(1)
         self.views = PastViews(self.store, History())
         self.views.history.restart(Revision(1))
@@ -72,6 +73,11 @@ class Leader:
         self.sent: list[Transaction] = []  # with a request id
         self.completed: dict[str, tuple[RequestId, TransactionResult]] = {}
         self.reported_at: dict[LeaseId, float] = {}  # when the timers have last returned a lease
+
+    def _change_quotas(self) -> None:
+        self.model.quotas = draw_quotas(self.random) if self.random.random() < 0.5 else {}
+        self.store.quotas.set_limits(self.model.quotas)
+        assert not self.store.count_quotas_slice()
 
     def submit(self) -> None:
         """Queue a new transaction, or one with the request id of an earlier one, at any place."""
@@ -199,7 +205,7 @@ class Leader:
         assert sorted(records) == [(key, before.revision + 1) for key in sorted(changed)]
 
     def fail_over(self) -> None:
-        """Begin a new term, with the same map or with one from the compacted log. The size limit may change."""
+        """Begin a new term, with the same map or with one from the compacted log. The limits may change."""
         if self.random.random() < 0.5:
             compacted_below = self.random.randint(0, len(self.log))
             newest = {key: offset for offset, key, _, _ in self.log[:compacted_below]}
@@ -209,6 +215,7 @@ class Leader:
             self.views = PastViews(self.store, History())
             self.views.history.restart(Revision(self.model.revision))
             self.model.states = {self.model.revision: self.model.keys}
+        self._change_quotas()
         self.timers = self.store.leases.start_timers(1)
         self.model.leases = {name: lease._replace(deadline=None) for name, lease in self.model.leases.items()}
 
@@ -217,6 +224,9 @@ class Leader:
         store, model = self.store, self.model
         assert list(store.scan(b"", None)) == list(model.stored.items())
         assert store.size_bytes == model.size_bytes
+        assert [quota.used_bytes for quota in store.quotas.all] == [
+            model.used_bytes(quota.start, quota.end) for quota in store.quotas.all
+        ]
         granted = {name: lease.parts()[:3] for name, lease in store.leases.granted.items()}
         assert granted == {name: lease[:3] for name, lease in model.leases.items()}
         keys = {name: set(model.keys_of(name)) for name in model.leases if model.keys_of(name)}

@@ -63,6 +63,7 @@ function Replica() {
   const percent = (value) => `${formatNumber(100 * value)} %`;
   const fill = store.sizeBytes / store.maxBytes;
   const hasLimit = store.maxBytes < NO_SIZE_LIMIT;
+  const quota = status.quotas?.[0];
   return html`
     <header>
       <h1>Replica ${status.name}</h1>
@@ -85,6 +86,13 @@ function Replica() {
             : "No limit"
         }
       <//>
+      ${
+        quota &&
+        html`<${Tile} title="Fullest quota" figure=${quota.prefix || "All keys"}>
+          <meter aria-label="Fullest quota" value=${quota.usedBytes / quota.maxBytes} high="0.8" />
+          ${formatBytes(quota.usedBytes)} of ${formatBytes(quota.maxBytes)}
+        <//>`
+      }
     </dl>
     <div class="charts">
       <${Chart}

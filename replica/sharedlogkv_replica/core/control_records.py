@@ -60,7 +60,7 @@ LOSS_KEY: Final = EXTENSION_PREFIX + b"loss"
 SKIP_KEY: Final = EXTENSION_PREFIX + b"skip"
 DELETIONS_KEY: Final = EXTENSION_PREFIX + b"deletions"
 
-LEADER_VERSION: Final = 5
+LEADER_VERSION: Final = 6
 """Version of the rules that a leader follows. A claim without a version has version 1."""
 ZERO_BYTE_KEYS_VERSION: Final = 2
 CHECKPOINTS_VERSION: Final = 2
@@ -70,6 +70,8 @@ RAISE_REVISION_VERSION: Final = 4
 """The first version that knows the operation `RaiseRevision`."""
 RESTORE_VERSION: Final = 5
 """The first version that knows the operations of a restore."""
+QUOTAS_VERSION: Final = 6
+"""The first version that enforces quotas."""
 
 Term = NewType("Term", int)
 """Number of a leader's term: the offset of its claim. Terms increase along the log, and no two leaders share one."""

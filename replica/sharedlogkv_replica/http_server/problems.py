@@ -91,6 +91,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.NoStandby: "no-such-standby",
     errors.NotReady: "not-ready",
     errors.OutcomeUnknown: "outcome-unknown",
+    errors.QuotaExceeded: "store-full",
     errors.ReadOnlyStore: "read-only",
     errors.RecordTooLarge: "value-too-large",
     errors.RequestIdReused: "idempotency-key-reused",

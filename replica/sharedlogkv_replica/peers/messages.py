@@ -97,11 +97,15 @@ class WriteResponse(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=Fals
 
 
 class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
-    """A write has failed; `kind` is one of the names in `responses.py`."""
+    """A write has failed; `kind` is one of the names in `responses.py`.
+
+    With `quota_keys`, the error is `QuotaExceeded`. A replica of an earlier release takes it for `StoreFull`.
+    """
 
     number: int
     kind: str
     text: str
+    quota_keys: tuple[bytes, bytes | None] | None = None
 
 
 class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):

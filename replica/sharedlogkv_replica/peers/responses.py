@@ -16,6 +16,7 @@ from sharedlogkv_replica.errors import (
     NoLeader,
     OutcomeUnknown,
     PermissionNotGranted,
+    QuotaExceeded,
     RecordTooLarge,
     ReplicaError,
     RestoreRefused,
@@ -70,7 +71,9 @@ _KINDS: Final = {error: kind for kind, error in _ERRORS.items()}
 def response_bound_bytes(response: PeerResponse) -> int:
     """Return an upper bound of the encoded size of `response`."""
     if isinstance(response, ErrorResponse):
-        return MESSAGE_OVERHEAD_BYTES + 4 * len(response.text)  # UTF-8 has at most four bytes a character
+        start, end = response.quota_keys or (b"", None)
+        text_bytes = 4 * len(response.text)  # UTF-8 has at most four bytes a character
+        return MESSAGE_OVERHEAD_BYTES + text_bytes + len(start) + len(end or b"")
     size_bytes = MESSAGE_OVERHEAD_BYTES
     if isinstance(response, WriteResponse) and isinstance(response.result, TransactionResult):
         for result in response.result.results:
@@ -88,6 +91,8 @@ def response_of(number: int, result: WriteResult | BaseException) -> PeerRespons
     """Return the response that carries `result`. An error without an entry in `_ERRORS` becomes an unknown outcome."""
     if not isinstance(result, BaseException):
         return WriteResponse(number, result)
+    if isinstance(result, QuotaExceeded):
+        return ErrorResponse(number, _KINDS[StoreFull], str(result)[:_TEXT_LIMIT], result.keys)
     kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
     return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
 
@@ -100,5 +105,7 @@ def result_of(response: PeerResponse) -> WriteResult | ReplicaError:
     if isinstance(response, WriteResponse):
         return response.result
     if isinstance(response, ErrorResponse):
+        if response.quota_keys is not None:
+            return QuotaExceeded(response.text, response.quota_keys)
         return _ERRORS.get(response.kind, OutcomeUnknown)(response.text)
     return OutcomeUnknown("the leader's response was to another request")

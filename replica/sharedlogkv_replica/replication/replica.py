@@ -10,7 +10,7 @@ from sharedlogkv import __version__
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue, fail
 from sharedlogkv_replica.core import records
-from sharedlogkv_replica.core.control_records import Ownership
+from sharedlogkv_replica.core.control_records import QUOTAS_VERSION, Ownership
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView
@@ -48,6 +48,7 @@ from sharedlogkv_replica.replication.leadership.take_over import TakeOver
 from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.resources.meter import Meter
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
+from sharedlogkv_replica.replication.state.quota_keeper import QuotaKeeper
 
 VERSION: Final = __version__
 COMPILED: Final = not records.__file__.endswith(".py")
@@ -80,6 +81,7 @@ class Replica:
         log: the log that it follows.
         budget: its memory.
         store: the map. Read it only while `readiness.ready` is true.
+        quota_keeper: gives the map its quotas.
         history: the latest changes of the map.
         past_views: the store at past revisions.
         watches: the open watches and long polls.
@@ -170,6 +172,7 @@ class Replica:
             self.state.await_restore()
         self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
         self.store: Store = self.state.store
+        self.quota_keeper = QuotaKeeper(self.state)
         self.history = self.state.recorder.history
         self.past_views = self.state.recorder.past_views
         self.watches = self.state.recorder.watches
@@ -455,6 +458,11 @@ class Replica:
             warnings["LeaderUnreachable"] = self.leader_mode.unreachable_warning
         if self.committer is not None and self.committer.queue.quota_warning:
             warnings["WritesThrottled"] = self.committer.queue.quota_warning
+        if self.store.quotas.all and self.state.leader_version < QUOTAS_VERSION and self.has_leader():
+            warnings["QuotasNotEnforced"] = (
+                "the leader runs an earlier release, which ignores quotas; complete the rollout, or transfer the "
+                "leadership to an upgraded replica"
+            )
         return warnings
 
 

@@ -5,6 +5,7 @@ from typing import Final
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import Ownership, Restore, RestorePhase
 from sharedlogkv_replica.replication.leadership.leader_mode import describe_leader
+from sharedlogkv_replica.replication.quota_status import describe_quotas
 from sharedlogkv_replica.replication.replica import VERSION, Replica
 
 FEATURES: Final = ("maxTxnOps", "quotas", "userManagement", "writeLimit")
@@ -69,6 +70,7 @@ def build_status(replica: Replica) -> dict[str, object]:
             "watches": len(replica.watches),
             "leases": len(replica.store.leases.granted),
         },
+        **describe_quotas(replica.store.quotas),
     }
 
 

@@ -11,7 +11,7 @@ from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.core.access.authorization import Action, is_allowed, key_end
+from sharedlogkv_replica.core.access.authorization import Action, key_end
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
@@ -28,6 +28,7 @@ from sharedlogkv_replica.service.pages import KeyPage, KeyPageQuery, LeasePage, 
 from sharedlogkv_replica.service.past import require_true_history
 from sharedlogkv_replica.service.permissions import WRITER
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
+from sharedlogkv_replica.service.sizes import measure_for
 from sharedlogkv_replica.service.state import StoreState
 
 SHED_REASON: Final = (
@@ -220,11 +221,8 @@ class Reads:
         return scan_tree(self._store, query, call.require_caller())
 
     def measure_store(self, call: Call) -> tuple[int, int]:
-        """Return the size of the store and its limit in bytes. Both are 0 unless the caller may know of all keys."""
-        caller = call.require_caller()
-        if is_allowed(caller, Action.READ, b"", None) or is_allowed(caller, Action.MONITOR, b"", None):
-            return self._store.size_bytes, self._store.max_bytes
-        return 0, 0
+        """Return the size of the store and its limit in bytes, as far as the caller may know them."""
+        return measure_for(call.require_caller(), self._store)
 
     def list_leases(self, call: Call, query: LeasePageQuery) -> LeasePage:
         """Return a page of the caller's leases. This is long work. Raises `AccessDenied` unless the caller writes."""

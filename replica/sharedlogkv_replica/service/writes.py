@@ -12,7 +12,7 @@ import msgspec
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.core.access.authorization import Action, is_allowed, key_end
+from sharedlogkv_replica.core.access.authorization import Action, key_end
 from sharedlogkv_replica.core.keys import check_key, check_prefix
 from sharedlogkv_replica.core.writes.branches import Branch, Update
 from sharedlogkv_replica.core.writes.transactions import (
@@ -33,6 +33,7 @@ from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.permissions import is_admin
 from sharedlogkv_replica.service.request_ids import build_request_id
 from sharedlogkv_replica.service.result_sizes import estimate_result_bytes
+from sharedlogkv_replica.service.sizes import hide_sizes
 from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.transaction_rights import hide_unreadable, require_rights
 from sharedlogkv_replica.service.write_limiter import WriteLimiter
@@ -148,8 +149,8 @@ class Writes:
             self._guard.audit.record_refusal(call, denial, key=b"")
             raise
         except ReplicaError as error:
-            if isinstance(error, StoreFull) and not is_allowed(call.require_caller(), Action.READ, b"", None):
-                raise StoreFull("delete keys, or raise maxBytes") from None  # the sizes include other users' keys
+            if isinstance(error, StoreFull):
+                raise hide_sizes(call.require_caller(), error) from None
             raise self._replica.explain(error) from None
         if not isinstance(result, TransactionResult):
             raise RequestIdReused(

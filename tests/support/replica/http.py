@@ -220,6 +220,7 @@ class Service:
         """Apply the content of an access file to both ports."""
         self.server.state.handler.guard.set_policy(policy)
         self.admin.state.handler.guard.set_policy(policy.for_admin_port())
+        self.replica.quota_keeper.set_policy(policy)
 
     async def connect(
         self, *, port: int | None = None, read_limit_bytes: int = 1 << 16, certificate: Certificate | None = None

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable
 
+import msgspec
 import pytest
 from msgspec import msgpack
 
@@ -63,6 +64,7 @@ from sharedlogkv_replica.errors import (
     OutcomeUnknown,
     PeerFault,
     PeerRefused,
+    QuotaExceeded,
     RecordTooLarge,
     ReplicaError,
     RevisionCompacted,
@@ -249,6 +251,18 @@ def test_an_error_keeps_its_type_and_text(kind: type[ReplicaError]) -> None:
     error = result_of(response_of(7, kind("words")))
     assert type(error) is kind
     assert str(error) == "words"
+
+
+def test_an_exceeded_quota_keeps_its_range_and_is_a_full_store_to_an_earlier_release() -> None:
+    class EarlierResponse(msgspec.Struct, array_like=True, tag=2):
+        number: int
+        kind: str
+        text: str
+
+    payload = msgspec.msgpack.encode([response_of(7, QuotaExceeded("words", (b"a/", None)))])
+    error = result_of(decode_responses(memoryview(payload))[0])
+    assert (type(error), str(error), error.keys) == (QuotaExceeded, "words", (b"a/", None))
+    assert msgspec.msgpack.decode(payload, type=list[EarlierResponse]) == [EarlierResponse(7, "store-full", "words")]
 
 
 @pytest.mark.parametrize("error", [Fenced("x"), ZeroDivisionError("x")], ids=repr)

@@ -41,6 +41,7 @@ class Leases:
         deletion_bytes: for the same leases, the room that the deletions of their keys need in a batch.
         orphans: leases that have ended, and still have keys. A leader of version 1 (`LEADER_VERSION`) does not delete
             the keys that begin with a zero byte.
+        count_by_user: number of granted leases of each user that has any.
         checkpoint_count: number of leases with a checkpoint.
         timers: the deadlines; None unless this replica leads.
         is_paused: True during a restore. No timer starts, so each lease has its whole time to live afterwards.
@@ -52,6 +53,7 @@ class Leases:
         self.keys: Final[ShardedDict[LeaseId, set[bytes]]] = ShardedDict()
         self.deletion_bytes: Final[ShardedDict[LeaseId, int]] = ShardedDict()
         self.orphans: Final[dict[LeaseId, None]] = {}
+        self.count_by_user: Final[dict[str, int]] = {}
         self.checkpoint_count = 0
         self.timers: LeaseTimers | None = None
         self.is_paused = False
@@ -62,19 +64,26 @@ class Leases:
         """Apply a record whose key begins with `LEASE_KEY_PREFIX`."""
         lease_id, lease = parse_lease_key(key), None if value is None else decode_lease(value)
         previous = self.granted.pop(lease_id) if lease is None else self.granted.put(lease_id, lease)
-        if previous is not None and previous.checkpoint_epoch:
-            self.checkpoint_count -= 1
+        if previous is not None:
+            self._count(previous, -1)
         if lease is None:
             self._end(lease_id, key, was_granted=previous is not None)
             return
         untrack(lease)
-        if lease.checkpoint_epoch:
-            self.checkpoint_count += 1
+        self._count(lease, 1)
         if previous is None:
             self._index.add(key)
             self.orphans.pop(lease_id, None)
             if self.timers is not None:
                 self.timers.add(lease_id)
+
+    def _count(self, lease: Lease, growth: int) -> None:
+        if lease.checkpoint_epoch:
+            self.checkpoint_count += growth
+        if count := self.count_by_user.get(lease.user, 0) + growth:
+            self.count_by_user[lease.user] = count
+        else:
+            del self.count_by_user[lease.user]
 
     def _end(self, lease_id: LeaseId, key: bytes, *, was_granted: bool) -> None:
         if was_granted:
@@ -142,6 +151,7 @@ class Leases:
         self.deletion_bytes.clear(self.garbage)
         self._index.clear(self.garbage)
         self.orphans.clear()
+        self.count_by_user.clear()
         self.checkpoint_count = 0
 
 

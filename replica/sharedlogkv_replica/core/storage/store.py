@@ -16,6 +16,7 @@ from sharedlogkv_replica.core.storage.bulk_loader import BulkLoader
 from sharedlogkv_replica.core.storage.entries import Versioned as Versioned  # noqa: PLC0414 # a part of this interface
 from sharedlogkv_replica.core.storage.foreign_records import ForeignRecords
 from sharedlogkv_replica.core.storage.garbage import Garbage
+from sharedlogkv_replica.core.storage.quotas import Quota, Quotas
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
 
 Event: TypeAlias = tuple[bytes, bytes, bytes | None, Versioned | None]
@@ -34,6 +35,10 @@ LEASE_OVERHEAD_BYTES: Final = 600
 
 NO_LIMIT: Final = 1 << 60
 
+COUNT_SLICE_KEYS: Final = 1000
+"""Number of keys that one slice counts for new quotas."""
+_COUNT_START_KEYS: Final = 10  # finding the beginning of a range takes as long as counting this many keys
+
 
 class Store:
     """Map from keys to versioned values, with ordered scans.
@@ -48,6 +53,7 @@ class Store:
         records_without_rev: number of applied records with a user key and without a valid header `slkv-rev`.
         foreign: the records of other programs that wait for a revision. The follower updates it.
         leases: the leases of clients.
+        quotas: the limits of ranges, and their use. The planner checks them too. `clear` keeps the limits.
         garbage: the containers of a cleared map. The follower frees them.
     """
 
@@ -60,6 +66,7 @@ class Store:
         "leases",
         "left_out",
         "max_bytes",
+        "quotas",
         "records_without_rev",
         "skipped_records",
     )
@@ -75,6 +82,7 @@ class Store:
         self.records_without_rev = 0
         self.foreign = ForeignRecords()
         self.leases = Leases(self.garbage)
+        self.quotas = Quotas()
 
     def __len__(self) -> int:
         return len(self._map) if self._loader is None else len(self._loader)
@@ -106,6 +114,7 @@ class Store:
         Each other record adds one event to `events`. This is the hot loop of a replay.
         """
         data, loader, leases = self._map, self._loader, self.leases
+        has_quotas = bool(self.quotas.all)
         grown = skipped = uncounted = 0
         reserved: list[LogRecord] = []
         for record in records:
@@ -128,6 +137,8 @@ class Store:
                 old = loader.pop(key) if value is None else loader.put(key, rev, value)
             if events is not None:
                 events.append((key, rev, value, old))
+            if has_quotas:
+                self.quotas.add(key, entry_size(key, value) - (0 if old is None else entry_size(key, old[1])))
             if old is not None:
                 grown -= len(key) + len(old[1])
                 if lease_id := lease_of(old[0]):
@@ -152,10 +163,40 @@ class Store:
         self._loader = BulkLoader(self._map)
 
     def end_load_slice(self) -> bool:
-        """Sort some thousand keys of a load, and return whether more remain. While they do, `apply` must wait."""
+        """Sort some thousand keys of a load, and return whether more remain. While they do, `apply` must wait.
+
+        The last slices count the keys of the quotas that have come during the load.
+        """
         if self._loader is not None and not self._loader.move_slice():
             self._loader = None
-        return self._loader is not None
+        return self._loader is not None or self.count_quotas_slice()
+
+    def count_quotas_slice(self, *, keys: int = COUNT_SLICE_KEYS) -> bool:
+        """Count some keys of new quotas, and return whether to call again. A load leaves this to `end_load_slice`."""
+        uncounted = self.quotas.uncounted
+        if uncounted and not len(self):
+            self.quotas.note_empty_map()
+        if self._loader is not None:
+            return False
+        while uncounted and keys > 0:
+            quota = uncounted.popleft()
+            keys -= _COUNT_START_KEYS + self._count_keys(quota, keys)
+            if quota.uncounted_from is not None:
+                uncounted.append(quota)
+        return bool(uncounted)
+
+    def _count_keys(self, quota: Quota, limit: int) -> int:
+        """Add up to `limit` further keys to the use of a quota, and return their number."""
+        assert quota.uncounted_from is not None, "the quota has uncounted keys"
+        count = 0
+        for key, found in self._map.scan(quota.uncounted_from, quota.end):
+            if count == limit:
+                quota.uncounted_from = key
+                return count
+            quota.used_bytes += entry_size(key, found[1])
+            count += 1
+        quota.uncounted_from = None
+        return count
 
     def _sorted(self) -> SortedMap:
         """Return the map with all keys."""
@@ -173,6 +214,7 @@ class Store:
         self.left_out = LeftOutRecords()
         self.foreign.clear()
         self.leases.clear()
+        self.quotas.note_empty_map()
 
     def scan_visible(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, Versioned]]:
         """Return the result of `scan` as clients see it: a foreign record has `FOREIGN_REV`."""

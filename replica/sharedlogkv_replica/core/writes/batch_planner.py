@@ -22,11 +22,13 @@ An error in any step undoes the whole transaction. The planner knows every resul
 
 **Size limit.** A transaction fails with `StoreFull` if it makes the store larger, and leaves it above
 `Store.max_bytes`. If it creates neither a key nor a lease, it may exceed this limit by a tenth. So may a restore.
-Deletions always pass, so every store can be emptied.
+Deletions always pass, so every store can be emptied. `core/writes/quota_ledger.py` has the rules of quotas. A restore
+ignores them, because a backup comes back whole or not at all.
 
 The write mode `Leaderless` has only transactions with one put or one delete, and offsets number the changes. The
 planner counts from 1 in each batch, and `WriteQueue.end_batch` adds the offset. The map may lack the latest writes of
-this replica and of others. So every deletion becomes a record, and the store may exceed its size limit by these writes.
+this replica and of others. So every deletion becomes a record, and the store may exceed its size limit and its
+quotas by these writes.
 """
 
 import math
@@ -187,6 +189,7 @@ class BatchPlanner:
             LogUnavailable: a restore is not finished.
             RightsChanged: its caller has lost a right since it was checked.
             AccountConflict, InvalidAccount: it is a change of users or roles that is not possible.
+            QuotaExceeded: a quota has no room for it.
             RestoreRefused: it is a step of a restore that does not fit the state of the store.
             RecordTooLarge: one of its records fits no batch.
             StoreFull: the store has no room for it.
@@ -230,6 +233,8 @@ class BatchPlanner:
                 results = tuple([self._run(operation, transaction) for operation in operations])
             if draft.leases_that_lost_keys:
                 self._end_leases_without_keys()
+            if draft.quota_ledger is not None:
+                draft.quota_ledger.check()
             self._check_limits(size_before, may_exceed=not draft.creates_key_or_lease)
         except ReplicaError:
             draft.undo()

@@ -12,6 +12,7 @@ from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, LeaseId, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of, record_bound_bytes
 from sharedlogkv_replica.core.storage.store import LEASE_OVERHEAD_BYTES, Store, Versioned, entry_size, prefix_end
+from sharedlogkv_replica.core.writes.quota_ledger import QuotaLedger
 
 
 @final
@@ -28,6 +29,7 @@ class Draft:
         size_bytes: `Store.size_bytes` after the batch.
         creates_key_or_lease: True if a change since `begin` has created a key or a lease.
         leases_that_lost_keys: the leases that a key has left since `begin`.
+        quota_ledger: the effect of the changes on the quotas; None if the store has no quota.
     """
 
     def __init__(self, store: Store, compact_revision: Revision) -> None:
@@ -38,6 +40,7 @@ class Draft:
         self.size_bytes = store.size_bytes
         self.creates_key_or_lease = False
         self.leases_that_lost_keys: Final[list[LeaseId]] = []
+        self.quota_ledger: Final = QuotaLedger(store) if store.quotas.all else None
         self._store = store
         self._keys: dict[bytes, Versioned | None] = {}
         self._written: set[bytes] = set()  # the keys in `_keys` that have a value
@@ -117,6 +120,8 @@ class Draft:
         if self._undo_leases or self.leases_that_lost_keys:
             self._undo_leases.clear()
             self.leases_that_lost_keys.clear()
+        if self.quota_ledger is not None:
+            self.quota_ledger.begin()
 
     @property
     def has_changed_keys(self) -> bool:
@@ -165,6 +170,7 @@ class Draft:
 
     def _replace(self, key: bytes, old: Versioned | None, new: Versioned | None) -> None:
         self._keys[key] = new
+        size_before = self.size_bytes
         if old is not None:
             self.size_bytes -= entry_size(key, old[1])
             if lease_id := lease_of(old[0]):
@@ -177,10 +183,18 @@ class Draft:
             self.size_bytes += entry_size(key, new[1])
             if lease_id := lease_of(new[0]):
                 self._add_deletion_bytes(lease_id, record_bound_bytes(key, None))
+        if self.quota_ledger is not None:
+            self.quota_ledger.add_bytes(key, self.size_bytes - size_before)
 
     def _add_deletion_bytes(self, lease_id: LeaseId, size_bytes: int) -> None:
         self._deletion_bytes[lease_id] = self._deletion_bytes.get(lease_id, 0) + size_bytes
 
     def _replace_lease(self, lease_id: LeaseId, lease: Lease | None) -> None:
-        self.size_bytes += LEASE_OVERHEAD_BYTES * ((lease is not None) - (self.get_lease(lease_id) is not None))
+        previous = self.get_lease(lease_id)
+        self.size_bytes += LEASE_OVERHEAD_BYTES * ((lease is not None) - (previous is not None))
         self._leases[lease_id] = lease
+        if self.quota_ledger is not None:
+            if previous is not None:
+                self.quota_ledger.add_leases(previous.user, -1)
+            if lease is not None:
+                self.quota_ledger.add_leases(lease.user, 1)

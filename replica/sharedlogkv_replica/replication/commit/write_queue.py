@@ -14,10 +14,10 @@ The planner knows the result of a write before the batch is appended, but the an
 
 Without the leader's lease, another leader may have changed the map. The acknowledgement of the batch rules this out.
 
-**Quotas.** If the log demands a pause after a batch with writes (`log/throttle.py`), the next writes are held until it
-ends. A write is refused at once if it can't wait so long, or if too many are held. Reads, keepalives, and the expiries
-and checkpoints of leases pass, and so do heartbeats: a quota must end neither a client's lease nor the leader's term. A
-pause that Kafka names in the answer to these batches is ignored.
+**Kafka quotas.** If the log demands a pause after a batch with writes (`log/throttle.py`), the next writes are held
+until it ends. A write is refused at once if it can't wait so long, or if too many are held. Reads, keepalives, and the
+expiries and checkpoints of leases pass, and so do heartbeats: a quota must end neither a client's lease nor the
+leader's term. A pause that Kafka names in the answer to these batches is ignored.
 
 This module handles single writes. `committer.py`, `batch_builder.py` and `in_flight.py` handle batches.
 """
@@ -30,10 +30,12 @@ from typing import Final, TypeAlias
 
 import msgspec
 
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.deadlines import Deadlines
 from sharedlogkv_replica.aio.turns import Turns
 from sharedlogkv_replica.core.writes.batch_planner import REQUEST_OVERHEAD_BYTES, BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
+from sharedlogkv_replica.core.writes.request_shares import RequestShares
 from sharedlogkv_replica.core.writes.transactions import (
     REQUEST_ID_LIMIT_BYTES,
     CheckpointLease,
@@ -48,6 +50,7 @@ from sharedlogkv_replica.errors import (
     LogUnavailable,
     NoLeader,
     OutcomeUnknown,
+    QuotaExceeded,
     RecordTooLarge,
     ReplicaError,
     StateConflict,
@@ -101,7 +104,8 @@ class WriteCounters:
         unavailable: failed with `LogUnavailable`.
         too_large: failed with `RecordTooLarge` or `TransactionTooLarge`.
         invalid: failed with `InvalidTransaction` or `StateConflict`.
-        store_full: failed with `StoreFull`.
+        store_full: failed with `StoreFull`, because of the size limit.
+        over_quota: failed with `QuotaExceeded`.
         refused: failed with `LogRefused`.
         unknown: failed with `OutcomeUnknown`.
         quota_delayed: were held until the end of a quota's pause.
@@ -118,6 +122,7 @@ class WriteCounters:
     too_large: int = 0
     invalid: int = 0
     store_full: int = 0
+    over_quota: int = 0
     refused: int = 0
     unknown: int = 0
     quota_delayed: int = 0
@@ -136,6 +141,8 @@ class WriteCounters:
             self.too_large += 1
         elif isinstance(error, (InvalidTransaction, StateConflict)):
             self.invalid += 1
+        elif isinstance(error, QuotaExceeded):
+            self.over_quota += 1
         elif isinstance(error, StoreFull):
             self.store_full += 1
         elif not isinstance(error, NoLeader):
@@ -182,6 +189,7 @@ class WriteQueue:
             refusal: error with which new writes are refused at first; None to accept them.
         """
         self._window = window
+        self._request_shares = RequestShares(window)
         self._commit_delay = commit_delay
         self.limits = limits
         self.throttle = Throttle()
@@ -332,6 +340,8 @@ class WriteQueue:
             return True
         result: WriteResult | StateConflict | None
         try:
+            if request is not None:
+                self._request_shares.require_room(pending.transaction, now=clock.monotonic())
             result = planner.add(pending.transaction)
         except StateConflict as error:  # like a read, this answer states a fact about the store
             result = error
@@ -340,6 +350,8 @@ class WriteQueue:
             return True
         if result is None:
             return False
+        if request is not None:
+            self._request_shares.add(pending.transaction.user)
         if planner.is_empty and leader_lease_holds():
             self._answer(pending, result)
         else:
