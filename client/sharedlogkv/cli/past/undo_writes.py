@@ -18,12 +18,19 @@ _TOO_LARGE: Final = ("transaction-too-large", "value-too-large")
 
 
 async def carry_out(store: Store, plan: UndoPlan) -> None:
-    """Send the writes. Those that the store refuses for their key's sake join the plan's left-out keys."""
-    writes = iter(plan)
+    """Send the writes. Those that the store refuses for their key's sake join the plan's left-out keys.
+
+    Writes that free bytes go first. So an undo needs no more room in a store or a quota than its result does.
+    """
+    writes = (write for grows in (False, True) for write in plan if _grows(write) is grows)
     with show_phase("writing", len(plan)) as advance:
         while part := _take_part(writes):
             await _write(store, plan, part)
             advance(len(part))
+
+
+def _grows(write: Difference) -> bool:
+    return write.after is not None and (write.before is None or len(write.after.value) > len(write.before.value))
 
 
 def _take_part(writes: Iterator[Difference]) -> list[Difference]:
