@@ -1,7 +1,6 @@
 """A real S3 server: SeaweedFS, from PATH or from conda-forge. `python -m tests.support.s3_server` fetches it."""
 
 import json
-import os
 import secrets
 import shutil
 import socket
@@ -17,9 +16,9 @@ import boto3
 from botocore.config import Config
 from botocore.exceptions import BotoCoreError, ClientError
 
+from tests.support.conda_program import fetch_from_conda
 from tests.support.go_program import cached
 from tests.support.waiting import wait_until
-from tools.commands import run
 
 if TYPE_CHECKING:
     from types_boto3_s3 import S3Client
@@ -135,18 +134,7 @@ def _create_bucket(server: S3Server, process: subprocess.Popen[bytes], log: Path
 
 def fetch_seaweedfs() -> None:
     """Install `weed` from conda-forge as `PROGRAM`, unless it exists."""
-    if PROGRAM.exists():
-        return
-    installer = shutil.which("micromamba") or shutil.which("conda")
-    if installer is None:
-        raise SystemExit(f"Please put `weed` of SeaweedFS {VERSION} on PATH, or `micromamba` or `conda` to fetch it.")
-    PROGRAM.parent.mkdir(parents=True, exist_ok=True)
-    with tempfile.TemporaryDirectory(dir=PROGRAM.parent) as folder:
-        # This is a Go program, which needs no library of conda-forge.
-        options = ("--yes", "--no-deps", "--override-channels", "--channel=conda-forge", f"--prefix={folder}/env")
-        environ = {**os.environ, "MAMBA_ROOT_PREFIX": folder, "CONDA_PKGS_DIRS": f"{folder}/pkgs"}
-        run(installer, "create", *options, f"seaweedfs={VERSION}", environ=environ, timeout_seconds=600)
-        Path(folder, "env/bin/weed").rename(PROGRAM)
+    fetch_from_conda("seaweedfs", VERSION, PROGRAM)
 
 
 if __name__ == "__main__":
