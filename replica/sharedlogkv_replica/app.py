@@ -17,6 +17,7 @@ A second call ends step 2 early.
 
 import asyncio
 import contextlib
+import functools
 import logging
 import random
 import socket
@@ -46,7 +47,7 @@ from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.open import open_log
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
-from sharedlogkv_replica.peers.address import complete_address, own_address
+from sharedlogkv_replica.peers.address import complete_address, is_wildcard, own_address, parse_address
 from sharedlogkv_replica.peers.endpoint import PeerEndpoint
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.ports.counters import PortCounters
@@ -125,6 +126,8 @@ class App:
         plan = plan or plan_memory(
             meter.read_limit_bytes(), store_bytes=config.max_bytes, history_bytes=config.history_bytes
         )
+        leader = _leader_settings(config, random.random() if jitter is None else jitter)
+        self._peer_host = parse_address(leader.address)[0] if leader is not None and leader.address else None
         self.replica = Replica(
             self._log,
             name=config.name,
@@ -134,7 +137,7 @@ class App:
             owner=config.owner,
             first_offset=Position(config.first_offset),
             lost_revision=config.lost_revision,
-            leader=_leader_settings(config, random.random() if jitter is None else jitter),
+            leader=leader,
             connect=None if self.peer_endpoint is None else self.peer_endpoint.connector.connect_to,
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             idempotency_seconds=config.idempotency_seconds,
@@ -199,14 +202,20 @@ class App:
         """Return a server that shares certificate, guard, counters, limits and memory with the data port."""
         # Only a replica with this port loads protobuf and the library for HTTP/2.
         from sharedlogkv_replica.etcd_api.api import EtcdApi  # noqa: PLC0415 # see above
+        from sharedlogkv_replica.etcd_api.client_urls import ClientUrls  # noqa: PLC0415 # see above
         from sharedlogkv_replica.etcd_api.port import ALPN, EtcdPort  # noqa: PLC0415 # see above
 
         self._add_tls("etcd", config.tls_certificate_file, config.tls_key_file, config.tls_client_ca_file, alpn=ALPN)
+        self._etcd_urls = ClientUrls(
+            config.etcd_advertise_urls,
+            listen_host=None if is_wildcard(config.host) else config.host,
+            peer_host=self._peer_host,
+            tls=self._tls.get("etcd"),
+        )
         api = EtcdApi(
             service,
-            advertise_urls=config.etcd_advertise_urls,
+            urls=self._etcd_urls,
             progress_seconds=config.etcd_progress_seconds,
-            has_tls="etcd" in self._tls,
             max_operations=config.max_txn_ops,
             value_limit_bytes=config.value_limit_bytes,
         )
@@ -337,6 +346,11 @@ class App:
             tasks.create_task(self._reloader.run(), name="file reloader")
             tasks.create_task(self._shortage_limiter.run(self._follow_budget), name="shortage limiter")
             tasks.create_task(measure_loop_lag(self._loop_lag.observe), name="loop lag")
+            if self.etcd is not None and self.peers is not None and self.replica.url_announcer is not None:
+                find_urls = functools.partial(self._etcd_urls.list_own, self.etcd.port)
+                are_configured = bool(self._config.etcd_advertise_urls)
+                announcing = self.replica.url_announcer.run(find_urls, are_configured=are_configured)
+                tasks.create_task(announcing, name="url announcer")
             await self.replica.run()
 
     def _follow_budget(self) -> None:

@@ -143,7 +143,7 @@ class Config:
         "", lambda text: _port(text) if text else None, "port of etcd's API, usually 2379 (default: no such port)"
     )
     etcd_advertise_urls: tuple[str, ...] = declare(
-        "", _urls, "URLs of the etcd port for the list of members, with commas (default: the URL that the client used)"
+        "", _urls, "URLs of the etcd port for the list of members, with commas (default: the replicas' addresses)"
     )
     etcd_progress_seconds: float = declare(
         "5",

@@ -298,5 +298,7 @@ class TlsTransport(asyncio.Protocol):
         return self._tcp.is_closing()
 
     def get_extra_info(self, name: str, default: Any = None) -> Any:
-        """Return `peername`, `peercert`, `ssl_object` or `socket`, as asyncio does."""
-        return self._tcp.get_extra_info(name, default) if name == "socket" else self._info.get(name, default)
+        """Return `peername`, `peercert`, `ssl_object`, `socket` or `sockname`, as asyncio does."""
+        if name in ("socket", "sockname"):
+            return self._tcp.get_extra_info(name, default)
+        return self._info.get(name, default)

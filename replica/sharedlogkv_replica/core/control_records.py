@@ -21,6 +21,8 @@ newer one tells how the changes are numbered.
 | `\0Slkv/loss` | `LossReport` | A replica knows that the log has lost records (`core/lost_revisions.py`). |
 | `\0Slkv/skip` | `RevisionSkip` | The revisions continue above the lost ones, and the history begins here. |
 | `\0Slkv/deletions` | `DeletionSummary` | The deletions so far, for replicas that come after their tombstones. |
+| `\0Slkv/url/` and a URL | `UrlAnnouncement` | A replica serves etcd's API at this URL (`core/announced_urls.py`). |
+| `\0Slkv/url/` and a URL | `UrlExpiry` (a deletion) | No replica announces this URL anymore. |
 
 **Batches.** A batch is one atomic append, so its records follow the batch header without a gap. A batch header without
 records is a heartbeat. Every batch shows that the leader is alive. The header is a record of its own, so user records
@@ -42,6 +44,7 @@ import itertools
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final, NewType, TypeAlias
+from urllib.parse import quote, unquote
 
 import orjson
 
@@ -58,6 +61,7 @@ COMPACTION_KEY: Final = EXTENSION_PREFIX + b"compact"
 RESTORE_KEY: Final = EXTENSION_PREFIX + b"restore"
 LOSS_KEY: Final = EXTENSION_PREFIX + b"loss"
 SKIP_KEY: Final = EXTENSION_PREFIX + b"skip"
+URL_KEY_PREFIX: Final = EXTENSION_PREFIX + b"url/"
 DELETIONS_KEY: Final = EXTENSION_PREFIX + b"deletions"
 
 LEADER_VERSION: Final = 6
@@ -315,6 +319,22 @@ class DeletionSummary:
     spans: tuple[DeletedSpan, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class UrlAnnouncement:
+    """A replica of the store `store_id` serves etcd's API at `url`. `is_configured` is True if an option names it."""
+
+    url: str
+    store_id: str
+    is_configured: bool
+
+
+@dataclass(frozen=True, slots=True)
+class UrlExpiry:
+    """No replica announces `url` anymore."""
+
+    url: str
+
+
 ControlRecord: TypeAlias = (
     Claim
     | Resignation
@@ -329,6 +349,8 @@ ControlRecord: TypeAlias = (
     | Restore
     | LossReport
     | RevisionSkip
+    | UrlAnnouncement
+    | UrlExpiry
     | DeletionSummary
 )
 
@@ -406,6 +428,10 @@ def encode_control_record(record: ControlRecord) -> Entry:
             if record.backup_id:
                 backup |= {"backupStore": record.backup_store, "backupId": record.backup_id}
             return Entry(RESTORE_KEY, orjson.dumps(state | backup))
+        case UrlAnnouncement(url=url, store_id=store_id, is_configured=is_configured):
+            return Entry(_url_key(url), orjson.dumps({"store": store_id, "configured": is_configured}))
+        case UrlExpiry(url=url):
+            return Entry(_url_key(url), None)
         case LossReport(revision=revision):
             return Entry(LOSS_KEY, orjson.dumps({"revision": revision}))
         case RevisionSkip(revision=revision, time_ms=time_ms):
@@ -421,7 +447,7 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
             producer_id = int(key.removeprefix(PRODUCER_KEY_PREFIX))
             return ProducerFenced(producer_id) if value is None else ProducerOpened(producer_id)
         if value is None:
-            return None
+            return UrlExpiry(_url_of(key)) if key.startswith(URL_KEY_PREFIX) else None
         fields = orjson.loads(value)
         if not isinstance(fields, dict):
             return None
@@ -450,6 +476,14 @@ def term_of(claim_offset: Offset) -> Term:
 
 def _producer_key(producer_id: int) -> bytes:
     return PRODUCER_KEY_PREFIX + str(producer_id).encode()
+
+
+def _url_key(url: str) -> bytes:
+    return URL_KEY_PREFIX + quote(url, safe=":/[]").encode()
+
+
+def _url_of(key: bytes) -> str:
+    return unquote(key.removeprefix(URL_KEY_PREFIX).decode())
 
 
 def _claim_fields(claim: Claim) -> dict[str, object]:
@@ -502,6 +536,8 @@ def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord
         return Compaction(Revision(_integer(fields["revision"])))
     if key == RESTORE_KEY:
         return _decode_restore(fields)
+    if key.startswith(URL_KEY_PREFIX):
+        return UrlAnnouncement(_url_of(key), str(fields["store"]), bool(fields["configured"]))
     if key == LOSS_KEY:
         return LossReport(Revision(_integer(fields["revision"])))
     if key == SKIP_KEY:

@@ -8,6 +8,7 @@ from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api.auth import AuthHandlers
+from sharedlogkv_replica.etcd_api.client_urls import ClientUrls
 from sharedlogkv_replica.etcd_api.cluster import ClusterHandlers
 from sharedlogkv_replica.etcd_api.election import ElectionHandlers
 from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
@@ -48,9 +49,8 @@ class EtcdApi:
 
     Args:
         service: the service.
-        advertise_urls: the URLs for the list of members; may be empty.
+        urls: chooses the URLs for the list of members.
         progress_seconds: interval of the progress notifications of a quiet watch.
-        has_tls: whether the port is encrypted.
         max_operations: limit of each list of a transaction.
         value_limit_bytes: the configured size limit of a value. The size limit of a request follows from it.
     """
@@ -59,9 +59,8 @@ class EtcdApi:
         self,
         service: Service,
         *,
-        advertise_urls: tuple[str, ...],
+        urls: ClientUrls,
         progress_seconds: float,
-        has_tls: bool,
         max_operations: int,
         value_limit_bytes: int,
     ) -> None:
@@ -72,7 +71,7 @@ class EtcdApi:
         lock = LockHandlers(service, headers, runner)
         election = ElectionHandlers(service, headers, runner)
         leases = LeaseHandlers(service, headers, runner)
-        cluster = ClusterHandlers(service, headers, runner, advertise_urls=advertise_urls, has_tls=has_tls)
+        cluster = ClusterHandlers(service, headers, runner, urls)
         auth = AuthHandlers(service, headers)
         health = HealthHandlers(service.state)
         table: list[tuple[Method, Permission | Audience]] = [

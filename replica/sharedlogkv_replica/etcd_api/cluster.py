@@ -7,6 +7,7 @@ from typing import Final, TypeAlias, final
 from sharedlogkv_replica.core.writes.branches import Branch, Item, Range, RangeResult
 from sharedlogkv_replica.core.writes.transactions import BranchResult
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
+from sharedlogkv_replica.etcd_api.client_urls import Address, ClientUrls
 from sharedlogkv_replica.etcd_api.encoding import encode_key_value
 from sharedlogkv_replica.etcd_api.headers import ResponseHeaders
 from sharedlogkv_replica.etcd_api.runner import Runner
@@ -34,31 +35,31 @@ class ClusterHandlers:
         service: the service.
         headers: encodes the headers.
         runner: carries out reads.
-        advertise_urls: the URLs of the member. Without any, a client gets the URL that it has used.
-        has_tls: whether that URL begins with `https`.
+        urls: chooses the URLs of the member.
     """
 
-    def __init__(
-        self,
-        service: Service,
-        headers: ResponseHeaders,
-        runner: Runner,
-        *,
-        advertise_urls: tuple[str, ...],
-        has_tls: bool,
-    ) -> None:
+    def __init__(self, service: Service, headers: ResponseHeaders, runner: Runner, urls: ClientUrls) -> None:
         self._service = service
         self._state = service.state
         self._headers = headers
         self._runner = runner
-        self._advertise_urls = advertise_urls
-        self._scheme = "https" if has_tls else "http"
+        self._urls = urls
 
     def list_members(self, call: RpcCall, message: bytes) -> None:
         """List the only member. Clients ask before they authenticate, so the header has no revision, as in etcd."""
         pb.MemberListRequest.FromString(message)
         self._state.require_ready()
-        urls = self._advertise_urls or (f"{self._scheme}://{_find_authority(call)}",)
+        assert call.session is not None, "the call has a connection"
+        local = Address(*call.session.transport.get_extra_info("sockname")[:2])
+        wait = self._service.members.begin(call.deadline)
+        if wait is None:
+            self._respond_with_member(call, local)
+        else:
+            call.wait(wait, lambda call, _: self._respond_with_member(call, local), abandonable=True)
+
+    def _respond_with_member(self, call: RpcCall, local: Address) -> None:
+        self._state.require_ready()
+        urls = self._urls.list_all(self._service.members.list_announcements(), call.authority, local)
         # The member has no peers, but some clients expect the field.
         member = pb.Member(ID=self._headers.member_id, name=MEMBER_NAME, peerURLs=urls, clientURLs=urls)
         self._headers.respond(call, 0, pb.MemberListResponse(members=[member]))
@@ -137,11 +138,3 @@ class ClusterHandlers:
             call.defer(functools.partial(self._hash_slice, call, revision, response, items), needs_room=False)
         else:
             self._headers.respond(call, revision, response)
-
-
-def _find_authority(call: RpcCall) -> str:
-    """Return host and port that the client has used, or else the address of the socket."""
-    if call.authority or call.session is None:
-        return call.authority.decode("ascii", "replace")
-    host, port = call.session.transport.get_extra_info("sockname")[:2]
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -2,6 +2,13 @@
 
 import ipaddress
 import socket
+from typing import Final
+
+_FAMILIES_OF_WILDCARDS: Final = {
+    None: socket.AF_UNSPEC,
+    "0.0.0.0": socket.AF_INET,
+    "::": socket.AF_INET6,
+}  # binds nothing
 
 
 def parse_address(text: str) -> tuple[str, int]:
@@ -41,15 +48,21 @@ def format_address(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def is_wildcard(host: str | None) -> bool:
+    """Return whether a server that listens at `host` listens at all addresses."""
+    return host in _FAMILIES_OF_WILDCARDS
+
+
 def own_address(host: str | None, port: int) -> str:
     """Return the address by which other machines reach a server that listens at `host` and `port`.
 
-    If `host` is None, the server listens at all addresses. Then the machine's host name is resolved, as it works in a
-    pod. If the name does not resolve, the address is 127.0.0.1, and only this machine can use it.
+    For a wildcard, the machine's host name is resolved, as it works in a pod. If the name does not resolve, the address
+    is that of loopback, and only this machine can use it.
     """
-    if host is None:
+    if host is None or is_wildcard(host):
+        family = _FAMILIES_OF_WILDCARDS[host]
         try:
-            host = str(socket.getaddrinfo(socket.gethostname(), None, type=socket.SOCK_STREAM)[0][4][0])
+            host = str(socket.getaddrinfo(socket.gethostname(), None, family, socket.SOCK_STREAM)[0][4][0])
         except OSError:
-            host = "127.0.0.1"
+            host = "::1" if family == socket.AF_INET6 else "127.0.0.1"
     return format_address(host, port)

@@ -38,6 +38,7 @@ from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommit
 from sharedlogkv_replica.replication.commit.loss_reporter import report_losses
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
+from sharedlogkv_replica.replication.commit.url_announcer import UrlAnnouncer
 from sharedlogkv_replica.replication.commit.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
@@ -99,6 +100,7 @@ class Replica:
         barrier_committer: appends barriers; None if it is read-only. In the write mode `Leader` it is a second
             committer. Otherwise a claim would wait for a barrier whose answer was lost, and barriers for a claim.
         leader_mode: the parts for the write mode `Leader`; None in the other modes.
+        url_announcer: tells the peers where this replica serves etcd's API; None without the write mode `Leader`.
         window: requests with an idempotency key that were already carried out.
     """
 
@@ -181,6 +183,7 @@ class Replica:
         self.committer: Committer | None = None
         self.barrier_committer: PlainCommitter | None = None
         self.leader_mode: LeaderMode | None = None
+        self.url_announcer: UrlAnnouncer | None = None
         if write_mode is not WriteMode.READ_ONLY:
             batch_limit_bytes = value_limit_bytes + _VALUE_OVERHEAD_BYTES
             self.committer = self.barrier_committer = PlainCommitter(
@@ -204,6 +207,7 @@ class Replica:
                     connect=connect,
                     value_limit_bytes=value_limit_bytes,
                 )
+                self.url_announcer = UrlAnnouncer(self.follower, self.barrier_committer, lambda: self.identity.store_id)
             self.committer.queue.throttle = log.throttle
 
     def _log_opened(self, description: LogDescription) -> None:

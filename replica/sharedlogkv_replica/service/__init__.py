@@ -15,6 +15,7 @@ one row from left to right, and renders the result. A dash stands for waiting un
 | read a past state from the log | `past` | `open`, then `PastRead.read_steps` |
 | back up | `backups` | `count_keys`, `describe_source`, `list_leases`; `reads` lists the keys |
 | restore | `backups` | for each step `send` - `writes.take_result` |
+| list the replicas' URLs | `members` | `begin` - `list_announcements` |
 | describe the replica | `status` | `describe` |
 
 The module of each part has the details. The service parses no request and renders no response. Each protocol limits the

@@ -7,6 +7,7 @@ from sharedlogkv_replica.service.backups import Backups
 from sharedlogkv_replica.service.branch_reads import BranchReads
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.members import Members
 from sharedlogkv_replica.service.past import PastReads
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.reads import Reads
@@ -31,6 +32,7 @@ class Service:
         watches: watches and long polls.
         past: reads of the past from the log.
         backups: backups and restores.
+        members: the URLs of the replicas.
     """
 
     def __init__(self, replica: Replica, *, guard: Guard, read_defaults: ReadOptions) -> None:
@@ -42,5 +44,6 @@ class Service:
         self.status = StatusService(replica, guard)
         self.writes = Writes(replica, self.state, guard, self.counters)
         self.watches = WatchService(replica, guard, self.counters)
+        self.members = Members(replica)
         self.past = PastReads(replica, guard)
         self.backups = Backups(replica, self.state, guard)

@@ -83,7 +83,10 @@ class StoreState:
         """Return why clients should use another replica; empty if there is no reason."""
         if not self.is_serving:
             return "Restoring" if self._applied.is_restoring else self._replica.readiness.reason.value
-        return "" if self.term and self.has_leader() else "no leader"
+        if not (self.term and self.has_leader()):
+            return "no leader"
+        announcer = self._replica.url_announcer
+        return "not in the list of members yet" if announcer is not None and announcer.is_joining else ""
 
     def note_told(self, call: Call, revision: Revision) -> None:
         """Remember that the client of `call` learns of `revision`, which a follower's map may not have yet."""

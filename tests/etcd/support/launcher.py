@@ -31,6 +31,7 @@ _OPTIONS: Final = {
     "key-file": "tls-key-file",
     "trusted-ca-file": "tls-client-ca-file",
     "quota-backend-bytes": "max-bytes",
+    "max-txn-ops": "max-txn-ops",
     "watch-progress-notify-interval": "etcd-progress-seconds",
 }
 """etcd's flags that have an equivalent option."""
@@ -49,6 +50,8 @@ def run(arguments: Sequence[str]) -> int:
     url = flags["listen-client-urls"].split(",")[0]
     Path(flags["data-dir"]).mkdir(parents=True, exist_ok=True)
     turn = _take_turn(_find_log(flags))
+    if flags["advertise-client-urls"] == url:  # etcd demands this flag, and a replica must do without it
+        flags["advertise-client-urls"] = ""
     if url.startswith("https:") and not flags["cert-file"]:
         flags |= _write_self_signed_certificate(Path(flags["data-dir"]))
     threading.Thread(target=_announce, args=(url, turn), daemon=True).start()

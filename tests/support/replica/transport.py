@@ -14,7 +14,7 @@ class RecordingTransport(asyncio.Transport):
     """
 
     def __init__(self, protocol: asyncio.Protocol) -> None:
-        super().__init__()
+        super().__init__({"sockname": ("127.0.0.1", 2379)})
         self._protocol = protocol
         self.written: list[bytes] = []
         self._reading = True

@@ -28,8 +28,11 @@ def test_own_address_is_the_listen_address() -> None:
     assert own_address("127.0.0.1", 8081) == "127.0.0.1:8081"
 
 
-def test_own_address_without_a_listen_host_is_valid() -> None:
-    host, port = parse_address(own_address(None, 8081))
+@pytest.mark.parametrize("wildcard", [None, "0.0.0.0", "::"])
+def test_own_address_is_never_a_wildcard(wildcard: str | None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("socket.gethostname", lambda: "127.0.0.1")  # needs no name server
+    host, port = parse_address(own_address(wildcard, 8081))
+    assert host == ("::1" if wildcard == "::" else "127.0.0.1")
     assert host
     assert port == 8081
 

@@ -35,6 +35,8 @@ from sharedlogkv_replica.core.control_records import (
     RevisionSkip,
     Term,
     UnreachableReport,
+    UrlAnnouncement,
+    UrlExpiry,
     term_of,
 )
 from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
@@ -184,6 +186,8 @@ class LeaderHistory:
                 | Restore()
                 | LossReport()
                 | RevisionSkip()
+                | UrlAnnouncement()
+                | UrlExpiry()
                 | DeletionSummary()
             ):
                 return False

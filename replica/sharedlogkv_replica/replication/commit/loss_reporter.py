@@ -32,7 +32,7 @@ async def report_losses(follower: Follower, committer: PlainCommitter, *, has_le
             report, position = state.lost.missing_report(), state.position
             with contextlib.suppress(ReplicaError):
                 if report is not None and (report, follower.starts) != sent and state.may_report_loss:
-                    await committer.report_loss(report)
+                    await committer.append_records([report])
                     sent = report, follower.starts
                 elif not has_leader and state.has_map and state.ownership.may_write:
                     await state.offset_waiters.wait(await committer.barrier(), timeout_seconds=RETRY_SECONDS)

@@ -2,12 +2,12 @@
 
 import asyncio
 import contextlib
-from collections.abc import Awaitable
+from collections.abc import Awaitable, Sequence
 from typing import Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import fail
-from sharedlogkv_replica.core.control_records import LossReport, UnreachableReport, encode_control_record
+from sharedlogkv_replica.core.control_records import ControlRecord, UnreachableReport, encode_control_record
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import LogRefused, LogUnavailable, RecordTooLarge, ReplicaError
@@ -80,20 +80,21 @@ class PlainCommitter(Committer):
             self._builder.barrier_entry = encode_control_record(report)
             self.barrier().cancel()
 
-    def report_loss(self, report: LossReport) -> "asyncio.Future[None]":
-        """Append `report` before the next batch, even without a map. The future has the errors of a barrier."""
-        appended: asyncio.Future[None] = asyncio.get_running_loop().create_future()
-        self._append_first(lambda: self._send_loss_report(report, appended))
+    def append_records(self, records: Sequence[ControlRecord]) -> "asyncio.Future[Offset]":
+        """Append `records` before the next batch, even without a map. The future is like that of a barrier."""
+        appended: asyncio.Future[Offset] = asyncio.get_running_loop().create_future()
+        self._append_first(lambda: self._send_records(records, appended))
         return appended
 
-    async def _send_loss_report(self, report: LossReport, appended: "asyncio.Future[None]") -> None:
+    async def _send_records(self, records: Sequence[ControlRecord], appended: "asyncio.Future[Offset]") -> None:
+        entries = [encode_control_record(record) for record in records]
         try:
-            await self._log.append([encode_control_record(report)], timeout_seconds=BARRIER_TIMEOUT_SECONDS)
+            first = await self._log.append(entries, timeout_seconds=BARRIER_TIMEOUT_SECONDS)
         except APPEND_ERRORS as error:
             fail(appended, error)
         else:
             if not appended.done():
-                appended.set_result(None)
+                appended.set_result(Offset(first + len(entries) - 1))
 
     def _is_batch_due(self) -> bool:
         return bool(self._open_barriers)

@@ -14,6 +14,7 @@ import logging
 from collections.abc import Callable, Sequence
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.announced_urls import AnnouncedUrls
 from sharedlogkv_replica.core.control_records import (
     LEADER_VERSION,
     BatchHeader,
@@ -27,6 +28,8 @@ from sharedlogkv_replica.core.control_records import (
     Restore,
     RevisionSkip,
     Term,
+    UrlAnnouncement,
+    UrlExpiry,
     term_of,
 )
 from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
@@ -59,8 +62,8 @@ def read_moment() -> Moment:
 class AppliedState:
     """The result of applying the log up to `position`.
 
-    `drop_map` replaces `revisions`, `checkpoint_epoch`, `lag` and `freshness`, and each run of the follower replaces
-    `completeness`. So keep no reference to these across an `await`.
+    `drop_map` replaces `revisions`, `urls`, `checkpoint_epoch`, `lag` and `freshness`, and each run of the follower
+    replaces `completeness`. So keep no reference to these across an `await`.
 
     Attributes:
         store: the map.
@@ -69,6 +72,7 @@ class AppliedState:
         compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
         previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
         lost: the revisions that the log has lost.
+        urls: the URLs at which replicas serve etcd's API.
         last_record: the last record that the map has applied; None if there is none.
         restore: the newest record about a restore; None if there is none.
         is_restoring: True while a restore is awaited or runs. Then clients may not use the map, although it is ready.
@@ -103,6 +107,7 @@ class AppliedState:
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
         self.lost = LostRevisions()
+        self.urls = AnnouncedUrls()
         self.last_record: LogRecord | None = None
         self._could_write_before_drop = False  # when the last complete map was dropped
         self.restore: Restore | None = None
@@ -185,6 +190,7 @@ class AppliedState:
         self.recorder.map_lost()
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.urls = AnnouncedUrls()
         self.restore = None
         self._update_is_restoring()
         self.checkpoint_epoch = CheckpointEpoch()
@@ -311,6 +317,8 @@ class AppliedState:
                 self._update_is_restoring()
             case LossReport() | RevisionSkip():
                 self.lost.apply(record)
+            case UrlAnnouncement() | UrlExpiry():
+                self.urls.apply(record)
             case _:
                 pass
 
