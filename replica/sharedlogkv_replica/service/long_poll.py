@@ -15,6 +15,7 @@ class LongPoll:
     Args:
         watches: the watches of the replica.
         key_range: the range that has only this key.
+        tenant: the tenant of the caller.
         revision: revision of the map.
         wait_seconds: longest time to wait.
         keeps_waiting: returns False once the key or the access rules have changed.
@@ -28,6 +29,7 @@ class LongPoll:
         watches: Watches,
         key_range: KeyRange,
         *,
+        tenant: str,
         revision: Revision,
         wait_seconds: float,
         keeps_waiting: Callable[[], bool],
@@ -35,7 +37,9 @@ class LongPoll:
         loop = asyncio.get_running_loop()
         self._watches = watches
         self._keeps_waiting = keeps_waiting
-        self._watch = watches.open((key_range,), after=revision, with_previous=False, on_ready=self._check)
+        self._watch = watches.open(
+            (key_range,), after=revision, with_previous=False, on_ready=self._check, tenant=tenant
+        )
         self._timer = loop.call_later(wait_seconds, self.end)
         self.ended: asyncio.Future[None] = loop.create_future()
         self.ended.add_done_callback(self._close)

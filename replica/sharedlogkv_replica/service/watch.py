@@ -89,7 +89,10 @@ class WatchService:
             self.guard.require(call, Action.READ, key_range)
         ranges = _readable_ranges(call.require_caller(), key_range)
         revision = self._find_start(after, with_previous=with_previous)
-        watch = self.watches.open(ranges, after=revision, with_previous=with_previous, on_ready=_do_nothing)
+        tenant = tenant_of(call.require_caller())
+        watch = self.watches.open(
+            ranges, after=revision, with_previous=with_previous, on_ready=_do_nothing, tenant=tenant
+        )
         return Watcher(self, watch, call, key_range)
 
     def open_whole(self, call: Call, key_range: KeyRange, *, after: Revision, with_previous: bool) -> "Watcher":
@@ -100,11 +103,16 @@ class WatchService:
         """
         self.guard.require(call, Action.READ, key_range)
         size_bytes = WATCHER_BYTES + 2 * (len(key_range[0]) + len(key_range[1] or b""))
-        require_share(self.guard.audit, call, self.memory, size_bytes)
+        tenant = require_share(self.guard.audit, call, self.memory, size_bytes)
         self._require_room(size_bytes)
         self.require_not_compacted(after)
         watch = self.watches.open(
-            (key_range,), after=after, with_previous=with_previous, on_ready=_do_nothing, takes_last_write=True
+            (key_range,),
+            after=after,
+            with_previous=with_previous,
+            on_ready=_do_nothing,
+            takes_last_write=True,
+            tenant=tenant,
         )
         watcher = Watcher(self, watch, call, key_range)
         watcher.reserved_bytes = size_bytes
@@ -152,6 +160,7 @@ class WatchService:
         return LongPoll(
             self.watches,
             (key, key_end(key)),
+            tenant=tenant_of(call.require_caller()),
             revision=self.history.revision,
             wait_seconds=wait_seconds,
             keeps_waiting=keeps_waiting,

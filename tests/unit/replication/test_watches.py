@@ -1,6 +1,7 @@
 """The follower records the history of its map, and wakes the watches. Time is virtual."""
 
 import asyncio
+import functools
 
 import pytest
 
@@ -100,8 +101,8 @@ def test_a_watch_ends_when_the_log_is_replaced() -> None:
     virtual_time.run(main())
 
 
-def open_ranges(watches: Watches, *ranges: KeyRange) -> Watch:
-    return watches.open(ranges, after=Revision(0), with_previous=False, on_ready=list)
+def open_ranges(watches: Watches, *ranges: KeyRange, tenant: str = "shop") -> Watch:
+    return watches.open(ranges, after=Revision(0), with_previous=False, on_ready=list, tenant=tenant)
 
 
 def test_overlapping_ranges_leave_room_for_other_watches() -> None:
@@ -122,6 +123,53 @@ def test_a_full_index_refuses_only_a_new_watch_of_several_ranges() -> None:
     for number in range(10):
         open_ranges(watches, (b"%d" % number, None))
     open_ranges(watches, (b"e", b"f"), (b"g", b"h"))
+
+
+def test_a_tenant_that_fills_the_index_leaves_room_for_the_ranges_of_another() -> None:
+    watches = Watches(Store(), History(), MemoryBudget(), max_ranges=100)
+    for number in range(200):
+        open_ranges(watches, (b"%03d" % number, None))
+    for number in range(44):
+        open_ranges(watches, (b"a", b"b"), (b"c%d" % number, None))
+    with pytest.raises(Overloaded, match="the user 'shop' has used up its share"):
+        open_ranges(watches, (b"a", b"b"), (b"d", None))
+    open_ranges(watches, (b"x", b"y"), (b"z", None), tenant="blog")
+
+
+def test_a_tenants_watch_does_not_wait_for_the_round_of_another(replace_clocks) -> None:
+    async def main() -> None:
+        store, history, called = Store(), History(), []
+        replace_clocks(slice_time=lambda: len(called) / 1000)
+        watches = Watches(store, history, MemoryBudget(), max_ranges=MAX_INDEX_ENTRIES)
+        for key in [b"a"] * 100 + [b"b"]:
+            on_ready = functools.partial(called.append, key)
+            watches.open(
+                ((key, key + b"0"),), after=Revision(0), with_previous=False, on_ready=on_ready, tenant=str(key)
+            )
+        commit(store, history, watches, [b"a", b"b"])
+        await eventually(lambda: len(called) == 101)
+        assert called.index(b"b") < 5
+
+    asyncio.run(main())
+
+
+def test_a_tenants_current_watch_survives_a_batch_that_exceeds_the_whole_history() -> None:
+    async def main() -> None:
+        async with owned_replica(MemoryBroker(), "prod") as replica:
+            watches, history, seen = replica.watches, replica.history, []
+            history.limit_bytes = 50_000
+
+            def read() -> None:
+                seen.extend(changes.revision for changes in watches.read(watch))
+
+            watch = watches.open(((b"a", b"b"),), after=replica.revision, with_previous=True, on_ready=read, tenant="a")
+            for _ in range(3):
+                await replica.write(put(b"flood", bytes(100_000)))
+                result, _ = await asyncio.gather(replica.write(put(b"a", b"")), replica.write(delete(b"flood")))
+                await eventually(lambda: history.size_bytes <= history.limit_bytes)
+                assert seen.pop() == result.revision < history.oldest_revision
+
+    virtual_time.run(main())
 
 
 def commit(store: Store, history: History, watches: Watches, *transactions: list[bytes]) -> None:

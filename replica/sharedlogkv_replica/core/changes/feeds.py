@@ -26,7 +26,6 @@ from sharedlogkv_replica.core.changes.range_tree import RangeTree
 from sharedlogkv_replica.core.changes.sorted_batch import Run, SortedBatch
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.storage.store import Event
-from sharedlogkv_replica.errors import Overloaded
 
 FEED_EVENTS: Final = 256
 """A feed keeps up to twice this number of events. Then it drops the older ones, and keeps about this number."""
@@ -44,7 +43,7 @@ _DECODED_EVENTS: Final = 32  # a read decodes this many events at once
 _EVENT_JSON_BYTES: Final = 64  # beside its key and its values
 
 MAX_INDEX_ENTRIES: Final = 50_000
-"""Limit of the ranges in the index. A feed of one range may exceed it, because the connections limit such feeds."""
+"""Limit of the index's entries for feeds of several ranges (`replication/state/watches.py`)."""
 INDEX_ENTRY_BYTES: Final = 320
 
 Ranges: TypeAlias = tuple[KeyRange, ...]
@@ -162,13 +161,11 @@ class Feeds:
     """The feeds of one history, and an index that finds the feeds of a key. It has one entry for each range.
 
     Attributes:
-        max_index_entries: limit of the size of the index.
         history_index: finds the events of a range in the history.
     """
 
-    def __init__(self, history: History, *, max_index_entries: int = MAX_INDEX_ENTRIES) -> None:
+    def __init__(self, history: History) -> None:
         self._history = history
-        self.max_index_entries = max_index_entries
         self._feeds: dict[Ranges, Feed] = {}
         self._last_serial = 0
         self._index: RangeTree[Feed] = RangeTree()
@@ -176,16 +173,10 @@ class Feeds:
         self._last_read: _Read | None = None
 
     def open(self, ranges: Ranges) -> Feed:
-        """Return the feed of these ranges. Create it if there is none.
-
-        Raises:
-            Overloaded: there are several ranges, and the index has no room for them.
-        """
+        """Return the feed of these ranges. Create it if there is none."""
         feed = self._feeds.get(ranges)
         if feed is not None:
             return feed
-        if len(ranges) > 1 and len(self._index) + len(ranges) > self.max_index_entries:
-            raise Overloaded("too many ranges are watched at this replica; retry on another one")
         self._last_serial += 1
         feed = self._feeds[ranges] = Feed(self._last_serial, ranges, self._history.revision)
         for key_range in ranges:

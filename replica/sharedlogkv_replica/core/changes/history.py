@@ -45,6 +45,8 @@ from sharedlogkv_replica.core.storage.store import Event, Versioned
 from sharedlogkv_replica.errors import HistoryGone
 
 DEFAULT_LIMIT_BYTES: Final = 256 << 20
+KEEPS_NONE: Final = 1 << 61
+"""Above every revision."""
 
 _UNDO_ONLY: Final = b" undo"  # follows the revision, in place of the rest of the header `slkv-rev`
 _TRIM_SHARE: Final = 64  # a full history drops this part of its limit at once, so that it does not drop for each batch
@@ -193,11 +195,14 @@ class History:
                 converted.append((key, rev, value, hidden.pop(key, previous)))
         return converted
 
-    def trim(self) -> None:
-        """Drop the oldest transactions if the history exceeds its limit."""
+    def trim(self, kept_after: int = KEEPS_NONE) -> None:
+        """Drop the oldest transactions if the history exceeds its limit, but none after the revision `kept_after`."""
         while self.size_bytes > self.limit_bytes:
             cut = self.events.find_cut(self.size_bytes - self.limit_bytes + self.limit_bytes // _TRIM_SHARE)
             revision = revision_of_event(self.events.get(cut))
+            if revision > kept_after:
+                self.forget_through(Revision(kept_after))
+                return
             self._drop(max(cut + 1, self.events.number_after(revision)), revision)
 
     def forget_through(self, revision: Revision) -> None:

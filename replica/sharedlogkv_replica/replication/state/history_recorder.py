@@ -48,6 +48,7 @@ class HistoryRecorder:
         self.history = History(plan.history_bytes)
         self.past_views = PastViews(store, self.history)
         self.watches = Watches(store, self.history, budget, max_ranges=plan.watched_ranges)
+        self.watches.on_round_end = self._trim
         self._may_lack_records = False  # the map has crossed a gap, and is not complete yet
         self._awaits_header = False  # no batch header has followed this gap yet
         self._store_id: str | None = None
@@ -105,8 +106,12 @@ class HistoryRecorder:
         if control:
             self._apply_control(control, revisions, earlier_revision)
         history.deletions.add(before_restart + events if before_restart else events)
+        self._trim()
+
+    def _trim(self) -> None:
+        history = self.history
         if history.size_bytes > history.limit_bytes:
-            history.trim()
+            history.trim(self.watches.find_kept_after())
             self.past_views.forget_unreachable()
             self.watches.history_trimmed()
 

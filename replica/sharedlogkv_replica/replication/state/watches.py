@@ -1,26 +1,23 @@
 """The open watches of a replica. Tells each one when it has something to read (`core/changes/feeds.py`).
 
-Watches are served in *rounds*. A round calls every watch that has something to read, as long work (`aio/long_work.py`).
-After a long round there is a pause of the same length. So watches take at most about half of the processor: under load,
-each one gets several transactions at once.
+Each tenant has its own rounds (`watch_rounds.py`). Watches of the same ranges share a feed, which stays with the tenant
+that has opened it.
+
+One batch can exceed the whole history, for example with the deletion of large values. So the history keeps a tenant's
+new events until its round has offered them, and no flood of another tenant ends a watch that is up to date.
 """
 
-import asyncio
 from collections.abc import Callable
-from typing import Final
 
-from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.aio.long_work import SLICE_SECONDS, WorkQueue
 from sharedlogkv_replica.core.changes.feeds import Changes, Feed, Feeds, Ranges, Watch
-from sharedlogkv_replica.core.changes.history import History
+from sharedlogkv_replica.core.changes.history import KEEPS_NONE, History, revision_of_event
 from sharedlogkv_replica.core.changes.quiet_ranges import QuietRanges
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.shares import NO_TENANT, Pool
 from sharedlogkv_replica.core.storage.store import Event, Store
-from sharedlogkv_replica.errors import HistoryGone, NotReady
-
-MIN_PAUSE_SECONDS: Final = 0.001
-"""A shorter round is not followed by a pause."""
+from sharedlogkv_replica.errors import HistoryGone, NotReady, Overloaded
+from sharedlogkv_replica.replication.state.watch_rounds import Rounds
 
 
 class Watches:
@@ -30,21 +27,24 @@ class Watches:
         store: the map.
         history: its events.
         budget: the memory of the replica.
-        max_ranges: limit of the index of the watched ranges. It can fill up between two measurements.
+        max_ranges: limit of the ranges of the watches that the access rules divide. They could fill the memory between
+            two measurements. Other limits bound the watches of one range.
+
+    Attributes:
+        on_round_end: called after each round of a tenant.
     """
 
     def __init__(self, store: Store, history: History, budget: MemoryBudget, *, max_ranges: int) -> None:
         self.budget = budget
         self._history = history
-        self._feeds = Feeds(history, max_index_entries=max_ranges)
+        self._feeds = Feeds(history)
         self._quiet = QuietRanges(store, history, self._feeds.history_index)
         self._watches: set[Watch] = set()
-        self._changed_feeds: set[Feed] = set()
-        self._woken: dict[Watch, None] = {}
-        self._round: list[Watch] = []  # the watches that the current round has not called yet, the next one last
-        self._round_seconds = 0.0
-        self._work = WorkQueue()
-        self._is_scheduled = False  # a round is scheduled, runs, or pauses
+        self._divided_ranges = Pool("watched ranges", lambda: max_ranges)
+        self._common_rounds = Rounds(NO_TENANT, _do_nothing)
+        self._tenant_rounds: dict[str, Rounds] = {}
+        self._feed_rounds: dict[Feed, Rounds] = {}  # of the tenants' feeds
+        self.on_round_end: Callable[[], None] = _do_nothing
 
     def __len__(self) -> int:
         return len(self._watches)
@@ -59,15 +59,19 @@ class Watches:
         with_previous: bool,
         on_ready: Callable[[], None],
         takes_last_write: bool = False,
+        tenant: str = NO_TENANT,
     ) -> Watch:
         """Open a watch of the events after the revision `after`, which may be in the future. The caller must close it.
 
         Raises:
             HistoryGone: the history does not reach back to this revision, and the ranges may have changed since. If
                 this takes long to find out, `read` raises it instead.
-            Overloaded: there is no room for another range.
+            Overloaded: the tenant's share has no room for several ranges.
         """
-        watch = Watch(self._feeds.open(ranges), after, with_previous, on_ready)
+        feed = self._feeds.open(ranges)
+        if tenant and not feed.watches:
+            self._assign(feed, tenant)
+        watch = Watch(feed, after, with_previous, on_ready)
         watch.takes_last_write = takes_last_write
         self._watches.add(watch)
         watch.feed.watches[watch] = None
@@ -79,6 +83,26 @@ class Watches:
                 raise
         return watch
 
+    def _assign(self, feed: Feed, tenant: str) -> None:
+        divided = _count_divided(feed)
+        if divided and not self._divided_ranges.allows(tenant, divided):
+            self._feeds.close(feed)
+            raise Overloaded(self._divided_ranges.explain_refusal(tenant))
+        self._divided_ranges.add(tenant, divided)
+        rounds = self._tenant_rounds.get(tenant)
+        if rounds is None:
+            rounds = self._tenant_rounds[tenant] = Rounds(tenant, self.on_round_end)
+        rounds.feed_count += 1
+        self._feed_rounds[feed] = rounds
+
+    def _unassign(self, feed: Feed) -> None:
+        rounds = self._feed_rounds.pop(feed, None)
+        if rounds is not None:
+            self._divided_ranges.add(rounds.tenant, -_count_divided(feed))
+            rounds.feed_count -= 1
+            if not rounds.feed_count:
+                del self._tenant_rounds[rounds.tenant]
+
     def close(self, watch: Watch) -> None:
         """Close a watch. Idempotent."""
         if watch not in self._watches:
@@ -88,6 +112,7 @@ class Watches:
         if not watch.feed.watches:
             self._feeds.close(watch.feed)
             self._quiet.close(watch.feed)
+            self._unassign(watch.feed)
 
     def read(self, watch: Watch) -> list[Changes]:
         """Return the next changes of a watch, and advance it. If there are more, `on_ready` is called again.
@@ -115,22 +140,33 @@ class Watches:
 
     def wake(self, watch: Watch) -> None:
         """Call `on_ready` of the watch in the next round."""
-        self._woken[watch] = None
-        self._schedule()
+        self._feed_rounds.get(watch.feed, self._common_rounds).wake(watch)
 
     def wake_all(self) -> None:
         """Call `on_ready` of every watch in the next round."""
         if self._watches:
-            self._changed_feeds.update([watch.feed for watch in self._watches])
-            self._schedule()
+            self._wake_feeds({watch.feed for watch in self._watches}, KEEPS_NONE)
+
+    def _wake_feeds(self, feeds: set[Feed], after: int) -> None:
+        if not self._feed_rounds:
+            self._common_rounds.wake_feeds(feeds, after)
+            return
+        by_tenant: dict[str, list[Feed]] = {}
+        for feed in feeds:
+            by_tenant.setdefault(self._feed_rounds.get(feed, self._common_rounds).tenant, []).append(feed)
+        for tenant in sorted(by_tenant):  # the order of a set differs from run to run
+            self._tenant_rounds.get(tenant, self._common_rounds).wake_feeds(by_tenant[tenant], after)
 
     # --- for the follower ---
 
     def add(self, events: list[Event]) -> None:
         """Pass on new events of the history."""
         if self._watches and (changed := self._feeds.add(events)):
-            self._changed_feeds |= changed
-            self._schedule()
+            self._wake_feeds(changed, revision_of_event(events[0]) - 1)
+
+    def find_kept_after(self) -> int:
+        """Return the argument of `History.trim`. It rises with `on_round_end`."""
+        return min([KEEPS_NONE, *[rounds.kept_after for rounds in self._tenant_rounds.values()]])
 
     def history_trimmed(self) -> None:
         """Note that the history has dropped its oldest events for lack of room."""
@@ -148,38 +184,10 @@ class Watches:
             watch.has_lost_map = True
         self.history_restarted()
 
-    # --- rounds ---
 
-    def _schedule(self) -> None:
-        if not self._is_scheduled:
-            self._is_scheduled = True
-            self._work.add(self._begin_round)
-
-    def _begin_round(self) -> None:
-        for feed in sorted(self._changed_feeds, key=_serial_of):  # the order of a set differs from run to run
-            self._woken.update(feed.watches)
-        self._changed_feeds.clear()
-        self._round, self._woken, self._round_seconds = [*reversed(self._woken)], {}, 0.0
-        self._is_scheduled = bool(self._round)
-        if self._round:
-            self._continue_round()
-
-    def _continue_round(self) -> None:
-        began = clock.slice_time()
-        while self._round and clock.slice_time() - began < SLICE_SECONDS:
-            watch = self._round.pop()
-            if watch in self._watches:
-                watch.on_ready()
-        self._round_seconds += clock.slice_time() - began
-        if self._round:
-            self._work.add(self._continue_round)
-        else:
-            self._is_scheduled = self._round_seconds >= MIN_PAUSE_SECONDS
-            if self._is_scheduled:
-                asyncio.get_running_loop().call_later(self._round_seconds, self._work.add, self._begin_round)
-            elif self._woken or self._changed_feeds:
-                self._schedule()
+def _count_divided(feed: Feed) -> int:
+    return len(feed.ranges) if len(feed.ranges) > 1 else 0
 
 
-def _serial_of(feed: Feed) -> int:
-    return feed.serial
+def _do_nothing() -> None:
+    pass
