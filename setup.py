@@ -77,6 +77,7 @@ COMPILED = (
     "core/writes/idempotency",
     "core/writes/quota_ledger",
     "core/writes/record_writer",
+    "core/writes/write_cost",
     "core/writes/request_shares",
     #
     "etcd_api/api",
@@ -144,12 +145,14 @@ COMPILED = (
     "replication/commit/in_flight",
     "replication/commit/pending_write",
     "replication/commit/write_queue",
+    "replication/commit/write_room",
     "replication/follow/held_batches",
     "replication/leadership/write_router",
     "replication/resources/load",
     "replication/state/applied_state",
     "replication/state/history_recorder",
     "replication/state/waiters",
+    "replication/state/watch_rounds",
     "replication/state/watches",
     #
     "service/branch_reads",
@@ -169,6 +172,7 @@ COMPILED = (
     "service/transaction_rights",
     "service/watch",
     "service/watch_cache",
+    "service/write_limiter",
     "service/writes",
 )
 """Modules of `replica/sharedlogkv_replica/` to compile: those that run for each request, record or batch.
