@@ -6,6 +6,7 @@ import pytest
 
 from sharedlogkv_replica.core.writes.transactions import RequestId, RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import (
+from sharedlogkv_replica.peers.messages import frame_limit_bytes
     LogRefused,
     LogUnavailable,
     OutcomeUnknown,
@@ -114,5 +115,5 @@ async def test_a_write_above_the_size_limit_of_the_leader_is_refused_before_it_i
         here.add(A)
         here.router.set_leader(led_by(A))
         with pytest.raises(RecordTooLarge):
-            await here.router.write(transactions.put(b"k", bytes(4 << 20)))
+            await here.router.write(transactions.put(b"k", bytes(frame_limit_bytes(1 << 20))))
         assert await here.router.write(put()) == written(1)

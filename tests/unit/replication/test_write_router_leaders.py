@@ -7,6 +7,7 @@ import pytest
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, RecordTooLarge
+from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from tests.support.eventually import eventually
 from tests.support.replica import transactions
 from tests.support.replica.peers import leading, led_by
@@ -95,7 +96,7 @@ async def test_after_a_probe_that_is_too_large_the_next_write_is_sent() -> None:
         here.router.set_leader(led_by(A))
         first = here.router.write(put(0))
         await asyncio.sleep(1)
-        large = here.router.write(transactions.put(b"k", bytes(4 << 20)))
+        large = here.router.write(transactions.put(b"k", bytes(frame_limit_bytes(1 << 20))))
         first.cancel()
         with pytest.raises(RecordTooLarge):
             await large
