@@ -1,4 +1,4 @@
-"""One HTTP/2 connection with gRPC calls.
+"""One HTTP/2 connection, with gRPC calls and other requests.
 
     transport -> `Http2` -> `Http2Stream` -> `RpcCall` -> handler -> `Responder` -> `Http2Output` -> transport
 
@@ -14,22 +14,25 @@ Invariants:
     3. Reading goes on while the client is behind, because its cancellations and keepalives must get through. It pauses
        if the client sends `_UNANSWERED_BYTES` without reading anything.
     4. The memory budget knows the input and the output that the connection holds (`_count_memory`).
+    5. A bad or slow call ends alone, because a proxy shares the connection among its clients. The connection ends only
+       for what it does as a whole: broken frames, a flood of PINGs, no valid credentials, or no reading at all.
 """
 
 import asyncio
+from collections.abc import Callable
 from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
 from sharedlogkv_replica.core.health.memory_budget import Shortage
-from sharedlogkv_replica.errors import printable
-from sharedlogkv_replica.grpc_server.call import CallContext, RpcCall, parse_authorization, unary
-from sharedlogkv_replica.grpc_server.framing import CONTENT_TYPE, parse_timeout
-from sharedlogkv_replica.grpc_server.http2 import Headers, Http2
+from sharedlogkv_replica.grpc_server.call import CallContext, RpcCall
+from sharedlogkv_replica.grpc_server.header_decoder import Fields
+from sharedlogkv_replica.grpc_server.http2 import Http2
+from sharedlogkv_replica.grpc_server.intake import Http2Stream, Intake
 from sharedlogkv_replica.grpc_server.output import Http2Output
-from sharedlogkv_replica.grpc_server.status import CANCELLED, UNIMPLEMENTED, StatusError
-from sharedlogkv_replica.grpc_server.stream import Http2Stream, Intake
+from sharedlogkv_replica.grpc_server.status import CANCELLED, StatusError
+from sharedlogkv_replica.grpc_server.stream import GrpcStream, is_grpc
 from sharedlogkv_replica.ports.account import Account
 from sharedlogkv_replica.ports.connection import ServedConnection
 from sharedlogkv_replica.ports.state import PortState
@@ -46,11 +49,10 @@ MAX_CONTROL_FRAMES: Final = 1000
 _CHUNK_BYTES: Final = 4096  # at most about a hundred requests
 _UNANSWERED_BYTES: Final = 256 * 1024
 _GONE: Final = StatusError(CANCELLED, "context canceled")
-_NO_METHOD: Final = unary("", lambda _call, _request: None)  # of the calls that are refused for their path
 
 
 @final
-class GrpcConnection(ServedConnection):
+class Http2Connection(ServedConnection):
     """Protocol object of one connection, from its preface on. It implements `Http2Listener`.
 
     Args:
@@ -58,24 +60,32 @@ class GrpcConnection(ServedConnection):
         context: the methods.
         connections: the open connections of the server. This one adds and removes itself.
         session: the client. The connection is already counted, and known to the guard.
+        field_names: the header fields that the streams read.
+        open_other: returns the stream of a request that is no gRPC call.
     """
 
     def __init__(
-        self, server: PortState, context: CallContext, connections: Listener[ServedConnection], session: Session
+        self,
+        server: PortState,
+        context: CallContext,
+        connections: Listener[ServedConnection],
+        session: Session,
+        *,
+        field_names: frozenset[bytes],
+        open_other: Callable[[Intake, int, Fields], Http2Stream],
     ) -> None:
         super().__init__(server)
         self._server = server
         self._context = context
-        self._methods = context.methods
-        self._metadata_names = context.api.metadata_names
+        self._open = open_other
         self._connections = connections
         self._session = session
         self._transport = session.transport
         self._account = Account(server.transfers, session)
         self._loop = asyncio.get_running_loop()
-        self._http2 = Http2(streams=MAX_CALLS, head_bytes=server.limits.head_bytes)
+        self._http2 = Http2(streams=MAX_CALLS, names=field_names, head_bytes=server.limits.head_bytes)
         self._output = Http2Output(self._transport, self._http2, self._account, server.counters, self._flush_soon)
-        self._intake = Intake(context, self._output, server.counters)
+        self._intake = Intake(context, self._output, server.counters, session)
         self._streams: dict[int, Http2Stream] = {}
         self._orphans: list[RpcCall] = []  # cancelled calls whose writes go on
 
@@ -146,60 +156,22 @@ class GrpcConnection(ServedConnection):
             self._unparsed, self._parsed_bytes = b"", 0
         self._flush()
 
-    def on_request(self, stream_id: int, headers: Headers) -> None:
+    def on_request(self, stream_id: int, fields: Fields) -> None:
         """Begin a call, or refuse it."""
-        verb = path = authority = content_type = timeout = encoding = token = b""
-        metadata: dict[bytes, bytes] = {}
-        for name, value in headers:
-            if name == b":path":
-                path = value
-            elif name == b":method":
-                verb = value
-            elif name == b":authority":
-                authority = value
-            elif name == b"content-type":
-                content_type = value
-            elif name == b"grpc-timeout":
-                timeout = value
-            elif name == b"grpc-encoding":
-                encoding = value
-            elif name == b"token" or (name == b"authorization" and not token):
-                token = value
-            elif name in self._metadata_names:
-                metadata[name] = value
-        is_grpc = verb == b"POST" and content_type.startswith(CONTENT_TYPE)
-        route = self._methods.get(path) if is_grpc else None
-        stream = Http2Stream(self._intake, stream_id, route or _NO_METHOD, path, self._session)
+        intake = self._intake
+        stream = GrpcStream(intake, stream_id, fields) if is_grpc(fields) else self._open(intake, stream_id, fields)
         self._streams[stream_id] = stream
-        call = stream.call
-        call.authority, call.metadata, call.authorization = authority, metadata, parse_authorization(token)
         if self._server.draining:
             self._go_away()
-        if not is_grpc:
-            stream.refuse_other_protocol()
-        elif route is None:
-            call.finish(UNIMPLEMENTED, f"unknown method {printable(path, 200)}")
-        else:
-            self._begin(stream, timeout, encoding)
-
-    def _begin(self, stream: Http2Stream, timeout: bytes, encoding: bytes) -> None:
-        call, calls = stream.call, len(self._streams) + len(self._orphans)
-        try:
-            if timeout:
-                call.deadline = clock.monotonic() + parse_timeout(timeout)
-            if encoding:
-                stream.is_compressed = _is_compressed(encoding)
-        except StatusError as error:
-            call.fail(error)
-            return
+        calls = len(self._streams) + len(self._orphans)
         if calls > MAX_CALLS:
             stream.refuse(f"a connection may have {MAX_CALLS} calls, including cancelled writes that go on")
         elif calls > MIN_CALLS and self._budget.shortage is not Shortage.NONE:
             stream.refuse()
         else:
             if self._is_ending:
-                call.stop()
-            call.admit()
+                stream.stop()
+            stream.begin()
 
     def on_data(self, stream_id: int, data: bytes, is_last: bool) -> None:
         """See `Http2Listener`."""
@@ -213,9 +185,10 @@ class GrpcConnection(ServedConnection):
         """See `Http2Listener`."""
         stream = self._streams.pop(stream_id, None)
         if stream is not None:
+            call = stream.find_call()
             stream.close(_GONE)
-            if stream.call.is_working:
-                self._orphans.append(stream.call)
+            if call is not None and call.is_working:
+                self._orphans.append(call)
 
     def on_window(self, stream_id: int) -> None:
         """See `Http2Listener`."""
@@ -303,13 +276,27 @@ class GrpcConnection(ServedConnection):
         held_bytes = len(self._unparsed) + self._intake.held_bytes + self._output.held_bytes + self._handlers_bytes
         self._set_held(held_bytes, is_waiting=self._output.is_waiting_for_client)
 
-    def end_transfer(self) -> None:
-        """See `Holder`. Refuse the calls that hold input. If the connection still holds memory, reset it."""
-        for stream in list(self._streams.values()):
-            if stream.has_input:
-                stream.refuse()
+    def _count_waiting_bytes(self) -> None:
+        now = self._clock.now
+        self._handlers_bytes = sum([stream.count_waiting_bytes(now) for stream in self._streams.values()])
         self._count_memory()
-        if self._is_holder:
+
+    def end_transfer(self) -> None:
+        """See `Holder`. End the calls that hold input, or whose output is not read.
+
+        The connection itself is cut only if it still holds memory, and its client reads no stream at all or the budget
+        is overdrawn.
+        """
+        output = self._output
+        is_stalled = output.is_stalled and output.taken_bytes == self._taken_bytes  # since the last sweep
+        for stream in list(self._streams.values()):
+            if stream.responder.has_unsent and (is_stalled or stream.responder.lacks_window):
+                stream.reset()
+            elif stream.has_input:
+                stream.refuse()
+        self._count_waiting_bytes()
+        self._flush()
+        if self._is_holder and ((is_stalled and output.is_stalled) or self._budget.is_overdrawn()):
             self._counters.overloads += 1
             self._cut()
 
@@ -355,10 +342,10 @@ class GrpcConnection(ServedConnection):
         self._is_ending = True
         self._go_away()
         for stream in list(self._streams.values()):
-            stream.call.stop()
+            stream.stop()
 
     def _has_unanswered_write(self) -> bool:
-        return any(stream.call.is_working for stream in self._streams.values())
+        return any(stream.is_working for stream in self._streams.values())
 
     # --- timeouts ---
 
@@ -391,14 +378,9 @@ class GrpcConnection(ServedConnection):
 
     def _sweep_calls(self, now: float) -> None:
         self._orphans = [call for call in self._orphans if call.is_working]
-        handlers_bytes = 0
         for stream in list(self._streams.values()):
             stream.sweep(now)
-            handlers_bytes += stream.responder.count_stalled_bytes(now)
-            if stream.call.held_bytes and self._output.is_waiting(stream.responder):
-                handlers_bytes += stream.call.held_bytes
-        self._handlers_bytes = handlers_bytes
-        self._count_memory()
+        self._count_waiting_bytes()
 
     def _is_client_gone(self, now: float) -> bool:
         """Return whether the client has stopped reading, or has not answered a PING after a long silence."""
@@ -413,16 +395,3 @@ class GrpcConnection(ServedConnection):
             output.request_flush()
         waits_since = min(self._unread_since, self._heard_at) if self._is_pinged else self._unread_since
         return now - waits_since > limits.stall_timeout_seconds
-
-
-def _is_compressed(encoding: bytes) -> bool:
-    """Return whether `grpc-encoding` announces compressed messages.
-
-    Raises:
-        StatusError: it names another format than gzip.
-    """
-    if encoding not in (b"gzip", b"identity"):
-        raise StatusError(
-            UNIMPLEMENTED, f'grpc: Decompressor is not installed for grpc-encoding "{printable(encoding)}"'
-        )
-    return encoding == b"gzip"

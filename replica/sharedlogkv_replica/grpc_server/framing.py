@@ -9,6 +9,8 @@ from urllib.parse import quote
 
 from sharedlogkv_replica.grpc_server.http2 import Headers
 from sharedlogkv_replica.grpc_server.status import INTERNAL, RESOURCE_EXHAUSTED, StatusError
+from sharedlogkv_replica.service.call import Call
+from sharedlogkv_replica.service.guard import Guard
 
 PREFIX_BYTES: Final = 5
 """Each message follows a flag for compression and its length."""
@@ -18,11 +20,14 @@ ANONYMOUS_LIMIT_BYTES: Final = 16 * 1024
 CONTENT_TYPE: Final = b"application/grpc"
 RESPONSE_HEADERS: Final[Headers] = ((b":status", b"200"), (b"content-type", CONTENT_TYPE))
 OK_TRAILERS: Final[Headers] = ((b"grpc-status", b"0"),)
+ACCEPT_ENCODING: Final[Headers] = ((b"grpc-accept-encoding", b"gzip,identity"),)
 
 _UNESCAPED: Final = "".join([chr(code) for code in range(0x20, 0x7F) if chr(code) != "%"])
 _STATUS_MESSAGE_CHARACTERS: Final = 512  # clients limit the trailers to 8 KiB, and escapes make a text longer
 _UNIT_SECONDS: Final = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9}
 _GZIP: Final = 16 + zlib.MAX_WBITS
+_MAX_GZIP_MEMBERS: Final = 32  # each one costs a copy of the rest of the message
+_NOT_DECOMPRESSED: Final = "grpc: failed to decompress the received message"
 
 
 def render_prefix(size_bytes: int) -> bytes:
@@ -53,6 +58,11 @@ def parse_timeout(value: bytes) -> float:
     return int(digits) * unit_seconds
 
 
+def find_limit_bytes(guard: Guard, call: Call, usual_bytes: int) -> int:
+    """Return the size limit of a request of an admitted call. It is small if the call has no credentials."""
+    return usual_bytes if call.caller is not None or guard.is_open else ANONYMOUS_LIMIT_BYTES
+
+
 def check_size(size_bytes: int, limit_bytes: int) -> None:
     """Refuse a message that is too large.
 
@@ -71,15 +81,20 @@ def decompress(message: bytes, limit_bytes: int) -> bytes:
     Raises:
         StatusError: the message is damaged, or its content is too large.
     """
-    decompressor = zlib.decompressobj(_GZIP)
-    try:
-        content = decompressor.decompress(message, limit_bytes + 1)
-    except zlib.error as error:
-        raise StatusError(INTERNAL, f"grpc: failed to decompress the received message: {error}") from error
-    if len(content) > limit_bytes:
-        raise StatusError(
-            RESOURCE_EXHAUSTED, f"grpc: received message after decompression larger than max {limit_bytes}"
-        )
-    if not decompressor.eof or decompressor.unused_data:
-        raise StatusError(INTERNAL, "grpc: failed to decompress the received message: it is not one gzip member")
-    return content
+    content = b""
+    for _ in range(_MAX_GZIP_MEMBERS):
+        decompressor = zlib.decompressobj(_GZIP)
+        try:
+            content += decompressor.decompress(message, limit_bytes + 1 - len(content))
+        except zlib.error as error:
+            raise StatusError(INTERNAL, f"{_NOT_DECOMPRESSED}: {error}") from error
+        if len(content) > limit_bytes:
+            raise StatusError(
+                RESOURCE_EXHAUSTED, f"grpc: received message after decompression larger than max {limit_bytes}"
+            )
+        if not decompressor.eof:
+            raise StatusError(INTERNAL, f"{_NOT_DECOMPRESSED}: it ends within a gzip member")
+        message = decompressor.unused_data
+        if not message:
+            return content
+    raise StatusError(INTERNAL, f"{_NOT_DECOMPRESSED}: it has more than {_MAX_GZIP_MEMBERS} gzip members")

@@ -1,8 +1,8 @@
 """The state machine of one HTTP/2 connection (RFC 9113), without IO. Only this module uses libnghttp2.
 
-The library checks frames, header fields and windows, answers PING and SETTINGS, and limits resets, CONTINUATION frames
-and unsent acknowledgements. It learns that a stream is closed before `dispatch` tells the listener. So a call for a
-closed stream or connection is no error here, and has no effect.
+The library checks frames and windows, answers PING and SETTINGS, and limits unsent acknowledgements. The header fields
+of the client go past it (`header_filter.py`). It learns that a stream is closed before `dispatch` tells the listener.
+So a call for a closed stream or connection is no error here, and has no effect.
 """
 
 from typing import Final, Protocol, TypeAlias, final
@@ -25,21 +25,24 @@ from ngh2 import (
     WindowUpdated,
 )
 
+from sharedlogkv_replica.grpc_server.header_decoder import Fields
+from sharedlogkv_replica.grpc_server.header_filter import HeaderFilter, Violation
+
 Headers: TypeAlias = tuple[tuple[bytes, bytes], ...]
 
-PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 STREAM_WINDOW_BYTES: Final = 32 * 1024
 """Input that a stream may send unasked. A larger message must wait for `Http2.widen`."""
 
 _CONNECTION_WINDOW_BYTES: Final = 1 << 30  # it never closes, so that one stream can't hold back the others
-_RESETS: Final = (10_000, 1000)  # limit of stream resets: burst, and rate per second. Each cancelled call is a reset.
-_HEADER_FIELDS: Final = 128
+_NO_RATE_LIMIT: Final = (1 << 40, 1 << 20)
+"""Burst and rate of resets, and of frames without effect, such as the input of a refused call. A limit would let one
+client of a proxy end the connection of all. Neither costs more than a call, and input is parsed in slices."""
 
 
 class Http2Listener(Protocol):
     """Gets the events of one connection."""
 
-    def on_request(self, stream_id: int, headers: Headers) -> None:
+    def on_request(self, stream_id: int, fields: Fields) -> None:
         """Begin a stream."""
 
     def on_data(self, stream_id: int, data: bytes, is_last: bool) -> None:  # keyword arguments would be slower
@@ -64,44 +67,44 @@ class Http2:
 
     Args:
         streams: limit of the open streams.
-        head_bytes: limit of the header of a request.
+        names: the header fields that the listener gets.
+        head_bytes: limit of their values in one request.
 
     Attributes:
         is_closed: True once the connection has ended, by a GOAWAY or an error, and has no further output.
     """
 
-    def __init__(self, *, streams: int, head_bytes: int) -> None:
+    def __init__(self, *, streams: int, names: frozenset[bytes], head_bytes: int) -> None:
         limits = Configuration(
-            auto_window_update=False,
-            stream_reset_rate_limit=_RESETS,
-            max_inbound_header_list_size=head_bytes,
-            max_inbound_header_count=_HEADER_FIELDS,
+            auto_window_update=False, stream_reset_rate_limit=_NO_RATE_LIMIT, glitch_rate_limit=_NO_RATE_LIMIT
         )
+        self._filter = HeaderFilter(names, head_bytes)
         self._connection = Connection(Role.SERVER, limits)
         self._connection.initiate_connection(
-            {
-                Setting.MAX_CONCURRENT_STREAMS: streams,
-                Setting.INITIAL_WINDOW_SIZE: STREAM_WINDOW_BYTES,
-                Setting.MAX_HEADER_LIST_SIZE: head_bytes,
-            }
+            {Setting.MAX_CONCURRENT_STREAMS: streams, Setting.INITIAL_WINDOW_SIZE: STREAM_WINDOW_BYTES}
         )
         self._connection.set_local_window_size(_CONNECTION_WINDOW_BYTES)
-        self.is_closed = False
+        self.is_closed = self._is_terminated = False
 
     # --- input ---
 
     def receive(self, data: bytes) -> None:
         """Parse `data`. The library answers most violations with GOAWAY. After the others, it can't go on."""
+        if self._is_terminated:
+            return
         try:
-            self._connection.receive_data(data)
+            self._connection.receive_data(self._filter.filter(data))
+        except Violation as violation:
+            self._terminate(violation.code)
         except NGH2Error:
             self.is_closed = True
 
     def dispatch(self, listener: Http2Listener) -> None:
         """Pass the events of `receive` and `take_output` to `listener`."""
+        requests = self._filter.requests
         for event in self._connection.events():
             if type(event) is RequestReceived:  # for the frequent events, because a failing `isinstance` is slow
-                listener.on_request(event.stream_id, event.headers)
+                listener.on_request(event.stream_id, requests[event.stream_id])
                 if event.end_stream:
                     listener.on_data(event.stream_id, b"", True)
             elif type(event) is DataReceived:
@@ -118,6 +121,7 @@ class Http2:
                 listener.on_settings(changes_windows=Setting.INITIAL_WINDOW_SIZE in event.settings)
             elif isinstance(event, ConnectionClosed):
                 self.is_closed = True
+        requests.clear()  # also those that the library has refused
 
     def consume(self, stream_id: int, size_bytes: int) -> None:
         """Return this much flow-control credit. The library sends WINDOW_UPDATE once half of a window is consumed."""
@@ -150,9 +154,12 @@ class Http2:
             return
 
     def send_trailers(self, stream_id: int, trailers: Headers) -> None:
-        """End the response after its body."""
+        """End the response after its body. `trailers` may be empty."""
         try:
-            self._connection.send_trailers(stream_id, trailers)
+            if trailers:
+                self._connection.send_trailers(stream_id, trailers)
+            else:
+                self._connection.end_stream(stream_id)
         except NGH2Error:
             return
 
@@ -160,6 +167,13 @@ class Http2:
         """Close a stream whose client still sends (RFC 9113 section 8.1). This drops the stream's unsent output."""
         try:
             self._connection.reset_stream(stream_id, ErrorCode.NO_ERROR)
+        except NGH2Error:
+            return
+
+    def reset(self, stream_id: int) -> None:
+        """Close a stream, and drop its unsent output. After this error code, etcd's clients resume their watches."""
+        try:
+            self._connection.reset_stream(stream_id, ErrorCode.INTERNAL_ERROR)
         except NGH2Error:
             return
 
@@ -208,7 +222,11 @@ class Http2:
 
     def end_flood(self) -> None:
         """End the connection with the next output, because the client sends too many frames."""
+        self._terminate(ErrorCode.ENHANCE_YOUR_CALM)
+
+    def _terminate(self, error_code: int) -> None:
+        self._is_terminated = True
         try:
-            self._connection.terminate_connection(ErrorCode.ENHANCE_YOUR_CALM)
+            self._connection.terminate_connection(error_code)
         except NGH2Error:
             return

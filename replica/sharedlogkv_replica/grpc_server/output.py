@@ -63,7 +63,8 @@ class Responder:
         output, size_bytes = self._output, 0
         for part in parts:
             size_bytes += len(part)
-        prefix = self._begin_message(size_bytes)
+        self._begin_response()
+        prefix = render_prefix(size_bytes)
         if size_bytes < LARGE_BYTES and self._backlog is None:
             output.http2.send_data(self.id, prefix + (parts[0] if len(parts) == 1 else b"".join(parts)))
             output.note_output(size_bytes)
@@ -71,9 +72,20 @@ class Responder:
             self._add_to_backlog([prefix, *parts])
         return size_bytes
 
+    def send_plain(self, parts: list[bytes]) -> None:
+        """Send a part of a body that is not made of gRPC's messages."""
+        self._begin_response()
+        size_bytes = sum([len(part) for part in parts])
+        if size_bytes < LARGE_BYTES and self._backlog is None:
+            self._output.http2.send_data(self.id, b"".join(parts))
+            self._output.note_output(size_bytes)
+        else:
+            self._add_to_backlog(parts)
+
     def send_lazily(self, size_bytes: int, pieces: Iterator[bytes], held_bytes: int) -> None:
         """Send the last message. Each of its pieces is made when the client has taken the previous one."""
-        self._add_to_backlog([self._begin_message(size_bytes)])
+        self._begin_response()
+        self._add_to_backlog([render_prefix(size_bytes)])
         self._pieces, self._pieces_bytes = pieces, held_bytes
         self._output.account.reserve(held_bytes)  # as a transfer, a full budget would cut it after a second
 
@@ -92,6 +104,23 @@ class Responder:
         self._stops_input = True
         self._output.add_behind(self)
 
+    def reset(self) -> None:
+        """Close the stream at once, and drop its unsent output."""
+        self.close()
+        self._has_headers = False  # there is nothing more to wait for
+        self._output.http2.reset(self.id)
+        self._output.request_flush()
+
+    @property
+    def lacks_window(self) -> bool:
+        """True if the response has begun, and the client accepts no more of this stream at the moment."""
+        return self._has_headers and not self._output.http2.has_window(self.id)
+
+    @property
+    def has_unsent(self) -> bool:
+        """True if a part of the body waits."""
+        return self._has_headers and (self._backlog is not None or self._output.http2.count_queued_bytes(self.id) > 0)
+
     def is_behind(self) -> bool:
         """Return whether no further message should be made. If so, call `on_caught_up` later."""
         output = self._output
@@ -102,12 +131,15 @@ class Responder:
 
     def count_stalled_bytes(self, now: float) -> int:
         """Return the memory of a lazy response whose client has stopped reading; called at each sweep."""
-        output = self._output
-        if self._pieces is None or (output.http2.has_window(self.id) and not output.is_stalled):
-            return 0
+        return self._pieces_bytes if self._pieces is not None and self.is_stalled(now) else 0
+
+    def is_stalled(self, now: float) -> bool:
+        """Return whether the client has taken nothing for `STALLED_SECONDS`; called at each sweep."""
+        if not (self.lacks_window or self._output.is_stalled):
+            return False
         if self._stalled_since is None:
             self._stalled_since = now
-        return self._pieces_bytes if now - self._stalled_since > STALLED_SECONDS else 0
+        return now - self._stalled_since > STALLED_SECONDS
 
     def close(self) -> None:
         """Free everything."""
@@ -124,8 +156,7 @@ class Responder:
         else call `on_caught_up`. The library must have sent all that it can before this call.
         """
         output, http2 = self._output, self._output.http2
-        has_body = self._backlog is not None or http2.count_queued_bytes(self.id) > 0
-        if (has_body or (self._stops_input and self._has_headers)) and not http2.has_window(self.id):
+        if (self._stops_input or self.has_unsent) and self.lacks_window:
             output.park(self)
         elif self._backlog is not None:
             output.add_behind(self)
@@ -136,11 +167,10 @@ class Responder:
             self.on_caught_up()
         return 0
 
-    def _begin_message(self, size_bytes: int) -> bytes:
+    def _begin_response(self) -> None:
         if not self._has_headers:
             self._has_headers = True
             self._output.http2.send_headers(self.id, self.headers, is_last=False)
-        return render_prefix(size_bytes)
 
     def _add_to_backlog(self, parts: list[bytes]) -> None:
         """Append `parts`. Small ones are joined, because each part has a cost in the budget."""

@@ -147,6 +147,7 @@ class ClientCall:
     id: int
     unsent: bytes = b""
     ends: bool = False
+    is_ended: bool = False
     body: bytearray = dataclasses.field(default_factory=bytearray)
     fields: dict = dataclasses.field(default_factory=dict)
     reset_code: int | None = None
@@ -188,7 +189,8 @@ class Http2Client:
     def __init__(self, port, *, window_bytes=MIB, connection_window_bytes=1 << 30):
         self.protocol, self._transfers = port.accept(), port.state.transfers
         self.transport = RecordingTransport(self.protocol)
-        self.h2 = _Http2(h2.config.H2Configuration(validate_outbound_headers=False))
+        self.h2 = _Http2(h2.config.H2Configuration(validate_outbound_headers=False, normalize_outbound_headers=False))
+        self.h2.encoder.encode = functools.partial(self.h2.encoder.encode, huffman=False)  # it is slow for large fields
         self.h2.initiate_connection()
         self.h2.update_settings({h2.settings.SettingCodes.INITIAL_WINDOW_SIZE: window_bytes})
         self.h2.increment_flow_control_window(connection_window_bytes)
@@ -196,11 +198,14 @@ class Http2Client:
         self.unsent, self._taken_writes = b"", 0
 
     def start(self, path, body=None, *, ends=True, **fields):
-        """Begin a call. `body` has prefixes; None is one empty message. `_` in the name of a field stands for `-`."""
+        """Begin a call. `body` has prefixes; None is one empty message.
+
+        `_` in the name of a field stands for `-`. The value None removes a field.
+        """
         call = ClientCall(self.h2.get_next_available_stream_id(), frame(b"") if body is None else body, ends)
         headers = {":method": "POST", ":scheme": "http", ":path": path, ":authority": "store:2379"}
         headers |= {"content-type": "application/grpc"} | {key.replace("_", "-"): fields[key] for key in fields}
-        self.h2.send_headers(call.id, list(headers.items()))
+        self.h2.send_headers(call.id, [(name, value) for name, value in headers.items() if value is not None])
         self.calls[call.id] = call
         self._send_body(call)
         return call
@@ -255,6 +260,8 @@ class Http2Client:
                 self.goaways.append((event.error_code, event.last_stream_id))
             elif isinstance(event, h2.events.ResponseReceived | h2.events.TrailersReceived):
                 call.fields.update(event.headers)
+            elif isinstance(event, h2.events.StreamEnded):
+                call.is_ended = True
             elif isinstance(event, h2.events.StreamReset):
                 call.reset_code = event.error_code
             elif isinstance(event, h2.events.DataReceived):

@@ -1,11 +1,12 @@
 """Clients that send too much or read too little hold bounded memory, and delay only themselves."""
 
 import pytest
+from h2.errors import ErrorCodes
 
 from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.grpc_server import status
 from sharedlogkv_replica.grpc_server.connection import MAX_CALLS, MIN_CALLS
-from sharedlogkv_replica.grpc_server.stream import INPUT_LIMIT_BYTES, UNREAD_LIMIT_BYTES
+from sharedlogkv_replica.grpc_server.intake import INPUT_LIMIT_BYTES, UNREAD_LIMIT_BYTES
 from tests.support.replica.scripted_grpc import LARGE, MIB, Http2Client, frame
 
 pytestmark = pytest.mark.asyncio
@@ -114,10 +115,12 @@ async def test_large_requests_of_one_connection_arrive_in_turns(server, client):
 
 async def test_incomplete_requests_of_one_connection_are_limited(server, client):
     calls = [client.start("/echo", frame(LARGE)[:32_000], ends=False) for _ in range(540)]
+    chat = client.start("/chat", frame(bytes(16_000)), ends=False)
     await client.settle()
     refused = [call.status[0] for call in calls if call.status]
     assert refused == [status.RESOURCE_EXHAUSTED] * (540 - INPUT_LIMIT_BYTES // 32_000)
     assert server.budget.transfer_bytes <= INPUT_LIMIT_BYTES
+    assert chat.messages == [bytes(16_000)]  # a message that the handler takes at once holds nothing
 
 
 async def test_an_incomplete_request_times_out_but_an_idle_stream_does_not(server, client):
@@ -145,16 +148,63 @@ async def test_a_full_budget_refuses_large_requests_and_holds_back_long_work(ser
     assert (page.messages, server.api.fed > 0) == ([LARGE], True)
 
 
-async def test_a_full_budget_cuts_a_slow_reader_and_refuses_an_incomplete_request(server, client):
-    reader, writer = Http2Client(server.port, window_bytes=0), Http2Client(server.port)
-    await reader.ask("/large")
-    incomplete = writer.start("/echo", frame(LARGE)[:-1], ends=False)
-    await writer.settle()
+async def test_a_full_budget_ends_only_the_unread_and_the_incomplete_calls_of_a_connection(server):
+    client = Http2Client(server.port, window_bytes=1000)
+    waiting, chat = client.start("/read"), client.start("/chat", frame(b"hello"), ends=False)
+    unread, feed = client.start("/large"), client.start("/feed", b"", ends=False)
+    unread.is_read = feed.is_read = False
+    incomplete = client.start("/echo", frame(LARGE)[:-1], ends=False)
+    await client.settle()
     server.budget.transfer_limit_bytes = MIB
     server.sweep(2)
-    await writer.settle()
-    assert [each.transport.closed for each in (reader, writer, client)] == [True, False, False]
+    await client.settle()
+    assert (unread.reset_code, feed.reset_code) == (ErrorCodes.INTERNAL_ERROR,) * 2
     assert (incomplete.status[0], server.budget.transfer_bytes) == (status.RESOURCE_EXHAUSTED, 0)
+    server.api.pending[0].set_result(b"fine")
+    chat.unsent = frame(b"again")
+    await client.settle()
+    assert (waiting.messages, chat.messages) == ([b"fine"], [b"hello", b"again"])
+
+
+async def test_a_call_that_uses_up_the_window_of_its_connection_ends_alone(server):
+    client = Http2Client(server.port, connection_window_bytes=1)
+    waiting, unread = client.start("/read"), client.start("/large")
+    unread.is_read = False
+    await client.settle()
+    server.sweep(0)
+    server.budget.transfer_limit_bytes = MIB
+    server.sweep(2)
+    await client.settle()
+    assert (unread.reset_code, waiting.reset_code, client.transport.closed) == (ErrorCodes.INTERNAL_ERROR, None, False)
+
+
+async def test_a_full_budget_cuts_a_connection_whose_socket_is_not_read(server, client):
+    client.transport.is_stalled = True
+    await client.ask("/large")
+    server.sweep(0)
+    server.budget.transfer_limit_bytes = MIB
+    server.sweep(2)
+    assert (client.transport.closed, server.budget.transfer_bytes) == (True, 0)
+
+
+async def test_unread_responses_are_dropped_when_they_hold_back_other_calls(server):
+    client = Http2Client(server.port, window_bytes=1000)
+    unread = [client.start("/large") for _ in range(16)]
+    for call in unread:
+        call.is_read = False
+    await client.settle()
+    for seconds in (0, 60):
+        server.sweep(seconds)
+    other = await client.ask("/echo", b"other")
+    assert (other.status, {call.reset_code for call in unread}) == (None, {None})
+    server.sweep(0)
+    await client.settle()
+    assert (other.messages, {call.reset_code for call in unread}) == ([b"other"], {ErrorCodes.INTERNAL_ERROR})
+
+
+async def test_a_large_request_that_never_arrives_holds_back_no_other(client):
+    client.start("/echo", frame(LARGE * 2)[:5], ends=False)
+    assert (await client.ask("/echo", LARGE)).messages == [LARGE]
 
 
 async def test_a_shortage_of_memory_limits_the_calls_of_a_connection(server, client):
@@ -204,8 +254,10 @@ async def test_a_large_response_gives_up_its_reservation_only_if_its_client_stop
         await client.settle()
         server.sweep(2)
         client.h2.increment_flow_control_window(MIB, call.id)
-    assert not client.transport.closed
+    assert call.reset_code is None
     client.is_mute = True
     for _ in range(3):
         server.sweep(2)
-    assert (client.transport.closed, server.transfers._reserved_bytes) == (True, 0)
+    assert (client.transport.closed, server.transfers._reserved_bytes) == (False, 0)
+    await client.settle()
+    assert call.reset_code == ErrorCodes.INTERNAL_ERROR

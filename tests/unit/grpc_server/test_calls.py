@@ -87,10 +87,44 @@ async def test_a_status_message_is_percent_encoded(server, client):
     assert call.status == (status.NOT_FOUND, "100 % of ü\n is gone")
 
 
-async def test_a_request_may_be_compressed(client):
-    call = client.start("/echo", frame(gzip.compress(LARGE), 1), grpc_encoding="gzip")
+@pytest.mark.parametrize("members", [[LARGE], [b"one", b"", b"three"]], ids=["one member", "three members"])
+async def test_a_request_may_be_compressed(client, members):
+    call = client.start("/echo", frame(b"".join(map(gzip.compress, members)), 1), grpc_encoding="gzip")
     await client.settle()
-    assert call.messages == [LARGE]
+    assert call.messages == [b"".join(members)]
+
+
+_ODD_HEADERS = {
+    "authority of clientv3 3.4": {":authority": "http://127.0.0.1:2379"},
+    "authority of clientv3 3.5.0": {":authority": "#initially=[http://a:2379;http://b:2379]"},
+    "authority of a socket": {":authority": "/run/etcd.sock"},
+    "empty authority": {":authority": ""},
+    "no authority": {":authority": None},
+    "no scheme": {":scheme": None},
+    "blanks around a value": {"user_agent": " grpc-go "},
+    "fields of HTTP/1.1": {"te": "gzip, trailers", "keep_alive": "5", "content_length": "1000"},
+    "many fields": {f"x-{number}": "1" for number in range(2000)},
+    "large field": {"baggage": "x" * 70_000},
+    "large name": {"x" * 30_000: "1"},
+}
+
+
+@pytest.mark.parametrize("case", _ODD_HEADERS)
+async def test_a_header_that_grpc_for_go_accepts_is_served_beside_other_calls(server, client, case):
+    waiting = await client.ask("/read", token="first")
+    calls = [await client.ask("/echo", b"odd", **_ODD_HEADERS[case], token="second") for _ in range(2)]
+    calls.append(await client.ask("/echo", b"usual", token="first"))
+    server.api.pending[0].set_result(b"late")
+    await client.settle()
+    assert [call.messages for call in (*calls, waiting)] == [[b"odd"], [b"odd"], [b"usual"], [b"late"]]
+    assert [call.authorization[7:] for call in server.api.calls] == [b"first", b"second", b"second", b"first"]
+
+
+async def test_trailers_end_a_request(client):
+    call = client.start("/echo", frame(b"a"), ends=False)
+    client.h2.send_headers(call.id, [("checksum", "1")], end_stream=True)
+    await client.settle()
+    assert (call.status, call.messages) == (DONE, [b"a"])
 
 
 _GZIP = {"grpc_encoding": "gzip"}
@@ -108,7 +142,10 @@ _REFUSALS = {
     "cut gzip": ("/echo", frame(gzip.compress(b"a")[:-1], 1), _GZIP, status.INTERNAL, "failed to decompress"),
     "gzip bomb": ("/echo", frame(gzip.compress(bytes(3 * MIB)), 1), _GZIP, status.RESOURCE_EXHAUSTED, "larger than"),
     "timeout": ("/echo", frame(b""), {"grpc_timeout": "-1S"}, status.INTERNAL, "malformed grpc-timeout"),
-    "JSON": ("/echo", b"{}", {"content_type": "application/json"}, status.INTERNAL, "use HTTP/1.1"),
+    "many gzip members": ("/echo", frame(gzip.compress(b"") * 33, 1), _GZIP, status.INTERNAL, "gzip members"),
+    "large token": ("/echo", frame(b""), {"token": "x" * 17_000}, status.RESOURCE_EXHAUSTED, "exceed 16384 bytes"),
+    "huge token": ("/echo", frame(b""), {"token": "x" * 30_000}, status.RESOURCE_EXHAUSTED, "exceed 16384 bytes"),
+    "no path": ("/echo", frame(b""), {":path": None}, status.UNIMPLEMENTED, "unknown method"),
 }
 
 
@@ -119,7 +156,8 @@ async def test_a_bad_call_gets_a_status_and_the_connection_goes_on(client, case)
     await client.settle()
     assert (call.status[0], call.messages) == (code, [])
     assert text in call.status[1]
-    assert call.fields[b":status"] == (b"415" if case == "JSON" else b"200")
+    assert call.fields[b":status"] == b"200"
+    assert call.fields.get(b"grpc-accept-encoding") == (b"gzip,identity" if case == "unknown encoding" else None)
     assert (await client.ask("/echo", b"next")).messages == [b"next"]
 
 

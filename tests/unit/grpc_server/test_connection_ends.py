@@ -5,11 +5,12 @@ import asyncio
 import pytest
 from h2.errors import ErrorCodes
 
+from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.grpc_server import status
-from sharedlogkv_replica.grpc_server.http2 import PREFACE
+from sharedlogkv_replica.grpc_server.header_filter import PREFACE
 from tests.support.eventually import eventually
 from tests.support.replica.access import build_policy, build_user, token_of
-from tests.support.replica.scripted_grpc import Http2Client, ScriptedPort
+from tests.support.replica.scripted_grpc import Http2Client, ScriptedPort, frame
 from tests.support.replica.transport import RecordingTransport
 
 pytestmark = pytest.mark.asyncio
@@ -28,8 +29,10 @@ _ABUSES = {
     "bad HPACK": (raw(1, b"\xff" * 20, flags=4, stream=101), ErrorCodes.COMPRESSION_ERROR),
     "pings": (raw(6, bytes(8)) * 600, ErrorCodes.ENHANCE_YOUR_CALM),
     "settings": (raw(4) * 600, ErrorCodes.ENHANCE_YOUR_CALM),
-    "continuations": (raw(1, _GET, stream=101) + raw(9, stream=101) * 20, None),
-    "large header": (raw(1, _GET + b"\x40\x01a\x64" + b"b" * 100 + b"\xbe" * 200, flags=4, stream=101), None),
+    "continuations": (raw(1, _GET, stream=101) + raw(9, stream=101) * 1025, ErrorCodes.ENHANCE_YOUR_CALM),
+    "interrupted header": (raw(1, _GET, stream=101) + raw(6, bytes(8)), ErrorCodes.PROTOCOL_ERROR),
+    "huge header frame": (b"\xff\xff\xff\1\0\0\0\0\x65", ErrorCodes.FRAME_SIZE_ERROR),
+    "long padding": (raw(1, b"\x09" + _GET, flags=12, stream=101), ErrorCodes.PROTOCOL_ERROR),
 }
 
 
@@ -42,7 +45,7 @@ async def test_a_violation_ends_only_its_own_connection(server, client, case):
         client.unsent = frames
         await client.settle()
     assert client.transport.ended
-    assert [goaway[0] for goaway in client.goaways] == ([] if code is None else [code])
+    assert [goaway[0] for goaway in client.goaways] == [code]
     assert server.api.cancelled == server.api.calls[1:]
     server.sweep(3)
     server.api.pending[0].set_result(b"fine")
@@ -50,18 +53,43 @@ async def test_a_violation_ends_only_its_own_connection(server, client, case):
     assert (client.transport.closed, waiting.messages) == (True, [b"fine"])
 
 
-async def test_a_flood_of_resets_is_parsed_in_slices_and_ends_its_connection(server, client):
-    other = Http2Client(server.port)
+async def test_a_flood_of_resets_is_parsed_in_slices_and_ends_no_other_call(server, client):
+    other, _ = Http2Client(server.port), await client.ask("/read")
     await other.settle()
-    streams = range(1, 2**17, 2)
-    flood = b"".join(raw(1, _GET, flags=4, stream=each) + raw(3, bytes(4), stream=each) for each in streams)
-    client.protocol.data_received(flood)
-    assert not client.transport.is_reading()
+    streams = range(3, 24_000, 2)
+    reset_with_late_input = [(1, b"\x83\x86\x84\x0f\x10\x10application/grpc", 4), (3, bytes(4), 0), (0, b"x", 0)]
+    client.protocol.data_received(
+        b"".join(
+            raw(kind, content, flags=flags, stream=each)
+            for each in streams
+            for kind, content, flags in reset_with_late_input
+        )
+    )
     call = other.start("/echo")
     await other.settle(until=lambda: call.status)
-    assert (call.status, client.transport.ended) == ((status.OK, ""), False)
-    await eventually(lambda: client.transport.ended, timeout_seconds=60)
-    assert sum(count for _, _, count in server.counters.requests()) < len(streams)
+    assert (call.status, client.transport.is_reading()) == ((status.OK, ""), False)
+    await eventually(client.transport.is_reading, timeout_seconds=60)
+    server.api.pending[0].set_result(b"fine")
+    await eventually(lambda: b"fine" in client.transport.written[-1])
+    assert server.counters.count_responses() == len(streams) + 2
+
+
+async def test_while_the_replica_starts_only_a_request_that_is_no_grpc_call_gets_an_answer(server):
+    server.health_problem = Reason.REPLAYING.value
+    idle, caller, sender, prober = (Http2Client(server.port) for _ in range(4))
+    calls = [caller.start("/echo"), sender.start("/echo", frame(bytes(60_000)))]
+    await prober.settle()
+    probe = prober.start("/readyz", b"", **{":method": "GET", "content_type": None})
+    for client in (idle, caller, sender, prober):
+        await client.settle()
+    assert (probe.fields[b":status"], probe.is_ended) == (b"503", True)
+    assert [client.transport.written for client in (idle, caller, sender)] == [[], [], []]
+    assert not sender.transport.is_reading()
+    server.health_problem = ""
+    await eventually(lambda: all(client.transport.written for client in (idle, caller, sender)))
+    for client in (caller, sender):
+        await client.settle()
+    assert [call.status for call in calls] == [(status.OK, "")] * 2
 
 
 async def test_a_ping_after_each_response_is_no_flood(client):

@@ -1,4 +1,4 @@
-"""One call on a request of HTTP/1.1. The body has all messages of the client, as with etcd.
+"""One call of the gateway, on any transport. Its requests are a body of HTTP/1.1, or come from a `Sender`.
 
 The response begins with the first message or with the status, which gives the HTTP status:
 
@@ -15,14 +15,14 @@ import asyncio
 import itertools
 from collections import deque
 from collections.abc import Callable, Iterator
-from typing import Any, Final, final
+from typing import Any, Final, Protocol, final
 
 from google.protobuf.message import Message
 
 from sharedlogkv_replica.etcd_api.gateway.errors import JSON_HEADERS, build_error_response, render_error_line
 from sharedlogkv_replica.etcd_api.gateway.json_mapping import parse_requests, render_response
 from sharedlogkv_replica.grpc_server.call import STALLED_SECONDS, CallContext, Method, RpcCall
-from sharedlogkv_replica.grpc_server.framing import check_size
+from sharedlogkv_replica.grpc_server.framing import check_size, find_limit_bytes
 from sharedlogkv_replica.grpc_server.status import CANCELLED, OK, StatusError
 from sharedlogkv_replica.http_server.messages import Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.ports.transfers import Room
@@ -34,6 +34,26 @@ _SLICE_BYTES: Final = 256 * 1024
 _LINE_SLICE_BYTES: Final = 4 * 1024 * 1024  # an event with the largest value and its previous one
 
 
+class Sender(Protocol):
+    """A transport that passes on the body of a request while it arrives."""
+
+    def take_requests(self, limit_bytes: int) -> bytes | None:
+        """See `RequestBuffer.take`. Call `GatewayCall.take_input` when there is more."""
+        ...
+
+    def is_held_back(self) -> bool:
+        """Return whether a unary response must wait for the client to read others. If so, call `RpcCall.wake` later."""
+        ...
+
+    def count_response(self, size_bytes: int) -> None:
+        """Note the size of a unary response."""
+
+
+def find_body_limit_bytes(context: CallContext) -> int:
+    """Return the size limit of the JSON of a request. base64 adds a third to a message, and the JSON some more."""
+    return context.message_limit_bytes * 3 // 2
+
+
 @final
 class GatewayCall:
     """Carries one call. It implements `Carrier`, the `FutureLike` of the start of the response, and its `Stream`.
@@ -42,21 +62,32 @@ class GatewayCall:
         context: the state of the port.
         request: the request; its header is enough until `begin`.
         method: the row of the method table.
+        request_type: the class of the method's requests.
         response_type: the class of the method's responses.
 
     Attributes:
         call: the call.
     """
 
-    def __init__(self, context: CallContext, request: Request, method: Method, response_type: type[Message]) -> None:
+    def __init__(
+        self,
+        context: CallContext,
+        request: Request,
+        method: Method,
+        request_type: type[Message],
+        response_type: type[Message],
+    ) -> None:
         assert request.session is not None, "the request came from a connection"
         self.call = RpcCall(context, self, method, method.path.encode(), request.session)
         self._transfers = context.transfers
         self._guard = context.guard
         self._message_limit_bytes = context.message_limit_bytes
+        self._body_limit_bytes = find_body_limit_bytes(context)
         self._request = request
         self._is_stream = method.server_streams
+        self._request_type = request_type
         self._response_type = response_type
+        self._sender: Sender | None = None
         self._input: Iterator[bytes] | None = None  # None once the handler has got all of it
         self._output: deque[tuple[Iterator[bytes], int]] = deque()  # pieces of JSON, and the memory behind them
         self._first_parts: list[bytes] = []  # of a large unary response
@@ -67,14 +98,32 @@ class GatewayCall:
         self._on_done: Callable[[Any], object] | None = None
         self._on_ready: Callable[[], None] | None = None
 
-    def begin(self, request_type: type[Message]) -> Answer:
-        """Pass the request to the handler, and return the answer."""
-        self._input, self._request.body = parse_requests(self._request.body, request_type), b""
+    def begin(self) -> Answer:
+        """Pass the whole body of the request to the handler, and return the answer."""
+        self._input, self._request.body = parse_requests(self._request.body, self._request_type), b""
         self.call.admit()
         self._deliver()
         if self.done():
-            return self._respond()
-        return PendingResponse(self, lambda *_: self._respond(), abandonable=True, interrupt=self.call.stop)
+            return self.respond()
+        return PendingResponse(self, lambda *_: self.respond(), abandonable=True, interrupt=self.call.stop)
+
+    def open(self, sender: Sender) -> None:
+        """Admit a call whose requests are yet to arrive."""
+        self._input, self._sender = iter(()), sender
+        self.call.admit()
+        self._deliver()
+
+    @property
+    def takes_input(self) -> bool:
+        """True while the handler expects further requests."""
+        return self._input is not None and not self.call.is_ended
+
+    def take_input(self, *, is_large: bool) -> None:
+        """Deliver the new input of the sender, as long work if it is large."""
+        if is_large:
+            self.resume_input()
+        else:
+            self._deliver()
 
     def _deliver(self) -> None:
         self.call.run(self._deliver_some)
@@ -82,21 +131,34 @@ class GatewayCall:
     def _deliver_some(self) -> None:
         call = self.call
         for _ in range(_MESSAGES_AT_ONCE):
-            if self._input is None or call.is_input_paused or self.is_blocked():
+            if self._input is None or call.is_ended or call.is_input_paused or self.is_blocked():
                 return
             message = next(self._input, None)
-            check_size(len(message or b""), self._message_limit_bytes)
-            if not call.route.client_streams:
-                self._input = None
-                call.deliver(message or b"")
-            elif message is None:
-                self._input = None
-                call.half_close()
-            else:
-                call.deliver(message)
+            if message is None and self._sender is not None:
+                body = self._sender.take_requests(find_limit_bytes(self._guard, call, self._body_limit_bytes))
+                if body:
+                    self._input = parse_requests(body, self._request_type)
+                    continue
+                if body is not None:
+                    return
+            self._pass_on(message)
         self.resume_input()
 
-    def _respond(self) -> Response:
+    def _pass_on(self, message: bytes | None) -> None:
+        """Give the handler its next request. None is the end of the body."""
+        call = self.call
+        check_size(len(message or b""), self._message_limit_bytes)
+        if not call.route.client_streams:
+            self._input = None
+            call.deliver(message or b"")
+        elif message is None:
+            self._input = None
+            call.half_close()
+        else:
+            call.deliver(message)
+
+    def respond(self) -> Response:
+        """Return the response, once `done` is True."""
         request = self._request
         request.keep_alive = request.keep_alive and self._guard.may_keep_alive(request)
         if self._error is not None:
@@ -135,6 +197,8 @@ class GatewayCall:
 
     def is_blocked(self) -> bool:
         """See `Carrier`."""
+        if self._sender is not None and not self._is_stream:
+            return self._sender.is_held_back()
         self._is_awaited = bool(self._output)
         return self._is_awaited
 
@@ -147,6 +211,8 @@ class GatewayCall:
         pieces = render_response(self._response_type, size_bytes, parts)
         if self._is_stream:
             pieces = itertools.chain([b'{"result":'], pieces, [b"}\n"])
+        elif self._sender is not None:
+            self._sender.count_response(size_bytes)
         self._has_message = True
         self._output.append((pieces, held_bytes))
         self._notify()
@@ -217,7 +283,7 @@ class GatewayCall:
 
     def close(self) -> None:
         """See `Stream`."""
-        self._on_done = self._on_ready = self._input = None
+        self._on_done = self._on_ready = self._input = self._sender = None
         if not self.call.is_ended:
             self.call.cancel(StatusError(CANCELLED, "context canceled"))
         self.call.carrier = None

@@ -10,14 +10,15 @@ from google.protobuf.message import Message
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.errors import AccessDenied, ReplicaError
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
-from sharedlogkv_replica.etcd_api.gateway.call import GatewayCall
+from sharedlogkv_replica.etcd_api.gateway.call import GatewayCall, find_body_limit_bytes
 from sharedlogkv_replica.etcd_api.gateway.errors import GatewayRefused, build_error_response
 from sharedlogkv_replica.etcd_api.gateway.probes import PROBE_PATHS, answer_probe
 from sharedlogkv_replica.grpc_server.call import NO_DEADLINE, CallContext, Method, RpcCall, parse_authorization
 from sharedlogkv_replica.grpc_server.framing import parse_timeout
 from sharedlogkv_replica.grpc_server.status import NOT_FOUND, UNIMPLEMENTED, StatusError
 from sharedlogkv_replica.http_server import cors
-from sharedlogkv_replica.http_server.messages import Answer, Request
+from sharedlogkv_replica.http_server.messages import Answer, Request, Response
+from sharedlogkv_replica.http_server.problems import report_error
 from sharedlogkv_replica.http_server.urls import split_target
 from sharedlogkv_replica.service.call import Call
 
@@ -93,16 +94,20 @@ class Gateway:
     Args:
         context: the methods.
         find_health_problem: returns why clients should use another replica; empty if there is no reason.
+
+    Attributes:
+        call_fields: the header fields that it reads on both versions of HTTP.
     """
 
     def __init__(self, context: CallContext, find_health_problem: Callable[[], str]) -> None:
         self.guard = context.guard
-        self.body_limit_bytes = context.message_limit_bytes * 3 // 2  # base64 adds a third, and the JSON some more
+        self.body_limit_bytes = find_body_limit_bytes(context)
         self._context = context
         self._find_health_problem = find_health_problem
         self._routes = dict(_build_routes(context.methods))
         self._metadata_names = {_METADATA_PREFIX + name: name for name in context.api.metadata_names}
-        self.fields = cors.FIELDS | {_TIMEOUT_FIELD, *_TOKEN_FIELDS, *self._metadata_names}
+        self.call_fields = cors.FIELDS | {_TIMEOUT_FIELD, *_TOKEN_FIELDS, *self._metadata_names}
+        self.fields = self.call_fields
         self._timed_calls: list[RpcCall] = []
 
     def find_body_limit_bytes(self, request: Request) -> int:
@@ -130,6 +135,14 @@ class Gateway:
         route = self._find_route(request)
         return functools.partial(self._begin, request, route) if isinstance(route, _Route) else route
 
+    def prepare(self, request: Request) -> GatewayCall | Response:
+        """Return the call for a request of HTTP/2, whose body is yet to arrive, or else the whole response."""
+        try:
+            route = self._find_route(request)
+            return self._build_call(request, route) if isinstance(route, _Route) else route()
+        except Exception as error:  # noqa: BLE001 # a bug in the handler must not affect other requests
+            return report_error(error)
+
     def describe_state(self, request: Request) -> bytes:
         """See `Handler`. etcd's responses have the state in their bodies."""
         return b""
@@ -139,12 +152,12 @@ class Gateway:
         return None
 
     def sweep(self) -> None:
-        """End the calls that have exceeded a timeout."""
+        """End the calls on HTTP/1.1 that have exceeded a timeout."""
         self._timed_calls = [call for call in self._timed_calls if not call.is_ended]
         for call in self._timed_calls:
             call.sweep(self.guard.clock.now)
 
-    def _find_route(self, request: Request) -> _Route | Callable[[], Answer]:
+    def _find_route(self, request: Request) -> _Route | Callable[[], Response]:
         """Return the route of a call, or the function that answers another request.
 
         Raises:
@@ -185,13 +198,13 @@ class Gateway:
         return GatewayRefused(build_error_response(*self._context.describe_error(error), is_stream=is_stream))
 
     def _build_carrier(self, request: Request, route: _Route) -> GatewayCall:
-        carrier = GatewayCall(self._context, request, route.method, route.response_type)
+        carrier = GatewayCall(self._context, request, route.method, route.request_type, route.response_type)
         tokens = [request.headers[field] for field in _TOKEN_FIELDS if field in request.headers]
         carrier.call.authorization = parse_authorization(tokens[0] if tokens else request.authorization)
         carrier.call.authority = request.host or b""
         return carrier
 
-    def _begin(self, request: Request, route: _Route) -> Answer:
+    def _build_call(self, request: Request, route: _Route) -> GatewayCall:
         carrier, headers = self._build_carrier(request, route), request.headers
         call = carrier.call
         call.check = functools.partial(self._check_again, request)
@@ -201,7 +214,11 @@ class Gateway:
                 call.deadline = clock.monotonic() + parse_timeout(headers[_TIMEOUT_FIELD])
             except StatusError as error:
                 call.fail(error)
-        answer = carrier.begin(route.request_type)
+        return carrier
+
+    def _begin(self, request: Request, route: _Route) -> Answer:
+        carrier = self._build_call(request, route)
+        answer, call = carrier.begin(), carrier.call
         if not call.is_ended and (call.deadline != NO_DEADLINE or not route.method.is_long):
             self._timed_calls.append(call)
         return answer
