@@ -6,7 +6,6 @@ import pytest
 
 from sharedlogkv_replica.core.writes.transactions import RequestId, RequestMismatch, WriteResult
 from sharedlogkv_replica.errors import (
-from sharedlogkv_replica.peers.messages import frame_limit_bytes
     LogRefused,
     LogUnavailable,
     OutcomeUnknown,
@@ -14,6 +13,7 @@ from sharedlogkv_replica.peers.messages import frame_limit_bytes
     ReplicaError,
     StoreFull,
 )
+from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from tests.support.replica import transactions
 from tests.support.replica.peers import leading, led_by
 from tests.support.replica.transactions import condition_failed, delete, if_absent, if_version, repeated, written
