@@ -62,6 +62,7 @@ from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.clock import CoarseClock
 from sharedlogkv_replica.service.counters import Histogram
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.passwords import PasswordHasher
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service
 
@@ -97,6 +98,7 @@ class App:
         plan: MemoryPlan | None = None,
         limits: Limits | None = None,
         jitter: float | None = None,
+        hasher: PasswordHasher | None = None,
     ) -> None:
         """Create all parts. Nothing connects or listens yet.
 
@@ -107,6 +109,7 @@ class App:
             plan: replaces the shares of the memory.
             limits: replace the limits of the ports for clients.
             jitter: replaces the random number from 0 to 1 that delays this replica's claims.
+            hasher: replaces the thread, the cost and the random salts of the hashes of passwords.
 
         Raises:
             ConfigError: the URL of the log is invalid, or a file is unreadable or broken.
@@ -162,7 +165,13 @@ class App:
         read_defaults = ReadOptions(
             config.read_timeout_seconds, config.default_consistency, round(config.default_max_lag_seconds * 1000)
         )
-        self.service = service = Service(self.replica, guard=self._data_guard, read_defaults=read_defaults)
+        self.service = service = Service(
+            self.replica,
+            guard=self._data_guard,
+            read_defaults=read_defaults,
+            manages_users=config.etcd_user_management,
+            hasher=hasher,
+        )
         self.replica.state.load.count_served = lambda: service.counters.count_served(counters.count_responses())
         self.replica.state.load.count_shed = lambda: service.counters.shed_reads
         self._shortage_limiter = ShortageLimiter(

@@ -155,6 +155,9 @@ class Config:
         in_range(parse_integer, minimum=1),
         "limit of each list of comparisons or operations in a transaction of etcd's API",
     )
+    etcd_user_management: bool = declare(
+        "false", parse_boolean, "whether admins may add users and roles through etcd's API: true or false"
+    )
     admin_port: int = declare("9090", _port, "port of /livez, /readyz, /metrics and /status")
     lease_seconds: float = declare(
         "3",

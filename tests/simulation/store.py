@@ -13,6 +13,7 @@ from tests.simulation.world.log import Broker, RemoteLog
 from tests.simulation.world.network import HostProcess
 from tests.simulation.world.world import World
 from tests.support.eventually import eventually
+from tests.support.replica.accounts import build_quick_hasher
 from tests.support.replica.http import Client, Reply, read_reply
 from tests.support.replica.meter import FixedMeter
 
@@ -67,7 +68,7 @@ class Replica:
     async def _run(self, process: HostProcess) -> None:
         config = parse_config([f"--{name}={value}" for name, value in self.options.items()], {})
         log = RemoteLog(self._store.broker, process.network, self.name)
-        self.app = App(config, log=log, meter=FixedMeter())
+        self.app = App(config, log=log, meter=FixedMeter(), hasher=build_quick_hasher())
         try:
             await self.app.run()
         except Exception as error:  # noqa: BLE001 # the process would end with a traceback

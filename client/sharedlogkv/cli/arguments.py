@@ -197,6 +197,7 @@ def _add_local_commands(commands: Any) -> None:
     command.add_argument("--log", metavar="FILE", default=serve.DEFAULT_LOG, help=summary)
     summary = "limit of each list of comparisons or operations in a transaction of etcd's API (default: 128)"
     command.add_argument("--max-txn-ops", metavar="N", type=types.parse_positive, help=summary)
+    command.add_argument("--etcd-user-management", action="store_true", help="allow users and roles through etcd's API")
 
     # `__main__` runs it before this parser, which gets here only if other options come first.
     command = commands.add_parser("check-kafka", help="check whether a Kafka can hold a store", add_help=False)

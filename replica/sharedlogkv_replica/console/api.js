@@ -25,6 +25,11 @@ const parseRange = (range) => ({ start: fromMember(range, "start"), end: fromMem
 export const covers = (ranges, key) =>
   ranges.some(({ start, end }) => start <= key && (end === undefined || key < end));
 
+/** Return a name and a password in the form that `Api` takes in place of a token. */
+export const basic = (name, password) =>
+  `Basic ${btoa(String.fromCharCode(...new TextEncoder().encode(`${name}:${password}`)))}`;
+export const isBasic = (token) => /^Basic [!-~]+$/.test(token);
+
 export class Api {
   #token;
   #onUnauthenticated;
@@ -142,7 +147,7 @@ export class Api {
     const url = new URL(path, ROOT);
     url.search = given.map(([name, value]) => `${name}=${percentEncode(String(value))}`).join("&");
     const headers = { ...request.headers };
-    if (this.#token) headers.Authorization = `Bearer ${this.#token}`;
+    if (this.#token) headers.Authorization = isBasic(this.#token) ? this.#token : `Bearer ${this.#token}`;
     if (this.#writeToken) headers["SLKV-Token"] = this.#writeToken;
     const options = { ...request, headers, credentials: this.#credentials, cache: "no-store", redirect: "error" };
     const response = await fetch(url, options).catch(() => Promise.reject(unreachable()));

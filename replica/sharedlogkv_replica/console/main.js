@@ -1,7 +1,7 @@
 // Starts the console: finds the caller, and then shows the login or the store.
 
 import { takeToken } from "./address.js";
-import { Api, Problem } from "./api.js";
+import { Api, isBasic, Problem } from "./api.js";
 import { forgetDrafts } from "./editor.js";
 import { Login } from "./login.js";
 import { Shell } from "./shell.js";
@@ -22,7 +22,7 @@ async function logIn(token) {
   };
   const api = (activeApi = new Api(token, showLogin));
   try {
-    if (/[^!-~]/.test(token)) {
+    if (/[^!-~]/.test(token) && !isBasic(token)) {
       throw new Problem("unauthenticated", "This is not a token", "A token has only visible ASCII characters.");
     }
     const caller = await api.whoami();

@@ -74,6 +74,8 @@ RAISE_REVISION_VERSION: Final = 4
 """The first version that knows the operation `RaiseRevision`."""
 RESTORE_VERSION: Final = 5
 """The first version that knows the operations of a restore."""
+ACCOUNTS_VERSION: Final = 6
+"""The first version that knows users and roles. `core/access/accounts.py` has their records."""
 QUOTAS_VERSION: Final = 6
 """The first version that enforces quotas."""
 

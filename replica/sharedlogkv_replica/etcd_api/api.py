@@ -7,7 +7,7 @@ from typing import Final, final
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.etcd_api import errors
-from sharedlogkv_replica.etcd_api.auth import AuthHandlers
+from sharedlogkv_replica.etcd_api.auth import LoginHandlers, ManagementHandlers
 from sharedlogkv_replica.etcd_api.client_urls import ClientUrls
 from sharedlogkv_replica.etcd_api.cluster import ClusterHandlers
 from sharedlogkv_replica.etcd_api.election import ElectionHandlers
@@ -72,7 +72,7 @@ class EtcdApi:
         election = ElectionHandlers(service, headers, runner)
         leases = LeaseHandlers(service, headers, runner)
         cluster = ClusterHandlers(service, headers, runner, urls)
-        auth = AuthHandlers(service, headers)
+        auth = LoginHandlers(service, headers)
         health = HealthHandlers(service.state)
         table: list[tuple[Method, Permission | Audience]] = [
             (unary("/etcdserverpb.KV/Range", kv.range), READER),
@@ -106,6 +106,8 @@ class EtcdApi:
             (unary("/grpc.health.v1.Health/Check", health.check), Audience.PUBLIC),
             (server_stream("/grpc.health.v1.Health/Watch", health.watch), Audience.PUBLIC),
         ]
+        managers = Audience.USERS if service.users.is_managed else Audience.PUBLIC  # the service requires an admin
+        table += [(method, managers) for method in ManagementHandlers(service, headers).list_methods()]
         table += [(method, Audience.PUBLIC) for method in list_unsupported_methods()]
         self.guard = service.guard
         self.methods: Mapping[bytes, Method] = {method.path.encode(): method for method, _ in table}

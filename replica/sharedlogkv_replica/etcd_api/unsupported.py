@@ -6,11 +6,7 @@ from typing import Final
 from sharedlogkv_replica.grpc_server.call import Method, RpcCall, unary
 from sharedlogkv_replica.grpc_server.status import UNIMPLEMENTED
 
-_USERS: Final = "UserAdd UserGet UserList UserDelete UserChangePassword UserGrantRole UserRevokeRole"
-_ROLES: Final = "RoleAdd RoleGet RoleList RoleDelete RoleGrantPermission RoleRevokePermission"
-
 _REMEDIES: Final = (
-    ("Auth", f"AuthEnable AuthDisable {_USERS} {_ROLES}", "set users and rules in spec.access, or in the access file"),
     ("Cluster", "MemberAdd MemberRemove MemberUpdate MemberPromote", "it is one member; scale it with spec.replicas"),
     ("Maintenance", "MoveLeader", "it is one member; POST /leader/transfer moves the leadership between its replicas"),
     ("Maintenance", "Snapshot", "it has no database file; use `slkv backup`"),

@@ -17,7 +17,7 @@ from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.core.shares import NO_TENANT, Pool
-from sharedlogkv_replica.errors import NotReady, Overloaded
+from sharedlogkv_replica.errors import NotReady, Overloaded, Undecided
 from sharedlogkv_replica.grpc_server.status import DEADLINE_EXCEEDED, OK, StatusError
 from sharedlogkv_replica.ports.deferred_job import DeferredJob
 from sharedlogkv_replica.ports.limits import Limits
@@ -211,7 +211,7 @@ class RpcCall(Call):
     """
 
     __slots__ = (
-        "_abandonable", "_context", "_job", "_then", "authority", "carrier", "held_bytes", "is_ended",
+        "_abandonable", "_context", "_decision", "_job", "_then", "authority", "carrier", "held_bytes", "is_ended",
         "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_writable", "route",
         "tenant",
     )  # fmt: skip
@@ -234,6 +234,7 @@ class RpcCall(Call):
         self._abandonable: FutureLike | None = None
         self._then: Callable[[RpcCall, FutureLike], None] | None = None
         self._job: DeferredJob | None = None
+        self._decision: FutureLike | None = None  # of access control; the input is paused until it is done
 
     # --- for the handler: output ---
 
@@ -291,7 +292,7 @@ class RpcCall(Call):
 
     def resume_input(self) -> None:
         """Undo `pause_input`."""
-        if self.is_input_paused and not self.is_ended:
+        if self.is_input_paused and not self.is_ended and self._decision is None:
             self.is_input_paused = False
             self._carrier.resume_input()
 
@@ -343,27 +344,11 @@ class RpcCall(Call):
 
     def admit(self) -> None:
         """Check the caller, and start the handler of a client that streams."""
-        if self.is_ended:
-            return
-        try:
-            self._context.api.admit(self)
-            self._take_share()
-            if self.route.client_streams:
-                self.route.begin(self, b"")
-        except Exception as error:  # noqa: BLE001 # invariant 2
-            self.cancel(error)
+        self._take_input(None, may_wait=True)
 
     def deliver(self, message: bytes) -> None:
         """Pass a message of the client to the handler."""
-        if self.is_ended:
-            return
-        try:
-            if not self.route.client_streams:
-                self.route.begin(self, message)
-            elif self.on_message is not None:
-                self.on_message(message)
-        except Exception as error:  # noqa: BLE001 # invariant 2
-            self.cancel(error)
+        self._take_input(message, may_wait=True)
 
     def half_close(self) -> None:
         """Tell the handler that the client sends no more messages."""
@@ -406,6 +391,37 @@ class RpcCall(Call):
         assert self.carrier is not None, "the call is open"
         return self.carrier
 
+    def _take_input(self, message: bytes | None, *, may_wait: bool) -> None:
+        """Take a message, or the head of the call if `message` is None. Do it again later if the guard is undecided."""
+        if self.is_ended:
+            return
+        self.may_wait = may_wait
+        try:
+            if message is None:
+                self._context.api.admit(self)
+                self._take_share()
+                if self.route.client_streams:
+                    self.route.begin(self, b"")
+            elif not self.route.client_streams:
+                self.route.begin(self, message)
+            elif self.on_message is not None:
+                self.on_message(message)
+        except Undecided as undecided:
+            self.pause_input()
+            self.held_bytes += len(message or b"")
+            self._decision = decision = undecided.begin()
+            decision.add_done_callback(functools.partial(self._take_input_again, message))
+        except Exception as error:  # noqa: BLE001 # invariant 2
+            self.cancel(error)
+        self.may_wait = False
+
+    def _take_input_again(self, message: bytes | None, decision: FutureLike) -> None:
+        self._decision = None
+        self.held_bytes = max(0, self.held_bytes - len(message or b""))
+        self.run(decision.result)
+        self.resume_input()
+        self._take_input(message, may_wait=False)
+
     def _take_share(self) -> None:
         """Count the call for its tenant until it ends. This bounds streams, and reads that wait."""
         context = self._context
@@ -443,6 +459,8 @@ class RpcCall(Call):
         ended_calls = self.route.ended_calls
         ended_calls[code] = ended_calls.get(code, 0) + 1
         self.on_message = self.on_half_close = self.on_writable = self.on_cancel = None
+        if self._decision is not None:
+            self._decision.cancel()
         if self._abandonable is not None:
             self._abandonable.cancel()
         if self._job is not None:

@@ -27,6 +27,7 @@ from typing import Final, cast
 from sharedlogkv_replica.aio.completion import FutureLike
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES, Shortage
+from sharedlogkv_replica.errors import Undecided
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.header_cache import HeaderCache
 from sharedlogkv_replica.http_server.messages import (
@@ -119,6 +120,7 @@ class HttpConnection(ServedConnection):
         self._output: Output
         self._stream: Stream | None = None  # of the only request in progress
         self._job: DeferredJob | None = None  # of the first request in progress; see `may_begin`
+        self._decision: FutureLike | None = None  # the wait of `RequestParser.undecided`
         self._is_ending = False  # no request may wait for long
 
         self._read_paused = False
@@ -248,6 +250,9 @@ class HttpConnection(ServedConnection):
                 self._begin_requests()
             if parser.phase == CLOSED:
                 self._unparsed = b""
+            if parser.undecided is not None:
+                self._await_decision(parser.undecided)
+                break
             if not self._unparsed or output.is_blocked or (waiting and self._is_full()):
                 break
             if (parsed_bytes >= CHUNK_BYTES and parser.phase != BODY) or parsed_parts >= _PARTS_AT_ONCE:
@@ -272,6 +277,17 @@ class HttpConnection(ServedConnection):
             self._count_memory()
         if self._is_ending:
             self._end_long_waits()
+
+    def _await_decision(self, undecided: Undecided) -> None:
+        if self._decision is None:
+            self._decision = decision = undecided.begin()
+            decision.add_done_callback(self._continue_body)
+
+    def _continue_body(self, decision: FutureLike) -> None:
+        if decision is self._decision:
+            self._decision = None
+            self._parser.continue_body(decision)
+            self._advance()
 
     def _is_full(self) -> bool:
         """Return whether so many requests wait that no further ones should be parsed."""
@@ -308,13 +324,25 @@ class HttpConnection(ServedConnection):
             if not isinstance(request.answer, PendingResponse):
                 self._respond_in_order()
 
-    def _ask_handler(self, request: Request) -> Answer:
+    def _ask_handler(self, request: Request, *, may_wait: bool = True) -> Answer:
         handler = self._server.handler
+        request.may_wait = may_wait
         try:
             response = handler.fast_get(request.target, request) if request.is_simple_get else None
             return handler.route(request)() if response is None else response
+        except Undecided as undecided:
+            return PendingResponse(
+                undecided.begin(), functools.partial(self._ask_again, request.body), abandonable=True
+            )
         except Exception as error:  # noqa: BLE001 # a bug in the handler must not affect other requests
             return report_error(error)
+        finally:
+            request.may_wait = False
+
+    def _ask_again(self, body: bytes, request: Request, pending: PendingResponse) -> Answer:
+        pending.future.result()
+        request.body = body
+        return self._ask_handler(request, may_wait=False)
 
     # --- from the handler to the client ---
 
@@ -542,6 +570,9 @@ class HttpConnection(ServedConnection):
         self._in_progress.clear()
         self._unparsed = b""
         self._close_job()
+        if self._decision is not None:
+            self._decision.cancel()
+            self._decision = None
 
     def _drop_everything(self) -> None:
         """Forget all input and output. Reads in progress are cancelled."""

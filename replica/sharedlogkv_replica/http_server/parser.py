@@ -20,6 +20,8 @@ from typing import Final
 
 import httptools
 
+from sharedlogkv_replica.aio.completion import FutureLike
+from sharedlogkv_replica.errors import Undecided
 from sharedlogkv_replica.http_server.messages import CONTINUE, Request, Response
 from sharedlogkv_replica.http_server.problems import RequestRefused, problem, report_error
 from sharedlogkv_replica.http_server.server_state import ServerState
@@ -63,6 +65,8 @@ class RequestParser:
         session: the session of all requests; None until the connection is made.
         body_bytes: size of the incomplete body.
         fed_parts: number of parts of bodies in the last call of `feed`. Each chunk is a part.
+        undecided: set if the guard can't decide yet on the request whose body is incomplete. Then feed nothing more
+            until `continue_body`.
         phase: `IDLE`, `HEAD`, `BODY` or `CLOSED`.
         phase_began_at: time when the phase began, by the coarse clock. The connection moves it after it has paused
             reading or sent a response.
@@ -88,6 +92,7 @@ class RequestParser:
         self.body_bytes = self.fed_parts = 0
         self._body_limit_bytes = 0
         self._upgrade_with_body = False
+        self.undecided: Undecided | None = None
 
     @property
     def held_bytes(self) -> int:
@@ -124,9 +129,20 @@ class RequestParser:
                 request.method = self._parser.get_method()
         self._pass_on()
 
+    def continue_body(self, decision: FutureLike) -> None:
+        """Check the request with the incomplete body again, after the wait of `undecided`."""
+        if self.undecided is None:  # it was refused meanwhile
+            return
+        self.undecided = None
+        try:
+            decision.result()
+            self._check_body(may_wait=False)
+        except Exception as error:  # noqa: BLE001 # as for an error of a callback in `feed`
+            self.refuse(report_error(error))
+
     def close(self) -> None:
         """Read no further message, and free everything. Idempotent."""
-        self.phase = CLOSED
+        self.phase, self.undecided = CLOSED, None
         self._drop_body()
         if hasattr(self, "_parser"):
             del self._parser  # breaks a reference cycle, which only the garbage collector would free
@@ -191,12 +207,17 @@ class RequestParser:
             self._begin_body()
 
     def _begin_body(self) -> None:
+        self._check_body(may_wait=True)
+        self._buffered_bytes = 0
+        self._upgrade_with_body = self._parser.should_upgrade()
+
+    def _check_body(self, *, may_wait: bool) -> None:
         """Check the caller, and framing and size of the body. Invite the client to send it if it waits for that."""
         request, fields = self._request, self._fields
         self._body_limit_bytes = self._server.handler.find_body_limit_bytes(request)
         if not self._guard.is_open:
-            self._server.handler.authorize(request)
-            if request.caller is None:  # requests without credentials must not use up the memory budget
+            self._authorize(may_wait=may_wait)
+            if request.caller is None and self.undecided is None:  # such requests must not use up the memory budget
                 self._body_limit_bytes = self._server.limits.anonymous_body_bytes
         coding, length = fields.get(b"transfer-encoding"), fields.get(b"content-length", b"0")
         if coding is not None and (coding.lower() != b"chunked" or request.http_1_0):
@@ -205,13 +226,21 @@ class RequestParser:
             raise self._value_too_large()
         self.phase = BODY
         self.phase_began_at = self._server.clock.now
-        self._buffered_bytes = 0
-        self._upgrade_with_body = self._parser.should_upgrade()
-        if fields.get(b"expect", b"").lower() == b"100-continue" and not request.http_1_0:
+        if fields.get(b"expect", b"").lower() == b"100-continue" and not request.http_1_0 and self.undecided is None:
             self._server.handler.route(request)  # raises an error if no body could make the request valid
             invitation = Request()
             invitation.answer = CONTINUE
             self._requests.append(invitation)
+
+    def _authorize(self, *, may_wait: bool) -> None:
+        request = self._request
+        request.may_wait = may_wait
+        try:
+            self._server.handler.authorize(request)
+        except Undecided as undecided:
+            self.undecided = undecided
+        finally:
+            request.may_wait = False
 
     def on_body(self, data: bytes) -> None:
         """Append a part of the body."""
@@ -245,6 +274,7 @@ class RequestParser:
     def _pass_on(self) -> None:
         """Append the current request to the complete ones, and prepare for the next one."""
         request, self._request = self._request, Request()
+        self.undecided = None  # the handler checks a complete request itself
         request.keep_alive = request.keep_alive and not self._server.draining
         request.head_bytes = self._head_bytes + len(request.target)
         self._requests.append(request)

@@ -115,8 +115,7 @@ class Router:
                 request.caller = caller
                 request.check = self._check
         except AccessDenied as denial:
-            guard.audit.record_refusal(request, denial, key=key)
-            raise
+            guard.refuse(request, denial, key=key)
         return endpoint, query, key
 
     def _match(self, request: Request) -> tuple[Endpoint, bytes, bytes]:

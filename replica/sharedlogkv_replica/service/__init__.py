@@ -16,6 +16,7 @@ one row from left to right, and renders the result. A dash stands for waiting un
 | back up | `backups` | `count_keys`, `describe_source`, `list_leases`; `reads` lists the keys |
 | restore | `backups` | for each step `send` - `writes.take_result` |
 | list the replicas' URLs | `members` | `begin` - `list_announcements` |
+| manage users and roles | `users` | one coroutine for each request |
 | describe the replica | `status` | `describe` |
 
 The module of each part has the details. The service parses no request and renders no response. Each protocol limits the

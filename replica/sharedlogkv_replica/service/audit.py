@@ -56,6 +56,4 @@ class AuditLog:
 
 
 def _describe(call: Call, *, user: str) -> dict[str, str | int]:
-    address = None if call.session is None else call.session.transport.get_extra_info("peername")
-    client = address[0] if address else ""
-    return {"user": user, "client": client, "method": printable(call.method), "endpoint": call.endpoint}
+    return {"user": user, "client": call.client_address, "method": printable(call.method), "endpoint": call.endpoint}

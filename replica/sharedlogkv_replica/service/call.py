@@ -18,11 +18,22 @@ class Call:
         caller: the sender; None until it is admitted.
         deadline: time at which the client gives up, in monotonic seconds; infinite if it has named none.
         is_counted: whether the call was counted towards its caller's rate.
+        may_wait: set by the protocol during a step that it can repeat. Then the guard may raise `Undecided`.
         check: the protocol's checks of the call's head, for `Guard.admit_again`. It sets `caller`, or logs and raises
             `AccessDenied`. None if the protocol checks only the credentials.
     """
 
-    __slots__ = ("authorization", "caller", "check", "deadline", "endpoint", "is_counted", "method", "session")
+    __slots__ = (
+        "authorization",
+        "caller",
+        "check",
+        "deadline",
+        "endpoint",
+        "is_counted",
+        "may_wait",
+        "method",
+        "session",
+    )
 
     def __init__(self, method: bytes = b"") -> None:
         self.method = method
@@ -31,8 +42,14 @@ class Call:
         self.session: Session | None = None
         self.caller: Caller | None = None
         self.deadline = math.inf
-        self.is_counted = False
+        self.is_counted = self.may_wait = False
         self.check: Callable[[Call], None] | None = None
+
+    @property
+    def client_address(self) -> str:
+        """The IP address of the client; empty if it is not known."""
+        address = None if self.session is None else self.session.transport.get_extra_info("peername")
+        return str(address[0]) if address else ""
 
     def require_caller(self) -> Caller:
         """Return the caller of a call that needs credentials."""

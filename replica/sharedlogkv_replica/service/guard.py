@@ -1,14 +1,16 @@
 """The guard of a port holds its access policy, finds the caller of each request, and enforces the caller's limits.
 
 No permission is stored with a connection. Each request is checked against the present policy and time, so a new policy
-and an expiry also apply to open connections.
+and an expiry also apply to open connections. So does a change of the accounts (`logins.py`), which have no say on the
+admin port.
 """
 
 from collections.abc import Callable
-from typing import Final, final
+from dataclasses import replace
+from typing import Final, NoReturn, final
 
 from sharedlogkv_replica.core.access.access_policy import NO_LIMITS, AccessPolicy
-from sharedlogkv_replica.core.access.authentication import Authenticated, Credentials, authenticate
+from sharedlogkv_replica.core.access.authentication import Authenticated, Credentials, authenticate, is_token_of
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, is_allowed, key_end
 from sharedlogkv_replica.core.shares import NO_TENANT, Pool
 from sharedlogkv_replica.core.storage.store import NO_LIMIT
@@ -16,6 +18,7 @@ from sharedlogkv_replica.errors import AccessDenied, DenialReason, printable
 from sharedlogkv_replica.service.audit import AuditLog
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.clock import CoarseClock
+from sharedlogkv_replica.service.logins import Logins
 from sharedlogkv_replica.service.permissions import Permission, require_permission
 from sharedlogkv_replica.service.session import Session, Usage
 from sharedlogkv_replica.service.tenants import tenant_of
@@ -28,13 +31,13 @@ class Guard:
     """Guard of the admin port, or of both ports for clients.
 
     Attributes:
-        policy: the present policy.
+        policy: the present policy: the access file, which `AuthEnable` may have closed.
         clock: the clock of the port's server.
         audit: the audit log.
         is_open: whether requests need no credentials.
         unlimited_caller: the anonymous caller if the port is open and has no limits, otherwise None.
-        policy_listeners: called after each change of the policy.
         connections: the connections that have a caller. The port's server sets the capacity.
+        policy_listeners: called after each change of the policy, or of the rights of a user that has logged in.
     """
 
     def __init__(self, policy: AccessPolicy, *, clock: CoarseClock, audit: AuditLog) -> None:
@@ -45,10 +48,26 @@ class Guard:
         self._cache: dict[Credentials, Authenticated] = {}  # only valid credentials, the oldest first
         self._usages: dict[str, Usage] = {}
         self._unauthenticated: dict[Session, float] = {}  # connections with the time of their start, the oldest first
+        self._logins: Logins | None = None
         self.set_policy(policy)
+
+    def use_accounts(self, logins: Logins) -> None:
+        """Let the accounts count, beside the access file."""
+        self._logins, logins.on_change = logins, self._follow_accounts
+        self.set_policy(self._file_policy)
+
+    @property
+    def is_closed_by_file(self) -> bool:
+        """True if requests need credentials whatever the accounts say."""
+        return self._file_policy.anonymous is None
 
     def set_policy(self, policy: AccessPolicy) -> None:
         """Apply `policy` from the next request on."""
+        self._file_policy = policy
+        if self._logins is not None:
+            self._logins.forget_callers()
+            if self._logins.is_closed:
+                policy = replace(policy, anonymous=None)
         self.policy = policy
         anonymous = policy.anonymous
         self.is_open = anonymous is not None
@@ -57,11 +76,23 @@ class Guard:
         self._cache.clear()
         self._usages = {name: usage for name, usage in self._usages.items() if usage.connections}
         for name, usage in self._usages.items():
-            usage.set_limits(policy.limits.get(name, NO_LIMITS))
+            usage.set_limits(policy.limits_of(name))
         if self.is_open:
             self._unauthenticated.clear()
         for listener in self.policy_listeners:
             listener()
+
+    def _follow_accounts(self, is_closed: bool, outdated: set[str]) -> None:
+        """Check the `outdated` users again, and leave all others alone."""
+        if self.is_open == (is_closed or self.is_closed_by_file):
+            self.set_policy(self._file_policy)
+        elif outdated:
+            self._cache = {each: found for each, found in self._cache.items() if found.caller.name not in outdated}
+            for name in outdated:
+                if name in self._usages and not self._usages[name].connections:
+                    del self._usages[name]
+            for listener in self.policy_listeners:
+                listener()
 
     # --- connections ---
 
@@ -139,17 +170,25 @@ class Guard:
         caller, (start, end) = call.require_caller(), key_range
         if not is_allowed(caller, action, start, end):
             detail = f"the user {caller.name!r} lacks a rule that allows {action.value} on {printable(start)!r}"
-            denial = AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
-            self.audit.record_refusal(call, denial, key=start)
-            raise denial
+            self.refuse(call, AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name), key=start)
 
     def require_permission(self, call: Call, permission: Permission) -> None:
         """Raise `AccessDenied` unless the caller of an admitted call has a `permission` that names no key."""
         try:
             require_permission(call.require_caller(), permission)
         except AccessDenied as denial:
-            self.audit.record_refusal(call, denial, key=b"")
-            raise
+            self.refuse(call, denial, key=b"")
+
+    def refuse(self, call: Call, denial: AccessDenied, *, key: bytes) -> NoReturn:
+        """Log `denial` and raise it. If it is not final, raise the error of `Logins.reconsider` instead."""
+        if self._logins is not None and call.session is not None:
+            self._logins.reconsider(self._file_policy, call, self._credentials_of(call), denial)
+        self.audit.record_refusal(call, denial, key=key)
+        raise denial
+
+    def is_token_of_file(self, token: bytes) -> bool:
+        """Return whether `token` is valid for a user of the access file."""
+        return is_token_of(self.policy, token, now=self.clock.unix_seconds)
 
     def admit_again(self, call: Call) -> None:
         """Give a call that has waited the present rules of its caller. After a new policy, repeat `Call.check`.
@@ -174,8 +213,7 @@ class Guard:
         try:
             call.caller = self.admit(call, check_rate=check_rate)
         except AccessDenied as denial:
-            self.audit.record_refusal(call, denial, key=b"")
-            raise
+            self.refuse(call, denial, key=b"")
 
     def is_still_admitted(self, call: Call) -> bool:
         """Return whether the policy is certainly the one that admitted `call`, and the credentials are still valid.
@@ -210,7 +248,14 @@ class Guard:
         return found.caller if found is not None and self.clock.unix_seconds < found.expires_at else None
 
     def _authenticate(self, credentials: Credentials) -> Caller:
-        found = self._cache[credentials] = authenticate(self.policy, credentials, now=self.clock.unix_seconds)
+        now = self.clock.unix_seconds
+        try:
+            found = authenticate(self.policy, credentials, now=now)
+        except AccessDenied as denial:
+            if self._logins is None:
+                raise
+            found = self._logins.authenticate(self._file_policy, credentials, denial)
+        self._cache[credentials] = found
         if len(self._cache) > MAX_CACHED_CREDENTIALS:
             del self._cache[next(iter(self._cache))]
         return found.caller
@@ -219,7 +264,7 @@ class Guard:
         usage = self._usages.get(caller.name)
         if usage is None:
             usage = self._usages[caller.name] = Usage(caller.name)
-            usage.set_limits(self.policy.limits.get(caller.name, NO_LIMITS))
+            usage.set_limits(self.policy.limits_of(caller.name))
         return usage
 
 

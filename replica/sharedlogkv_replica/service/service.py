@@ -7,12 +7,15 @@ from sharedlogkv_replica.service.backups import Backups
 from sharedlogkv_replica.service.branch_reads import BranchReads
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
+from sharedlogkv_replica.service.logins import Logins
 from sharedlogkv_replica.service.members import Members
+from sharedlogkv_replica.service.passwords import PasswordHasher
 from sharedlogkv_replica.service.past import PastReads
 from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.status import StatusService
+from sharedlogkv_replica.service.users import Users
 from sharedlogkv_replica.service.watch import WatchService
 from sharedlogkv_replica.service.writes import Writes
 
@@ -33,9 +36,20 @@ class Service:
         past: reads of the past from the log.
         backups: backups and restores.
         members: the URLs of the replicas.
+        users: user management.
     """
 
-    def __init__(self, replica: Replica, *, guard: Guard, read_defaults: ReadOptions) -> None:
+    def __init__(
+        self,
+        replica: Replica,
+        *,
+        guard: Guard,
+        read_defaults: ReadOptions,
+        manages_users: bool = False,
+        hasher: PasswordHasher | None = None,
+    ) -> None:
+        logins = Logins(replica, is_managed=manages_users, hasher=hasher or PasswordHasher())
+        guard.use_accounts(logins)
         self.guard = guard
         self.counters = ServiceCounters()
         self.state = StoreState(replica)
@@ -47,3 +61,4 @@ class Service:
         self.members = Members(replica)
         self.past = PastReads(replica, guard)
         self.backups = Backups(replica, self.state, guard)
+        self.users = Users(replica, self.state, guard, logins)

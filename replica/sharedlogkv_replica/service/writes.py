@@ -12,7 +12,7 @@ import msgspec
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.core.access.authorization import Action, key_end
+from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION, Action, key_end
 from sharedlogkv_replica.core.keys import check_key, check_prefix
 from sharedlogkv_replica.core.writes.branches import Branch, Update
 from sharedlogkv_replica.core.writes.transactions import (
@@ -91,7 +91,13 @@ class Writes:
         if idempotency_key is not None and not is_read_only(transaction):
             request_id = build_request_id(idempotency_key, user=caller.name, transaction=transaction)
         transaction = Transaction(
-            transaction.then, transaction.conditions, transaction.otherwise, request_id, caller.name, is_admin(caller)
+            transaction.then,
+            transaction.conditions,
+            transaction.otherwise,
+            request_id,
+            caller.name,
+            is_admin(caller),
+            caller.auth_revision,
         )
         return CheckedWrite(transaction, estimate_result_bytes(self._store, transaction), call.deadline)
 
@@ -99,7 +105,10 @@ class Writes:
         """Check a write again after time has passed. Raises `AccessDenied` if its caller may no longer send it."""
         self._guard.admit_again(call)
         require_rights(self._guard, call, write.transaction)
-        write.transaction = msgspec.structs.replace(write.transaction, is_admin=is_admin(call.require_caller()))
+        caller = call.require_caller()
+        write.transaction = msgspec.structs.replace(
+            write.transaction, user=caller.name, is_admin=is_admin(caller), auth_revision=caller.auth_revision
+        )
 
     def send(self, write: CheckedWrite) -> FutureLike:
         """Start a write, and return the future for `take_result`. Raises `NotReady` if the map was dropped."""
@@ -122,9 +131,10 @@ class Writes:
         self._guard.require(call, Action.WRITE, (check_key(key), key_end(key)))
         operations = (Delete(key) if value is None else Put(key, value),)
         if self._guard.unlimited_caller is not None:
-            return self._replica.write(Transaction(operations))
+            return self._replica.write(Transaction(operations, auth_revision=ANONYMOUS_REVISION))
         caller = call.require_caller()
-        return self._send(Transaction(operations, user=caller.name, is_admin=is_admin(caller)), call.deadline)
+        transaction = Transaction(operations, (), (), None, caller.name, is_admin(caller), caller.auth_revision)
+        return self._send(transaction, call.deadline)
 
     def take_result(
         self, call: Call, future: FutureLike, *, began_at: float, write: CheckedWrite | None = None

@@ -112,6 +112,21 @@ EXPECTED_CALLS = {
     "MemberList": (EVERYONE, {}),
     "AuthStatus": (EVERYONE, {}),
     "Authenticate": (EVERYONE, {"password": token_of("no-rules")}),
+    "UserAdd": ({"admin"}, {"name": "tenant", "password": "first"}),
+    "UserChangePassword": ({"admin"}, {"name": "tenant", "password": "second"}),
+    "RoleAdd": ({"admin"}, {"name": "tenant"}),
+    "RoleGrantPermission": ({"admin"}, {"name": "tenant", "perm": {"key": b"a"}}),
+    "UserGrantRole": ({"admin"}, {"user": "tenant", "role": "tenant"}),
+    "UserGet": ({"admin"}, {"name": "tenant"}),
+    "UserList": ({"admin"}, {}),
+    "RoleGet": ({"admin"}, {"role": "tenant"}),
+    "RoleList": ({"admin"}, {}),
+    "UserRevokeRole": ({"admin"}, {"name": "tenant", "role": "tenant"}),
+    "RoleRevokePermission": ({"admin"}, {"role": "tenant", "key": b"a"}),
+    "RoleDelete": ({"admin"}, {"role": "tenant"}),
+    "UserDelete": ({"admin"}, {"name": "tenant"}),
+    "AuthDisable": ({"admin"}, {}),
+    "AuthEnable": ({"admin"}, {}),
     "Health/Check": (EVERYONE, {}),
     "Health/Watch": (EVERYONE, {}),
 }
@@ -120,6 +135,14 @@ EXPECTED_CALLS = {
 NO_CREDENTIALS = 3, "etcdserver: user name is empty"
 INVALID_TOKEN = 16, "etcdserver: invalid auth token"
 PERMISSION_DENIED = 7, "etcdserver: permission denied"
+CLOSED_STORE_ERRORS = {
+    "AuthDisable": (3, "etcdserver: spec.access, or the access file, closes this store; AuthDisable can't open it")
+}
+OPEN_STORE_ERRORS = {
+    "Authenticate": (9, "etcdserver: authentication is not enabled"),
+    "AuthEnable": (9, "etcdserver: root user does not exist"),
+}
+"""The errors of the calls that are allowed, but do not fit the store."""
 
 AUTHORIZATIONS: dict[str, Callable[[str], str]] = {
     "bearer": bearer,
@@ -205,7 +228,9 @@ async def check_call(service: Service, client, method: str, lease: int, refusal:
     ("kind", "tls"), [("token", False), ("bearer", True), ("service-account", False), ("certificate", True)]
 )
 async def test_each_method_of_etcd_serves_exactly_its_roles(protocol, kind, tls, tmp_path: Path) -> None:
-    async with etcd.serving_etcd(policy=POLICY, tls=TlsPort(tmp_path) if tls else None) as service:
+    async with etcd.serving_etcd(
+        policy=POLICY, etcd_user_management=True, tls=TlsPort(tmp_path) if tls else None
+    ) as service:
         await service.ask("PUT", f"/v1/kv/{KEY}", body=b"stored-value", authorization=bearer("admin"))
         for lease, role in enumerate(sorted(EVERYONE), start=1):
             metadata = {"authorization": AUTHORIZATIONS[kind](role)} if kind in AUTHORIZATIONS else {}
@@ -215,21 +240,22 @@ async def test_each_method_of_etcd_serves_exactly_its_roles(protocol, kind, tls,
             client = await etcd.connect(service, protocol, metadata=metadata, certificate=certificate)
             refusal = INVALID_TOKEN if role == STRANGER and kind in ("token", "bearer") else PERMISSION_DENIED
             for method in list_methods(service, protocol):
-                await check_call(service, client, method, lease, None if role in EXPECTED_CALLS[method][0] else refusal)
+                error = CLOSED_STORE_ERRORS.get(method) if role in EXPECTED_CALLS[method][0] else refusal
+                await check_call(service, client, method, lease, error)
 
 
 @pytest.mark.parametrize("protocol", etcd.CLIENTS)
 @pytest.mark.parametrize("mode", ["authenticated", "open", "no file"])
 async def test_the_mode_decides_which_method_of_etcd_needs_no_credentials(protocol: str, mode: str) -> None:
     policy = None if mode == "no file" else build_policy(*USERS, open=mode == "open")
-    async with etcd.serving_etcd(policy=policy) as service:
+    async with etcd.serving_etcd(policy=policy, etcd_user_management=True) as service:
         await service.ask("PUT", f"/v1/kv/{KEY}", body=b"stored-value", authorization=bearer("admin"))
         client = await etcd.connect(service, protocol)
         for method in list_methods(service, protocol):
             if mode == "authenticated":
                 refusal = None if STRANGER in EXPECTED_CALLS[method][0] else NO_CREDENTIALS
             else:
-                refusal = (9, "etcdserver: authentication is not enabled") if method == "Authenticate" else None
+                refusal = OPEN_STORE_ERRORS.get(method)
             await check_call(service, client, method, 1, refusal)
 
 

@@ -11,6 +11,7 @@ from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.resources.meter import Meter
+from tests.support.replica.accounts import build_quick_hasher
 from tests.support.replica.meter import FixedMeter
 
 _FLAGS = "--log=memory: --name=test-0 --host=127.0.0.1 --http-port=0 --admin-port=0 --drain-seconds=0"
@@ -32,7 +33,7 @@ def build_app(
     if transfer_bytes is not None:
         plan = plan_memory(meter.read_limit_bytes(), store_bytes=config.max_bytes, history_bytes=config.history_bytes)
         plan = dataclasses.replace(plan, transfer_bytes=transfer_bytes)
-    return App(config, log=log, meter=meter, plan=plan, limits=limits, jitter=jitter)
+    return App(config, log=log, meter=meter, plan=plan, limits=limits, jitter=jitter, hasher=build_quick_hasher())
 
 
 def build_replica(log: SharedLog, **settings: Any) -> Replica:

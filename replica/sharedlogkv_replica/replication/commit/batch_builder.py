@@ -168,6 +168,7 @@ class BatchBuilder:
             past_views=state.recorder.past_views,
             compact_revision=state.compact_revision,
             restore=state.restore,
+            accounts=state.accounts,
         )
 
     def _take_due_summary(self) -> Entry | None:

@@ -11,6 +11,7 @@ from typing import Final
 
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.core.shares import NO_TENANT
+from sharedlogkv_replica.core.writes.account_changes import AccountChange, change_bound_bytes
 from sharedlogkv_replica.core.writes.branch_rules import branch_bound_bytes
 from sharedlogkv_replica.core.writes.branches import Branch
 from sharedlogkv_replica.core.writes.restores import BeginRestore, LoadBackup, load_bound_bytes
@@ -54,6 +55,8 @@ def _operations_bound_bytes(operations: tuple[Operation, ...]) -> int:
             size_bytes += load_bound_bytes(operation)
         elif isinstance(operation, BeginRestore):
             size_bytes += len(operation.checksum)
+        elif isinstance(operation, AccountChange):
+            size_bytes += change_bound_bytes(operation)
     return size_bytes
 
 

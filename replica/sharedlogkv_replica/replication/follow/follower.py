@@ -421,9 +421,8 @@ class Follower:
             self.state.recorder.restart(self.state.revisions.revision)  # the history has states that the log never had
         self.state.lost.end_replay(self.state.revisions.revision)
         self._signal_loss()
-        self.state.has_map = self._has_had_map = True
-        self.state.recorder.map_complete(self.state.completeness, has_skipped_records=self.state.has_skipped_records)
-        self.state.check_owner()
+        self._has_had_map = True
+        self.state.complete_map()
         logger.info("replay finished", extra={**replay.describe(now), "keys": len(self.state.store)})
 
     def _apply_in_replay(self, batch: Batch, replay: Replay) -> None:

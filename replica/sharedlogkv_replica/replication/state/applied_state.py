@@ -14,6 +14,7 @@ import logging
 from collections.abc import Callable, Sequence
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.access.accounts import ACCOUNTS_PREFIX, AccountChanges, Accounts
 from sharedlogkv_replica.core.announced_urls import AnnouncedUrls
 from sharedlogkv_replica.core.control_records import (
     LEADER_VERSION,
@@ -71,6 +72,8 @@ class AppliedState:
         revisions: revision of the map.
         compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
         previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
+        accounts: the users and roles from etcd's API.
+        account_listeners: called after the accounts have changed, and when the map becomes complete or is dropped.
         lost: the revisions that the log has lost.
         urls: the URLs at which replicas serve etcd's API.
         last_record: the last record that the map has applied; None if there is none.
@@ -106,6 +109,8 @@ class AppliedState:
         self.recorder = HistoryRecorder(self.store, plan, budget)
         self.revisions = RevisionTracker()
         self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.accounts = Accounts()
+        self.account_listeners: list[Callable[[AccountChanges], None]] = []
         self.lost = LostRevisions()
         self.urls = AnnouncedUrls()
         self.last_record: LogRecord | None = None
@@ -196,9 +201,21 @@ class AppliedState:
         self.checkpoint_epoch = CheckpointEpoch()
         self.lag = LagMeter()
         self.freshness = Freshness()
+        self._announce_accounts(self.accounts.clear())
         self._on_lost()
         for waiters in self._all_waiters:
             waiters.fail_all((NotReady if isinstance(error, NotReady) else type(error))(*error.args))
+
+    def complete_map(self) -> None:
+        """Note that a replay has ended, and become Ready unless the log has another owner."""
+        self.has_map = True
+        self.recorder.map_complete(self.completeness, has_skipped_records=self.has_skipped_records)
+        self._announce_accounts(AccountChanges(set(), set()))
+        self.check_owner()
+
+    def _announce_accounts(self, changes: AccountChanges) -> None:
+        for listener in self.account_listeners:
+            listener(changes)
 
     def check_owner(self) -> None:
         """Become Ready, unless the log has another owner. A replica that is Ready already stays Ready."""
@@ -327,7 +344,12 @@ class AppliedState:
         store, revisions = self.store, self.revisions
         records_without_rev = store.records_without_rev
         events: list[Event] = []
-        control_records = revisions.apply(store.apply(batch.records, events), batch.position)
+        own_records = store.apply(batch.records, events)
+        control_records = revisions.apply(own_records, batch.position)
+        for _, key, _, _ in own_records:
+            if key is not None and key.startswith(ACCOUNTS_PREFIX):
+                self._announce_accounts(self.accounts.apply(own_records))
+                break
         if store.records_without_rev > records_without_rev or store.foreign.pending:
             leader_offset = revisions.leader_offset
             if any(isinstance(record, OffsetNumbering) for _, record in control_records):
