@@ -160,6 +160,10 @@ def a_progress_line_instead_of_the_last_event(run: RecordedRun) -> None:
     run.seen.watches[1].lines[-1] = WatchLine(ns(20), 17)
 
 
+def a_changed_range_that_is_resumed_as_quiet(run: RecordedRun) -> None:
+    run.seen.watches[1].lines[:] = [WatchLine(ns(20), 17)]
+
+
 def a_progress_line_before_its_event(run: RecordedRun) -> None:
     run.seen.watches[0].lines[1] = WatchLine(ns(20), 13)
 
@@ -279,6 +283,7 @@ FAULTS: Mapping[Callable[[RecordedRun], None], str] = {
     a_dropped_event: "watch: Failure: broke Reliable",
     a_dropped_event_after_a_move: "watch: Failure: broke Resumable",
     a_progress_line_instead_of_the_last_event: "watch: Failure: broke Reliable",
+    a_changed_range_that_is_resumed_as_quiet: "watch: Failure: broke Reliable",
     a_progress_line_before_its_event: "watch: Failure: broke Bookmarkable",
     an_event_that_is_repeated_after_a_move: "watch: Failure: broke Resumable",
     an_event_outside_of_the_watched_keys: "watch: Failure: event not matching watch filter",
