@@ -71,7 +71,7 @@ async def test_each_refusal_has_the_form_of_etcd():
         assert describe(await ask(service, "GET", "/v3/kv/range")) == (501, 12)
         assert describe(await ask(service, "POST", "/v3/auth/user/add", b'{"name":"a"}')) == (501, 12)
         assert describe(await ask(service, "POST", "/v3/kv/range", b"{")) == (400, 3)
-        assert describe(await ask(service, "POST", "/v3/kv/range", KEY, grpc_timeout="soon")) == (500, 13)
+        assert describe(await ask(service, "POST", "/v3/kv/range", KEY, grpc_timeout="soon")) == (400, 3)
         assert describe(await ask(service, "POST", "/v3/kv/put", large_value)) == (429, 8)
         too_long = str(service.etcd.state.handler.body_limit_bytes + 1)
         assert describe(await ask(service, "POST", "/v3/kv/put", content_length=too_long)) == (429, 8)

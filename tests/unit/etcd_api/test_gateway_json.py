@@ -43,6 +43,17 @@ def test_a_response_in_any_parts_becomes_the_json_of_protobuf(response, part_byt
     assert json.loads(text) == MessageToDict(response, preserving_proto_field_name=True)
 
 
+def test_a_response_may_be_nested_deeper_than_protobuf_parses():
+    response = pb.TxnResponse()
+    innermost = response
+    for _ in range(50):
+        innermost = innermost.responses.add().response_txn
+    innermost.header.revision = 1
+    encoded = response.SerializeToString()
+    text = b"".join(render_response(pb.TxnResponse, len(encoded), iter([encoded])))
+    assert json.loads(text) == MessageToDict(response, preserving_proto_field_name=True)
+
+
 def parse(body, kind=pb.RangeRequest):
     return [kind.FromString(each) for each in parse_requests(body.encode(), kind)]
 
@@ -63,6 +74,8 @@ def test_a_request_may_have_either_spelling(has_schema_names):
         ('{"key":"-_8"}', {"key": b"\xfb\xff"}),
         ('{"key":"+/8=\\n"}', {"key": b"\xfb\xff"}),
         ('{"limit":5,"revision":"-6","min_mod_revision":7.0}', {"limit": 5, "revision": -6, "min_mod_revision": 7}),
+        ('{"limit":9007199254740993.0,"revision":"12e2"}', {"limit": 9007199254740993, "revision": 1200}),
+        ('{"limit":0e99999999999} nonsense', {}),
         ('{"sort_order":2,"sort_target":"MOD"}', {"sort_order": "DESCEND", "sort_target": "MOD"}),
         ('{"sort_order":"sideways","key":null,"colour":{"a":[1]}}', {}),
     ],
@@ -78,9 +91,12 @@ def test_a_body_may_have_any_number_of_messages():
 
 _MALFORMED = {
     "text for base64": ('{"success":[{"request_put":{"key":"my key!"}}]}', "key must be a string in base64"),
-    "number for base64": ('{"compare":[{"key":1}]}', "key must be a string in base64"),
+    "number for base64": ('{"compare":[{"key":1234}]}', "key must be a string in base64"),
     "fraction": ('{"compare":[{"version":1.5}]}', "version must be an integer"),
-    "rounded number": ('{"compare":[{"lease":9007199254740993e1}]}', "lease must be an integer"),
+    "tiny fraction": ('{"compare":[{"lease":1.00000000000000000001}]}', "lease must be an integer"),
+    "large exponent": ('{"compare":[{"lease":1e999999999}]}', "lease is out of range"),
+    "huge exponent": ('{"compare":[{"lease":1e%s}]}' % ("9" * 30), "lease must be an integer"),
+    "second message": ('{}{"compare":1}', "compare must be an array"),
     "truth for a number": ('{"compare":[{"version":true}]}', "version must be an integer"),
     "large number": ('{"compare":[{"version":"9223372036854775808"}]}', "out of range"),
     "text for a truth": ('{"success":[{"request_put":{"prev_kv":"false"}}]}', "prev_kv must be true or false"),

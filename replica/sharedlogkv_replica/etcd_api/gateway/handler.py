@@ -1,9 +1,11 @@
 """etcd's JSON gateway: `POST /v3/kv/range` and the other routes call the same handlers as gRPC."""
 
 import functools
+import posixpath
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Final, final
+from urllib.parse import unquote_to_bytes
 
 from google.protobuf.message import Message
 
@@ -15,7 +17,7 @@ from sharedlogkv_replica.etcd_api.gateway.errors import GatewayRefused, build_er
 from sharedlogkv_replica.etcd_api.gateway.probes import PROBE_PATHS, answer_probe
 from sharedlogkv_replica.grpc_server.call import NO_DEADLINE, CallContext, Method, RpcCall, parse_authorization
 from sharedlogkv_replica.grpc_server.framing import parse_timeout
-from sharedlogkv_replica.grpc_server.status import NOT_FOUND, UNIMPLEMENTED, StatusError
+from sharedlogkv_replica.grpc_server.status import INVALID_ARGUMENT, NOT_FOUND, UNIMPLEMENTED, StatusError
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, Request, Response
 from sharedlogkv_replica.http_server.problems import report_error
@@ -168,11 +170,18 @@ class Gateway:
         except AccessDenied as denial:
             raise self._refuse(denial) from denial
         path, query = split_target(request.target)
+        if path not in self._routes:
+            path = unquote_to_bytes(path)
+            clean = posixpath.normpath(b"/" + path.lstrip(b"/"))
+            if clean != path and clean in self._routes and not path.endswith(b"/"):  # as from an endpoint with a slash
+                return functools.partial(Response, 307, b"Location: %b\r\n" % clean)
         if path not in self._routes and path not in PROBE_PATHS:
             raise self._refuse(StatusError(NOT_FOUND, "Not Found"))
         methods = (b"GET", b"HEAD") if path in PROBE_PATHS else (b"POST",)
         if cors.is_preflight(request):
             return functools.partial(cors.preflight_response, b", ".join(methods))
+        if request.method == b"OPTIONS":  # load balancers check a server's health like this
+            return functools.partial(Response, 200, b"Allow: %b\r\n" % b", ".join(methods))
         if request.method not in methods:
             raise self._refuse(StatusError(UNIMPLEMENTED, "Method Not Allowed"))
         if path in PROBE_PATHS:
@@ -209,11 +218,11 @@ class Gateway:
         call = carrier.call
         call.check = functools.partial(self._check_again, request)
         call.metadata = {name: headers[field] for field, name in self._metadata_names.items() if field in headers}
-        if _TIMEOUT_FIELD in headers:
+        if headers.get(_TIMEOUT_FIELD):
             try:
                 call.deadline = clock.monotonic() + parse_timeout(headers[_TIMEOUT_FIELD])
             except StatusError as error:
-                call.fail(error)
+                call.fail(StatusError(INVALID_ARGUMENT, error.message))
         return carrier
 
     def _begin(self, request: Request, route: _Route) -> Answer:

@@ -2,10 +2,13 @@
 
 `json_format` does not fit: it drops the invalid characters of base64, which would store a wrong key, and it converts a
 message only as a whole. As in etcd, responses have the names of the schema, and requests may also have them in camel
-case. Unknown fields and unknown names of enum values are ignored.
+case. Unknown fields and unknown names of enum values are ignored. So is anything behind a message that does not begin
+another one. tests/etcd/differential/test_gateway.py compares these rules with etcd's.
 """
 
 import binascii
+import contextlib
+import decimal
 import functools
 import json
 import re
@@ -14,7 +17,7 @@ from typing import Any, Final
 
 import orjson
 from google.protobuf.descriptor import FieldDescriptor
-from google.protobuf.message import Message
+from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
 from sharedlogkv_replica.etcd_api.encoding import encode_field, encode_number
@@ -27,10 +30,11 @@ MAX_VALUES: Final = 100_000
 _MAX_DEPTH: Final = 100  # of messages, as in protobuf's parser
 _WHOLE_BYTES: Final = 16 * 1024  # a larger response is converted field by field
 _BLANKS: Final = re.compile(r"[ \t\r\n]*")
-_INTEGER: Final = re.compile(r"-?[0-9]{1,20}")
+_NUMBER: Final = re.compile(rb"-?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?")
+_MAX_DIGITS: Final = 20  # of a number with 64 bits
 _URL_ALPHABET: Final = bytes.maketrans(b"-_", b"+/")
 _LONG_TYPES: Final = (FieldDescriptor.TYPE_INT64, FieldDescriptor.TYPE_UINT64)
-_DECODER: Final = json.JSONDecoder()
+_DECODER: Final = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode)  # a float would round a lease's id
 
 
 def parse_requests(body: bytes, kind: type[Message]) -> Iterator[bytes]:
@@ -42,10 +46,14 @@ def parse_requests(body: bytes, kind: type[Message]) -> Iterator[bytes]:
     if body.count(b",") + body.count(b"{") + body.count(b"[") > MAX_VALUES:
         raise build_error(REQUEST_TOO_LARGE)
     try:
-        text, position = body.decode(), 0
-        while (position := _skip_blanks(text, position)) < len(text):
+        text = body.decode(errors="surrogateescape")  # protobuf refuses such a character in a field
+        position = _skip_blanks(text, 0)
+        has_next = position < len(text)
+        while has_next:
             document, position = _DECODER.raw_decode(text, position)
             yield kind(**_parse_fields(document, kind.DESCRIPTOR, 0)).SerializeToString()
+            position = _skip_blanks(text, position)
+            has_next = text.startswith("{", position)
     except RecursionError:
         raise StatusError(INVALID_ARGUMENT, "invalid JSON: it is nested too deeply") from None
     except ValueError as error:
@@ -101,10 +109,20 @@ def _parse_value(value: object, field: Any, depth: int) -> object:
     if field.enum_type is not None and isinstance(value, str):
         named = field.enum_type.values_by_name.get(value)
         return None if named is None else named.number
-    is_exact = isinstance(value, float) and value.is_integer() and abs(value) <= 2**53
-    if is_exact or type(value) is int or (isinstance(value, str) and _INTEGER.fullmatch(value)):
-        return int(value)  # type: ignore[call-overload]
-    raise ValueError(f"{field.name} must be an integer")
+    return _parse_integer(value, field.name)
+
+
+def _parse_integer(value: object, name: str) -> int:
+    """Accept a number of JSON without a fractional part, such as `1.0` or `1e3`, also within a string."""
+    text = value.encode("ascii", "replace") if isinstance(value, str) else value
+    if isinstance(text, bytes) and _NUMBER.fullmatch(text):
+        with contextlib.suppress(decimal.InvalidOperation):  # the exponent is huge
+            number = decimal.Decimal(text.decode())
+            if number and number.adjusted() >= _MAX_DIGITS:
+                raise ValueError(f"{name} is out of range")
+            if number == number.to_integral_value():
+                return int(number)
+    raise ValueError(f"{name} must be an integer")
 
 
 def _parse_base64(value: object, name: str) -> bytes:
@@ -128,8 +146,14 @@ def render_response(kind: type[Message], size_bytes: int, parts: Iterator[bytes]
 
 def _render(kind: type[Message], reader: "_Reader", size_bytes: int) -> Iterator[bytes]:
     if size_bytes <= _WHOLE_BYTES:
-        yield _render_whole(kind, reader.take(size_bytes))
-        return
+        encoded = reader.take(size_bytes)
+        try:
+            whole = _render_whole(kind, encoded)
+        except DecodeError:  # a response can be nested a little deeper than its request, and than `_MAX_DEPTH`
+            reader = _Reader(iter([encoded]))
+        else:
+            yield whole
+            return
     end, scalars = reader.position + size_bytes, []
     separator, open_list = b"{", None
     while reader.position < end:
