@@ -168,6 +168,7 @@ COMPILED = (
     "service/guard",
     "service/permissions",
     "service/reads",
+    "service/refusal_brake",
     "service/request_ids",
     "service/result_sizes",
     "service/service",

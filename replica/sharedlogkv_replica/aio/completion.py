@@ -105,6 +105,15 @@ class Promise(Generic[T]):
         if self._callback is not None:
             self._completions.add(self)
 
+    def end_like(self, other: "Promise[T]") -> None:
+        """End the promise as `other` has ended, unless its caller has cancelled it."""
+        if self._ended:
+            return
+        if other._error is None:
+            self.set_result(other.result())
+        else:
+            self.set_exception(other._error)
+
     def cancel(self) -> bool:
         """Cancel the promise; return False if it has already ended."""
         if self._ended:

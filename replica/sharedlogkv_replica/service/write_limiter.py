@@ -18,7 +18,7 @@ import functools
 from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
-from sharedlogkv_replica.aio.completion import CompletionQueue, FutureLike, Promise
+from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.core.writes.transactions import Transaction, TransactionResult, WriteResult
 from sharedlogkv_replica.core.writes.write_cost import WriteCost
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, OutcomeUnknown, StoreFull
@@ -48,14 +48,14 @@ class _Debt:
 
 @final
 class WriteLimiter:
-    """Sends the writes of callers that have a limit."""
+    """Sends the writes of callers that have a limit. Those that wait count in `room`."""
 
-    def __init__(self, replica: Replica, counters: ServiceCounters) -> None:
+    def __init__(self, replica: Replica, counters: ServiceCounters, room: WriteRoom) -> None:
         self._replica = replica
         self._counters = counters
         self._debts: dict[str, _Debt] = {}  # by user; a new connection or policy does not reset them
         self._completions = CompletionQueue()
-        self._waiting = WriteRoom(replica.queue_limits.writes, replica.queue_limits.size_bytes)
+        self._waiting = room
 
     def forget_paid(self) -> None:
         """Drop the callers without a debt. Some of them may no longer exist."""
@@ -64,8 +64,8 @@ class WriteLimiter:
             debt.pay(now)
         self._debts = {user: debt for user, debt in self._debts.items() if debt.size_bytes}
 
-    def send(self, transaction: Transaction, *, bytes_per_second: int, deadline: float) -> FutureLike:
-        """Like `Replica.write`. The future may also end with `AccessDenied`. `deadline` is the call's."""
+    def send(self, transaction: Transaction, *, bytes_per_second: int, deadline: float) -> PendingWrite:
+        """Like `Replica.write`. The promise may also end with `AccessDenied`. `deadline` is the call's."""
         replica = self._replica
         assert replica.committer is not None, "the replica writes"
         cost = WriteCost(replica.store, transaction, batch_bytes=replica.committer.queue.batch_limit_bytes)
@@ -111,9 +111,4 @@ def _finish(write: PendingWrite, debt: _Debt, cost_bytes: int, attempt: Promise[
     has_records = isinstance(result, TransactionResult) and result.has_records
     if not (has_records or isinstance(error, (OutcomeUnknown, StoreFull))):
         debt.size_bytes = max(0.0, debt.size_bytes - cost_bytes)
-    if write.done():  # the caller has cancelled it
-        return
-    if error is None:
-        write.set_result(attempt.result())
-    else:
-        write.set_exception(error)
+    write.end_like(attempt)

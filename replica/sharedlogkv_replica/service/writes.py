@@ -26,15 +26,18 @@ from sharedlogkv_replica.core.writes.transactions import (
     is_read_only,
 )
 from sharedlogkv_replica.errors import AccessDenied, ReplicaError, RequestIdReused, StoreFull
+from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.permissions import is_admin
+from sharedlogkv_replica.service.refusal_brake import RefusalBrake
 from sharedlogkv_replica.service.request_ids import build_request_id
 from sharedlogkv_replica.service.result_sizes import estimate_result_bytes
 from sharedlogkv_replica.service.sizes import hide_sizes
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.tenants import tenant_of
 from sharedlogkv_replica.service.transaction_rights import hide_unreadable, require_rights
 from sharedlogkv_replica.service.write_limiter import WriteLimiter
 
@@ -67,7 +70,9 @@ class Writes:
         self._state = state
         self._guard = guard
         self._counters = counters
-        self._limiter = WriteLimiter(replica, counters)
+        room = WriteRoom(replica.queue_limits.writes, replica.queue_limits.size_bytes)
+        self._limiter = WriteLimiter(replica, counters, room)
+        self._brake = RefusalBrake(room)
         guard.policy_listeners.append(self._limiter.forget_paid)
 
     def check(self, call: Call, transaction: Transaction, *, idempotency_key: str | None = None) -> CheckedWrite:
@@ -117,9 +122,11 @@ class Writes:
 
     def _send(self, transaction: Transaction, deadline: float) -> FutureLike:
         bytes_per_second = self._guard.policy.limits_of(transaction.user).write_bytes_per_second
-        if not bytes_per_second:
-            return self._replica.write(transaction)
-        return self._limiter.send(transaction, bytes_per_second=bytes_per_second, deadline=deadline)
+        if bytes_per_second:
+            attempt = self._limiter.send(transaction, bytes_per_second=bytes_per_second, deadline=deadline)
+        else:
+            attempt = self._replica.write(transaction)
+        return self._brake.apply(attempt, deadline)
 
     def send_plain(self, call: Call, key: bytes, value: bytes | None) -> FutureLike:
         """Start a put of one key, or its deletion if `value` is None.
@@ -157,9 +164,11 @@ class Writes:
             result: WriteResult = future.result()
         except AccessDenied as denial:
             self._guard.audit.record_refusal(call, denial, key=b"")
+            self._brake.note_refusal(tenant_of(call.require_caller()))
             raise
         except ReplicaError as error:
             if isinstance(error, StoreFull):
+                self._brake.note_refusal(tenant_of(call.require_caller()))
                 raise hide_sizes(call.require_caller(), error) from None
             raise self._replica.explain(error) from None
         if not isinstance(result, TransactionResult):

@@ -10,6 +10,7 @@ from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from sharedlogkv_replica.ports.limits import Limits
 from tests.support.eventually import eventually
 from tests.support.replica.access import bearer, build_policy, build_user, token_of
+from tests.support.replica.accounts import add_tenant, authenticate, enable_auth
 from tests.support.replica.etcd import connect, refused, serving_etcd
 from tests.support.replica.http import request
 
@@ -108,3 +109,18 @@ async def test_both_apis_share_the_limit_of_written_bytes(store):
     assert (reply.status, b"nothing was written" in reply.body) == (429, True)
     assert (await slow.call("DeleteRange", key=b"slow/a")).deleted == 1
     assert len(store.replica.store) == 0
+
+
+async def test_users_from_etcds_api_have_shares_and_the_default_limits_and_root_has_the_reserve():
+    policy = build_policy(open=True, limits={"writeBytesPerSecond": 1})
+    async with serving_etcd(etcd_user_management=True, policy=policy) as store:
+        store.rules.watches.memory.find_capacity = lambda: 270_000  # 100 watches
+        root, flood = await connect(store), await connect(store)
+        await add_tenant(root, "flood")
+        await enable_auth(root)
+        await authenticate(flood, "flood")
+        for client, accepted in ((flood, 90), (root, 100)):
+            stream = await client.open("Watch", *[watch_of(b"flood/%d" % number) for number in range(100)])
+            assert sum([not (await stream.receive()).canceled for _ in range(100)]) == accepted
+        await flood.call("Put", key=b"flood/a", value=bytes(10_000))
+        assert await refused(flood.call("Put", key=b"flood/b")) == TOO_MANY

@@ -11,7 +11,7 @@ from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.writes.branches import Branch, DeleteRange, Update
 from sharedlogkv_replica.core.writes.transactions import Condition, Delete, GrantLease, Put, RevokeLease, Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.errors import AccessDenied, DenialReason
+from sharedlogkv_replica.errors import AccessDenied, DenialReason, StoreFull
 from sharedlogkv_replica.service.call import Call
 from tests.support.eventually import eventually
 from tests.support.log.memory import FaultyLog, MemoryBroker
@@ -37,6 +37,7 @@ class Store:
         app = build_app(FaultyLog(MemoryBroker(batch_limit_bytes=2 << 20)), write_mode=WriteMode.LEADER)
         self.replica, self.service = app.replica, app.service
         self.set_policy()
+        self.replica.store.quotas.set_limits({(b"full/", b"full0"): 1})
 
     def set_policy(self) -> None:
         self.service.guard.set_policy(build_policy(*USERS, limits={"writeBytesPerSecond": RATE}))
@@ -52,7 +53,7 @@ class Store:
         self.service.guard.admit_and_log(call, check_rate=True)
         write = writes.check(call, Transaction((operation,), conditions))
         future = writes.send(write)
-        with contextlib.suppress(AccessDenied):
+        with contextlib.suppress(AccessDenied, StoreFull):
             await future
         self.service.guard.discard(call.session)
         writes.take_result(call, future, began_at=began_at, write=write)
@@ -133,3 +134,23 @@ async def test_a_flood_waits_as_far_as_its_time_allows_and_the_rest_is_refused(s
     waits = [each for each in await asyncio.gather(*flood, return_exceptions=True) if isinstance(each, float)]
     assert len(waits) == len(store.replica.store) == pytest.approx(3.5 * RATE / 1000, abs=1)
     assert max(waits) == pytest.approx(2.5, abs=0.15)
+
+
+@pytest.mark.parametrize("user", ["shop", "loader"], ids=["above its limit", "above its quota"])
+async def test_a_flood_of_refused_writes_is_slowed_and_other_writes_are_not(store, user):
+    loop, refusals = asyncio.get_running_loop(), 0
+    await store.write(user, Put(b"large", bytes(20 * RATE)))
+    end = loop.time() + 2
+
+    async def flood():
+        nonlocal refusals
+        while loop.time() < end and refusals < 1000:
+            with pytest.raises((AccessDenied, StoreFull)):
+                await store.write(user, Put(b"full/key", b""))
+            refusals += 1
+
+    floods = asyncio.gather(*[flood() for _ in range(10)])
+    await asyncio.sleep(1)
+    assert await store.write(user, Delete(b"large")) < 0.1
+    await floods
+    assert 200 <= refusals <= 400
