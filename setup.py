@@ -137,10 +137,10 @@ COMPILED = (
     "peers/responses",
     "peers/server_connection",
     #
-    "ports/account",
     "ports/connection",
     "ports/counters",
     "ports/deferred_job",
+    "ports/ledger",
     "ports/state",
     "ports/transfers",
     #

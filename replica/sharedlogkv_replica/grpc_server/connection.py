@@ -33,8 +33,8 @@ from sharedlogkv_replica.grpc_server.intake import Http2Stream, Intake
 from sharedlogkv_replica.grpc_server.output import Http2Output
 from sharedlogkv_replica.grpc_server.status import CANCELLED, StatusError
 from sharedlogkv_replica.grpc_server.stream import GrpcStream, is_grpc
-from sharedlogkv_replica.ports.account import Account
 from sharedlogkv_replica.ports.connection import ServedConnection
+from sharedlogkv_replica.ports.ledger import TransferLedger
 from sharedlogkv_replica.ports.state import PortState
 from sharedlogkv_replica.ports.transfers import Room
 from sharedlogkv_replica.service.session import Session
@@ -81,10 +81,10 @@ class Http2Connection(ServedConnection):
         self._connections = connections
         self._session = session
         self._transport = session.transport
-        self._account = Account(server.transfers, session)
+        self._ledger = TransferLedger(server.transfers, session)
         self._loop = asyncio.get_running_loop()
         self._http2 = Http2(streams=MAX_CALLS, names=field_names, head_bytes=server.limits.head_bytes)
-        self._output = Http2Output(self._transport, self._http2, self._account, server.counters, self._flush_soon)
+        self._output = Http2Output(self._transport, self._http2, self._ledger, server.counters, self._flush_soon)
         self._intake = Intake(context, self._output, server.counters, session)
         self._streams: dict[int, Http2Stream] = {}
         self._orphans: list[RpcCall] = []  # cancelled calls whose writes go on
@@ -228,18 +228,18 @@ class Http2Connection(ServedConnection):
         """Write the frames that are ready, and arrange for all that is left."""
         if self._closed_at is not None:
             return
-        output, account = self._output, self._account
+        output, ledger = self._output, self._ledger
         output.flush()
         self._http2.dispatch(self)
         if self._http2.is_closed:
             self._close()
             return
         if output.has_more:  # this frees memory, so it must not wait for the budget
-            account.add(self._flush, Room.NONE)
+            ledger.add(self._flush, Room.NONE)
         if output.may_continue:
-            account.add(self._continue_output, Room.PIECE)
+            ledger.add(self._continue_output, Room.PIECE)
         if self._intake.may_continue:
-            account.add(self._continue_calls, Room.NONE)
+            ledger.add(self._continue_calls, Room.NONE)
         if self._unparsed or self._is_read_paused:
             self._pause_or_resume_reading()
         self._count_memory()
@@ -258,7 +258,7 @@ class Http2Connection(ServedConnection):
     def _pause_or_resume_reading(self) -> None:
         pause = bool(self._unparsed)
         if pause and self._unanswered_bytes < _UNANSWERED_BYTES:
-            self._account.add(self._parse, Room.NONE)
+            self._ledger.add(self._parse, Room.NONE)
         if pause != self._is_read_paused and not self._transport.is_closing():
             self._is_read_paused = pause
             if pause:

@@ -229,7 +229,7 @@ class Http2Stream:
         self._needed_bytes = size_bytes
         if 2 * size_bytes <= STREAM_WINDOW_BYTES:
             return
-        if size_bytes >= LARGE_BYTES and not intake.output.account.has_room(Room.TRANSFER, intake.held_bytes):
+        if size_bytes >= LARGE_BYTES and not intake.output.ledger.has_room(Room.TRANSFER, intake.held_bytes):
             intake.counters.overloads += 1
             raise Overloaded(_NO_MEMORY)
         intake.ungranted[self] = None

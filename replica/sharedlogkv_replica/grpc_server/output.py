@@ -21,8 +21,8 @@ from sharedlogkv_replica.grpc_server.call import STALLED_SECONDS
 from sharedlogkv_replica.grpc_server.framing import OK_TRAILERS, RESPONSE_HEADERS, render_prefix, render_trailers
 from sharedlogkv_replica.grpc_server.http2 import Headers, Http2
 from sharedlogkv_replica.grpc_server.status import INTERNAL
-from sharedlogkv_replica.ports.account import Account
 from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.ledger import TransferLedger
 
 logger = logging.getLogger(__name__)
 
@@ -87,7 +87,7 @@ class Responder:
         self._begin_response()
         self._add_to_backlog([render_prefix(size_bytes)])
         self._pieces, self._pieces_bytes = pieces, held_bytes
-        self._output.account.reserve(held_bytes)  # as a transfer, a full budget would cut it after a second
+        self._output.ledger.reserve(held_bytes)  # as a transfer, a full budget would cut it after a second
 
     def end(self, trailers: Headers = OK_TRAILERS) -> None:
         """Send `trailers` after all messages. Without a message, they are part of the header."""
@@ -147,7 +147,7 @@ class Responder:
         self._output.discard(self)
         self._drop_pieces()
         while self._backlog:
-            self._output.account.release(self._backlog.pop())
+            self._output.ledger.release(self._backlog.pop())
 
     def take_turn(self) -> int:
         """Pass the next piece of the backlog to the library, and return its size; 0 if no piece was passed.
@@ -193,7 +193,7 @@ class Responder:
         if self._backlog is None:
             self._backlog = deque()
         self._backlog.append(part)
-        self._output.account.hold(part)
+        self._output.ledger.hold(part)
 
     def _send_piece(self, backlog: deque[bytes]) -> int:
         piece = backlog[0][self._offset : self._offset + LARGE_BYTES]
@@ -202,7 +202,7 @@ class Responder:
         self._stalled_since = None
         if self._offset == len(backlog[0]):
             self._offset = 0
-            self._output.account.release(backlog.popleft())
+            self._output.ledger.release(backlog.popleft())
         if not backlog and self._pieces is not None:
             self._make_piece(self._pieces)
         if not backlog:
@@ -225,7 +225,7 @@ class Responder:
     def _drop_pieces(self) -> None:
         if self._pieces is not None:
             self._pieces = None
-            self._output.account.reserve(-self._pieces_bytes)
+            self._output.ledger.reserve(-self._pieces_bytes)
 
 
 @final
@@ -245,13 +245,13 @@ class Http2Output:
         self,
         transport: asyncio.Transport,
         http2: Http2,
-        account: Account,
+        ledger: TransferLedger,
         counters: PortCounters,
         on_output: Callable[[], None],
     ) -> None:
         transport.set_write_buffer_limits(0)  # so the buffer holds one write at most, and only while it is paused
         self.http2 = http2
-        self.account = account
+        self.ledger = ledger
         self.is_paused = False
         self.data_writes = 0
         self._transport = transport

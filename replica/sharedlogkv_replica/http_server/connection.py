@@ -43,9 +43,9 @@ from sharedlogkv_replica.http_server.output import Output
 from sharedlogkv_replica.http_server.parser import BODY, CHUNK_BYTES, CLOSED, HEAD, IDLE, RequestParser
 from sharedlogkv_replica.http_server.problems import problem, report_error
 from sharedlogkv_replica.http_server.server_state import ServerState
-from sharedlogkv_replica.ports.account import Account
 from sharedlogkv_replica.ports.connection import ServedConnection
 from sharedlogkv_replica.ports.deferred_job import DeferredJob
+from sharedlogkv_replica.ports.ledger import TransferLedger
 from sharedlogkv_replica.ports.transfers import Room
 from sharedlogkv_replica.service.session import Session
 
@@ -135,8 +135,8 @@ class HttpConnection(ServedConnection):
         """Accept the connection, or refuse it if too many are open."""
         self._transport = cast("asyncio.Transport", transport)
         self._session = self._parser.session = Session(self._transport)
-        self._account = Account(self._transfers, self._session)
-        self._output = Output(self._transport, self._account, self._counters)
+        self._ledger = TransferLedger(self._transfers, self._session)
+        self._output = Output(self._transport, self._ledger, self._counters)
         self._connections.add(self)
         counters = self._counters
         counters.accepted_connections += 1
@@ -188,7 +188,7 @@ class HttpConnection(ServedConnection):
         if self._stream is None:
             self._end_long_waits()
         else:  # a client that stops may have thousands of watches
-            self._account.add(self._end_long_waits, Room.NONE)
+            self._ledger.add(self._end_long_waits, Room.NONE)
         if self._output.has_backlog and not has_requests:
             self._close()
             return True
@@ -232,7 +232,7 @@ class HttpConnection(ServedConnection):
     # --- from the input to the handler ---
 
     def _resume_later(self) -> None:
-        self._account.add(self._resume, Room.PIECE if self._output.has_backlog else Room.NONE)
+        self._ledger.add(self._resume, Room.PIECE if self._output.has_backlog else Room.NONE)
 
     def _resume(self) -> None:
         self._write_backlog()
@@ -456,8 +456,8 @@ class HttpConnection(ServedConnection):
         stream, output = self._stream, self._output
         if stream is None or output.is_blocked:
             return
-        if not self._account.has_room(Room.STREAM):
-            self._account.add(self._send_stream_part, Room.STREAM)
+        if not self._ledger.has_room(Room.STREAM):
+            self._ledger.add(self._send_stream_part, Room.STREAM)
             return
         try:
             parts = stream.read()
@@ -506,7 +506,7 @@ class HttpConnection(ServedConnection):
 
     def _lacks_room_for_body(self) -> bool:
         """Return whether other connections leave no room for the incomplete body."""
-        return self._parser.body_bytes >= LARGE_BYTES and not self._account.has_room(Room.TRANSFER, self._held_bytes)
+        return self._parser.body_bytes >= LARGE_BYTES and not self._ledger.has_room(Room.TRANSFER, self._held_bytes)
 
     def _close_job(self) -> None:
         if self._job is not None:
@@ -533,7 +533,7 @@ class HttpConnection(ServedConnection):
         self._close_job()
         request = next(iter(self._in_progress.values()))
         detail = "too many lists, large values and past reads wait; retry later, or on another replica"
-        if not self._account.has_room(Room.TRANSFER):
+        if not self._ledger.has_room(Room.TRANSFER):
             detail = self._transfers.explain_lack(self.tenant)
         self._set_answer(request, problem("overloaded", detail))
         self._respond_in_order()

@@ -11,8 +11,8 @@ import asyncio
 from typing import Final, final
 
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
-from sharedlogkv_replica.ports.account import Account
 from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.ledger import TransferLedger
 
 _BUFFER_BYTES: Final = (
     LARGE_BYTES // 2
@@ -30,10 +30,10 @@ class Output:
         is_blocked: True while the output is paused or has a backlog. No further response should be made then.
     """
 
-    def __init__(self, transport: asyncio.Transport, account: Account, counters: PortCounters) -> None:
+    def __init__(self, transport: asyncio.Transport, ledger: TransferLedger, counters: PortCounters) -> None:
         transport.set_write_buffer_limits(_BUFFER_BYTES)
         self._transport = transport
-        self._account = account
+        self._ledger = ledger
         self._counters = counters
         self._collected: list[bytes] = []
         self._backlog: list[bytes] = []
@@ -100,7 +100,7 @@ class Output:
             self._offset += LARGE_BYTES
             if self._offset >= len(part):
                 self._offset = 0
-                self._account.release(self._backlog.pop(0))
+                self._ledger.release(self._backlog.pop(0))
                 self.is_blocked = bool(self._backlog)
             self._write(part[start : start + LARGE_BYTES])
             self._end_if_due()
@@ -117,11 +117,11 @@ class Output:
         self._collected.clear()
         self.collected_bytes = 0
         while self._backlog:
-            self._account.release(self._backlog.pop())
+            self._ledger.release(self._backlog.pop())
 
     def _add_to_backlog(self, part: bytes) -> None:
         self._backlog.append(part)
-        self._account.hold(part)
+        self._ledger.hold(part)
         self.is_blocked = True
 
     def _write(self, data: bytes) -> None:

@@ -5,7 +5,7 @@ from abc import abstractmethod
 from typing import Final
 
 from sharedlogkv_replica.aio.listener import reset
-from sharedlogkv_replica.ports.account import Account
+from sharedlogkv_replica.ports.ledger import TransferLedger
 from sharedlogkv_replica.ports.state import PortState
 
 UNCOUNTED_BYTES: Final = 4096
@@ -15,7 +15,7 @@ UNCOUNTED_BYTES: Final = 4096
 class ServedConnection(asyncio.Protocol):
     """Base class of the connections of a port. It is compiled, so its subclasses must be compiled too (setup.py).
 
-    A subclass sets `_transport` and `_account`, and calls `_set_held` whenever its input or its output has changed.
+    A subclass sets `_transport` and `_ledger`, and calls `_set_held` whenever its input or its output has changed.
 
     Attributes:
         is_refused: True if the connection only waits until its client has read the refusal.
@@ -29,7 +29,7 @@ class ServedConnection(asyncio.Protocol):
         self._transfers = port.transfers
         self._budget = port.transfers.budget
         self._transport: asyncio.Transport
-        self._account: Account
+        self._ledger: TransferLedger
         self._held_bytes = 0  # as counted in the budget
         self._is_holder = False
         self._shed_at: float | None = None
@@ -37,7 +37,7 @@ class ServedConnection(asyncio.Protocol):
     @property
     def tenant(self) -> str:
         """See `Holder`."""
-        return self._account.tenant
+        return self._ledger.tenant
 
     @abstractmethod
     def sweep(self) -> None:
@@ -82,14 +82,14 @@ class ServedConnection(asyncio.Protocol):
         """Update this connection's bytes in the budget, and its registration as a `Holder`.
 
         Args:
-            size_bytes: memory of its input and its output. A backlog counts itself, with `Account.hold`.
+            size_bytes: memory of its input and its output. A backlog counts itself, with `TransferLedger.hold`.
             is_waiting: True if a backlog waits for the client. This makes a holder even of a connection without bytes.
         """
         held_bytes = size_bytes if size_bytes >= UNCOUNTED_BYTES else 0
         is_holder = held_bytes > 0 or is_waiting
         if not (is_holder or self._is_holder):
             return
-        self._account.count(held_bytes - self._held_bytes)
+        self._ledger.count(held_bytes - self._held_bytes)
         self._held_bytes, self._is_holder = held_bytes, is_holder
         if is_holder:
             self._transfers.add_holder(self, self._clock.now)

@@ -9,7 +9,7 @@ from sharedlogkv_replica.service.session import Session
 
 
 @final
-class Account:
+class TransferLedger:
     """One connection's use of `Transfers`. When the connection changes its tenant, its bytes move to the new one."""
 
     __slots__ = ("_held_bytes", "_reserved_bytes", "_session", "_tenant", "_transfers")
