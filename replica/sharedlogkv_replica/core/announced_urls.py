@@ -9,6 +9,7 @@ A wrong expiry does no lasting harm, because rule 1 applies again.
 """
 
 from collections.abc import Collection
+from dataclasses import replace
 from typing import Final, final
 
 from sharedlogkv_replica.core.control_records import UrlAnnouncement, UrlExpiry
@@ -37,8 +38,8 @@ class AnnouncedUrls:
         return [each for each in self._announcements.values() if each.store_id == store_id]
 
     def has_all(self, own: Collection[UrlAnnouncement]) -> bool:
-        """Return whether the log has these announcements."""
-        return all(self._announcements.get(each.url) == each for each in own)
+        """Return whether the log has these announcements. Another replica may have a URL in its option."""
+        return all(self._announcements.get(each.url) in (each, replace(each, is_configured=True)) for each in own)
 
     def list_others(self, own: Collection[UrlAnnouncement]) -> list[str]:
         """Return the URLs that are not in these announcements."""

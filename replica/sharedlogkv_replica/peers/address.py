@@ -8,7 +8,7 @@ _FAMILIES_OF_WILDCARDS: Final = {
     None: socket.AF_UNSPEC,
     "0.0.0.0": socket.AF_INET,
     "::": socket.AF_INET6,
-}  # binds nothing
+}
 
 
 def parse_address(text: str) -> tuple[str, int]:

@@ -33,6 +33,14 @@ def test_a_url_expires_after_rounds_without_its_announcement():
     assert urls.plan_round([OWN]) == [OWN, UrlExpiry(PEER.url)]
 
 
+def test_replicas_with_and_without_the_option_do_not_replace_each_others_announcement_for_ever():
+    urls, configured = AnnouncedUrls(), UrlAnnouncement(OWN.url, "store", True)
+    urls.apply(OWN)
+    assert not urls.has_all([configured])
+    urls.apply(configured)
+    assert urls.has_all([OWN, configured])
+
+
 def test_the_urls_of_a_store_that_was_copied_are_not_listed():
     urls = AnnouncedUrls()
     urls.apply(OWN)
