@@ -6,7 +6,8 @@ import pytest_asyncio
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.replica.access import bearer, build_policy, build_user, token_of
-from tests.support.replica.etcd import connect, delete, fill, put, refused, serving_etcd
+from tests.support.replica.accounts import add_tenant, authenticate, range_of
+from tests.support.replica.etcd import ALL_KEYS, connect, delete, fill, put, refused, serving_etcd
 from tests.support.replica.http import serving
 
 pytestmark = pytest.mark.asyncio
@@ -148,3 +149,40 @@ async def test_quotas_hold_in_an_open_store_with_or_without_a_leader(write_mode)
         assert "uses 303 bytes" in (await store.ask("PUT", "/v1/kv/t/b", body=b"")).json["detail"]
         assert (await store.ask("PUT", "/v1/kv/other", body=b"")).status == 204
         assert (await store.ask("DELETE", "/v1/kv/t/a")).status == 204
+
+
+async def test_each_range_that_a_role_may_write_has_the_default_quota_unless_the_file_names_it():
+    policy = build_quotas({"named/": 5000}, defaultQuotaBytes=1000)
+    async with serving_etcd(policy=policy, etcd_user_management=True) as store:
+        admin = await log_in(store, "admin")
+        await admin.call("Put", key=b"acme/old", value=bytes(692))
+        for name in ("acme", "named"):
+            await add_tenant(admin, name)
+        for role, kind, keys in (
+            ("reader", "READ", range_of("read")),
+            ("root", "WRITE", range_of("root")),
+            ("all", "WRITE", ALL_KEYS),
+            ("single", "WRITE", {"key": b"key"}),
+            ("tail", "WRITE", {"key": b"x", "range_end": b"\x00"}),
+        ):
+            await admin.call("RoleAdd", name=role)
+            await admin.call("RoleGrantPermission", name=role, perm={"permType": kind, **keys})
+        quotas = [
+            {"prefix": "acme/", "usedBytes": 1000, "maxBytes": 1000},
+            {"prefix": "key", "rangeEnd": r"key\x00", "usedBytes": 0, "maxBytes": 1000},
+            {"prefix": "named/", "usedBytes": 0, "maxBytes": 5000},
+            {"prefix": "x", "rangeEnd": "", "usedBytes": 0, "maxBytes": 1000},
+        ]
+        assert (await read_status(store))["quotas"] == quotas
+        acme = await connect(store)
+        await authenticate(acme, "acme")
+        assert await refused(acme.call("Put", key=b"acme/new")) == NO_SPACE
+        for _ in range(32):
+            await acme.call("LeaseGrant", TTL=60)
+        assert await refused(acme.call("LeaseGrant", TTL=60)) == NO_SPACE
+        await admin.call("UserGrantRole", user="acme", role="all")
+        await acme.call("LeaseGrant", TTL=60)
+        async with serving(policy=policy, broker=store.broker, write_mode=WriteMode.READ_ONLY) as replayed:
+            assert (await read_status(replayed))["quotas"] == quotas
+        await admin.call("RoleDelete", role="acme")
+        await admin.call("Put", key=b"acme/new")
