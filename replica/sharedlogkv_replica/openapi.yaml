@@ -607,6 +607,12 @@ paths:
       tags: [backup]
       summary: The store, its revision and its number of keys, with which a backup begins.
       parameters:
+        - name: accounts
+          in: query
+          description: |
+            With `all`, an admin also gets the users and roles from etcd's API. A store that has some requires this
+            parameter, so that no program leaves them out unawares.
+          schema: {type: string, enum: [all, count]}
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/maxLag"
         - $ref: "#/components/parameters/timeout"
@@ -684,6 +690,14 @@ paths:
                 cancel: {description: Refuse unless a restore is awaited or unfinished., type: boolean}
                 backupStore: {description: The id of the backup's store., type: string, pattern: "^[0-9a-f.]{0,32}$"}
                 backupId: {description: The id of the backup., type: string, pattern: "^[0-9a-f.]{0,32}$"}
+                accounts:
+                  description: Refuse at once if the store can't take the backup's users, or would be closed to all.
+                  type: object
+                  additionalProperties: false
+                  required: [authEnabled, hasRoot]
+                  properties:
+                    authEnabled: {description: As in `finish`., type: boolean}
+                    hasRoot: {description: The backup has the user `root` with the role `root`., type: boolean}
       responses:
         "200": {$ref: "#/components/responses/RestoreStep"}
         default: {$ref: "#/components/responses/AnyProblem"}
@@ -694,7 +708,7 @@ paths:
     post:
       operationId: loadRestore
       tags: [backup]
-      summary: Write up to 1,000 leases and keys of the backup. Send all leases before the first key.
+      summary: Write up to 1,000 roles, users, leases and keys of the backup, and send them in this order.
       requestBody:
         required: true
         content:
@@ -705,6 +719,8 @@ paths:
               required: [revision]
               properties:
                 revision: {description: The `revision` of the last answer to `begin`., type: integer, minimum: 0}
+                roles: {type: array, items: {$ref: "#/components/schemas/BackupRole"}}
+                users: {type: array, items: {$ref: "#/components/schemas/BackupUser"}}
                 leases: {type: array, items: {$ref: "#/components/schemas/BackupLease"}}
                 items: {type: array, items: {$ref: "#/components/schemas/BackupItem"}}
       responses:
@@ -729,6 +745,7 @@ paths:
               properties:
                 revision: {description: The `revision` of the last answer to `begin`., type: integer, minimum: 0}
                 keys: {type: integer, minimum: 0}
+                authEnabled: {description: "Require a login from now on, as after `AuthEnable`.", type: boolean}
       responses:
         "200": {$ref: "#/components/responses/RestoreStep"}
         default: {$ref: "#/components/responses/AnyProblem"}
@@ -1224,6 +1241,47 @@ components:
               description: The restored backup. `store` and `id` are empty if it names none.
               type: object
               properties: {store: {type: string}, id: {type: string}, revision: {type: integer}}
+        accounts:
+          description: The users and roles from etcd's API. Absent if there are none, and `AuthEnable` is not in force.
+          type: object
+          required: [userCount, roleCount, authEnabled]
+          properties:
+            userCount: {type: integer, minimum: 0}
+            roleCount: {type: integer, minimum: 0}
+            authEnabled: {description: Whether `AuthEnable` has closed the store., type: boolean}
+            roles: {type: array, items: {$ref: "#/components/schemas/BackupRole"}}
+            users: {type: array, items: {$ref: "#/components/schemas/BackupUser"}}
+    BackupRole:
+      type: object
+      required: [name, permissions]
+      additionalProperties: false
+      properties:
+        name: {type: string}
+        permissions:
+          type: array
+          items:
+            type: object
+            required: [key, rangeEnd, type]
+            properties:
+              key: {type: string, contentEncoding: base64}
+              rangeEnd: {description: As in etcd's API., type: string, contentEncoding: base64}
+              type: {description: "0 is read, 1 write, and 2 both.", type: integer, enum: [0, 1, 2]}
+    BackupUser:
+      type: object
+      required: [name, roles]
+      additionalProperties: false
+      properties:
+        name: {type: string}
+        roles: {type: array, items: {type: string}}
+        noPassword: {description: The user never gets a password., type: boolean}
+        password:
+          description: The SHA-256 digest of the key that PBKDF2 with HMAC-SHA-256 derives from the password.
+          type: object
+          required: [iterations, salt, storedKey]
+          properties:
+            iterations: {type: integer, minimum: 1}
+            salt: {type: string, contentEncoding: base64}
+            storedKey: {type: string, contentEncoding: base64}
     BackupItem:
       description: An `Item`. If the key was written more than once, it also has `created` and `writes`.
       type: object
@@ -1701,6 +1759,13 @@ components:
             required: [done, revision]
             properties:
               done: {type: boolean}
+              userManagement: {description: "After `begin`: whether restored users can log in.", type: boolean}
+              kept:
+                description: "After `load`: the names that the store already has with another meaning, and keeps."
+                type: object
+                properties:
+                  roles: {type: array, items: {type: string}}
+                  users: {type: array, items: {type: string}}
               revision: {$ref: "#/components/schemas/Revision"}
     AnyProblem:
       description: "A problem as for other reads and writes, or 409 `restore-refused`."

@@ -7,10 +7,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from sharedlogkv_replica.core.access.accounts import Accounts, Role, User
 from sharedlogkv_replica.core.control_records import Restore, RestorePhase, decode_control_record
 from sharedlogkv_replica.core.records import NO_LEASE, records_from
 from sharedlogkv_replica.core.revisions import join_rev, lease_of
 from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.account_changes import AddRole, AddUser, EnableAuth, LoadAccounts
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, SavedLease
 from sharedlogkv_replica.core.writes.transactions import Put, Transaction
@@ -25,13 +27,21 @@ class Leader:
 
     def __init__(self):
         self.store, self.revision, self.restore = Store(), 1, None
-        self.began_at = {}
+        self.accounts, self.began_at = Accounts(), {}
 
     def run(self, operation):
-        planner = BatchPlanner(self.store, revision=self.revision, room_bytes=ROOM_BYTES, now=0.0, restore=self.restore)
+        planner = BatchPlanner(
+            self.store,
+            revision=self.revision,
+            room_bytes=ROOM_BYTES,
+            now=0.0,
+            restore=self.restore,
+            accounts=self.accounts,
+        )
         result = planner.add(Transaction((operation,)))
         assert planner.revision >= self.revision
         self.revision = planner.revision
+        self.accounts.apply(records_from(0, planner.entries))
         for _, key, value, _ in self.store.apply(records_from(0, planner.entries)):
             if isinstance(record := decode_control_record(key, value), Restore):
                 self.restore = record
@@ -48,28 +58,37 @@ class Leader:
 
     def content(self):
         leases = {lease_id: lease.user for lease_id, lease in self.store.leases.scan(NO_LEASE)}
-        return dict(self.store.scan(b"", None)), leases
+        users = {name: user.roles for name, user in self.accounts.users.items()}
+        return dict(self.store.scan(b"", None)), leases, users, set(self.accounts.roles), self.accounts.is_enabled
 
 
 def draw_backup(run, random):
-    """Return the steps of a restore, and the content that it leads to."""
+    """Return the steps of a restore, and the content that it leads to in a store with the user and the role `own`."""
     leases = [SavedLease(f"{number:016x}", 60, run, False) for number in random.sample(range(1, 9), 3)]
     items = [
         (b"%d" % key, join_rev(key + 100, key + 1, 2, random.choice([NO_LEASE, leases[0].id])), run.encode())
         for key in random.sample(range(40), random.randrange(1, 30))
     ]
     loads = [LoadBackup(run, 0, (), tuple(items[at : at + 5])) for at in range(0, len(items), 5)]
+    names = random.sample(["own", *(letter * 60 for letter in "uvwxyz")], random.randrange(7))
+    loads += [
+        LoadBackup(run, 0, (), (), LoadAccounts({run + name: Role()}, {name: User((run + name,))})) for name in names
+    ]
     steps = [BeginRestore(run, BACKUP_REVISION, FIRST_REVISION, run), LoadBackup(run, 0, tuple(leases), ()), *loads]
-    content = {key: (rev, value) for key, rev, value in items}, {lease.id: run for lease in leases}
-    return [*steps, FinishRestore(run, 0, len(items))], content
+    enable = random.choice([None, EnableAuth(needs_root=False)])
+    data = {key: (rev, value) for key, rev, value in items}, {lease.id: run for lease in leases}
+    users, roles = {name: (run + name,) for name in names} | {"own": ()}, {"own", *(run + name for name in names)}
+    return [*steps, FinishRestore(run, 0, len(items), enable)], (*data, users, roles, enable is not None)
 
 
 @given(st.integers())
 def test_clients_see_nothing_or_one_whole_backup_and_a_last_run_succeeds(seed):
     random, leader, sent = Random(seed), Leader(), []
+    leader.run(AddUser("own", None))
+    leader.run(AddRole("own"))
     backups = {run: draw_backup(run, random) for run in ("a", "b", "last")}
     remaining = {run: list(backups[run][0]) for run in ("a", "b")}
-    for _ in range(random.randrange(30)):
+    for _ in range(random.randrange(50)):
         run = random.choice(["a"] * 4 + ["b"])
         is_repetition = bool(sent) and random.random() < 0.3
         if not is_repetition and not remaining[run]:
@@ -84,8 +103,10 @@ def test_clients_see_nothing_or_one_whole_backup_and_a_last_run_succeeds(seed):
         if leader.restore.is_finished:
             assert leader.content() == backups[leader.restore.run][1]
         else:
-            with pytest.raises(LogUnavailable, match="restored completely"):
-                leader.run(Put(b"key", b"value"))
+            assert not leader.accounts.is_enabled
+            for write in (Put(b"key", b"value"), AddUser("other", None)):
+                with pytest.raises(LogUnavailable, match="restored completely"):
+                    leader.run(write)
     if leader.restore is None or not leader.restore.is_finished:
         for step in backups["last"][0]:
             while not leader.send(step):

@@ -267,6 +267,7 @@ class Restore:
         revision: revision of the store at this record.
         backup_store: id of the store that the backup names; empty if it names none.
         backup_id: id of the backup; empty if it has none.
+        auth_revision: the store's auth revision before the first user or role was loaded; 0 until then.
     """
 
     phase: RestorePhase
@@ -276,6 +277,7 @@ class Restore:
     revision: int = 0
     backup_store: str = ""
     backup_id: str = ""
+    auth_revision: int = 0
 
     @property
     def is_finished(self) -> bool:
@@ -429,6 +431,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
             state: dict[str, object] = {"phase": record.phase.value, "run": record.run, "revision": record.revision}
             if record.backup_id:
                 backup |= {"backupStore": record.backup_store, "backupId": record.backup_id}
+            if record.auth_revision:
+                state["authRevision"] = record.auth_revision
             return Entry(RESTORE_KEY, orjson.dumps(state | backup))
         case UrlAnnouncement(url=url, store_id=store_id, is_configured=is_configured):
             return Entry(_url_key(url), orjson.dumps({"store": store_id, "configured": is_configured}))
@@ -591,6 +595,7 @@ def _decode_restore(fields: Mapping[str, object]) -> Restore:
         revision=_integer(fields["revision"]),
         backup_store=str(fields.get("backupStore", "")),
         backup_id=str(fields.get("backupId", "")),
+        auth_revision=_integer(fields.get("authRevision", 0)),
     )
 
 

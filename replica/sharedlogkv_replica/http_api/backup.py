@@ -4,17 +4,19 @@ import functools
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 
+import msgspec
 import orjson
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.http_api import leases, listing, read_options
-from sharedlogkv_replica.http_api.backup_items import describe_lease, describe_whole_item
+from sharedlogkv_replica.http_api.backup_items import RoleJson, UserJson, describe_lease, describe_whole_item
 from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
-from sharedlogkv_replica.http_server.problems import refuse_fields
-from sharedlogkv_replica.http_server.urls import parse_query
+from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields
+from sharedlogkv_replica.http_server.urls import parse_choice, parse_query
 from sharedlogkv_replica.service.pages import KeyPageQuery, LeasePageQuery
 from sharedlogkv_replica.service.service import Service
 
@@ -28,8 +30,11 @@ class BackupEndpoints:
 
     def route_summary(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/backup`."""
-        parameters = _parse_parameters(request, query, frozenset())
-        return self._pipeline.admit(request, parameters, functools.partial(self._render_summary, request))
+        parameters = _parse_parameters(request, query, frozenset({"accounts"}))
+        render = functools.partial(
+            self._render_summary, request, parse_choice(parameters, "accounts", ("all", "count"))
+        )
+        return self._pipeline.admit(request, parameters, functools.partial(self._pipeline.defer, request, render))
 
     def route_keys(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
         """Route `GET /v1/backup/keys`."""
@@ -45,7 +50,7 @@ class BackupEndpoints:
         render = functools.partial(self._render_leases, request, leases.parse_lease_page_query(parameters))
         return self._pipeline.admit(request, parameters, functools.partial(self._pipeline.defer, request, render))
 
-    def _render_summary(self, request: Request) -> Response:
+    def _render_summary(self, request: Request, wanted_accounts: str | None) -> Response:
         keys = self._service.backups.count_keys(request)
         identity, restore, problem = self._service.backups.describe_source()
         store: JsonObject = {"id": identity.store_id, "name": identity.owner}
@@ -55,7 +60,28 @@ class BackupEndpoints:
             origin = {"store": restore.backup_store, "id": restore.backup_id, "revision": restore.backup_revision}
             store["restoredFrom"] = origin
         document: JsonObject = {"revision": self._service.state.revision, "keys": keys, "store": store}
+        if (accounts := self._service.backups.get_accounts()) is not None:
+            document["accounts"] = self._describe_accounts(request, accounts, wanted_accounts)
         return self._render(document | {"time": datetime.fromtimestamp(clock.unix_seconds(), UTC), "problem": problem})
+
+    def _describe_accounts(self, request: Request, accounts: Accounts, wanted: str | None) -> JsonObject:
+        """Return the accounts in one piece, so that they belong to the summary's revision. Their size is limited."""
+        if wanted is None:
+            raise RequestRefused(
+                "bad-request",
+                "the store has users or roles from etcd's API, which an earlier release of slkv would leave out of "
+                "the backup; use slkv of the store's release, or send the parameter accounts",
+            )
+        counts = {"userCount": len(accounts.users), "roleCount": len(accounts.roles)}
+        document: JsonObject = {**counts, "authEnabled": accounts.is_enabled}
+        if wanted == "all" and self._service.backups.may_save_accounts(request):
+            roles = [RoleJson(name, role.permissions) for name, role in accounts.roles.items()]
+            users = [
+                UserJson(name, each.roles, each.password, each.no_password) for name, each in accounts.users.items()
+            ]
+            for kind, entries in (("roles", roles), ("users", users)):
+                document[kind] = orjson.Fragment(msgspec.json.encode(entries))
+        return document
 
     def _defer_keys(self, request: Request, query: KeyPageQuery) -> Answer:
         return self._pipeline.defer(request, functools.partial(self._render_keys, request, query))

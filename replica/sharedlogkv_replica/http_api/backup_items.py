@@ -1,10 +1,11 @@
-"""Keys and leases as JSON, with all that a restore needs. Backups contain these documents, so their form is fixed."""
+"""The content of a store as JSON, with all that a restore needs. Backups contain these documents, so they are fixed."""
 
 from typing import Annotated, TypeAlias
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from sharedlogkv_replica.core.access.accounts import PasswordHash, Role, RolePermission, User
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, parse_rev
@@ -65,6 +66,30 @@ class LeaseJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=F
     def parse(self) -> SavedLease:
         """Return the lease. Raises `RequestRefused` if its id is not valid."""
         return SavedLease(parse_lease_id(self.id.encode()), self.ttl, self.user, self.ends_when_empty)
+
+
+class RoleJson(msgspec.Struct, forbid_unknown_fields=True, gc=False):
+    """A role. Its permissions have the form of the log."""
+
+    name: str
+    permissions: tuple[RolePermission, ...]
+
+    def parse(self) -> Role:
+        """Return the role."""
+        return Role(self.permissions)
+
+
+class UserJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", omit_defaults=True, gc=False):
+    """A user. The members have the form of the log."""
+
+    name: str
+    roles: tuple[str, ...]
+    password: PasswordHash | None = None
+    no_password: bool = False
+
+    def parse(self) -> User:
+        """Return the user."""
+        return User(self.roles, self.password, self.no_password)
 
 
 def _choose(text: str | UnsetType, decoded: bytes | UnsetType, name: str) -> bytes:

@@ -9,14 +9,15 @@ import msgspec
 import orjson
 
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
-from sharedlogkv_replica.core.writes.restores import FinishRestore, LoadBackup, RestoreStep
-from sharedlogkv_replica.http_api.backup_items import ItemJson, LeaseJson
-from sharedlogkv_replica.http_api.items import JSON_TYPE
+from sharedlogkv_replica.core.writes.account_changes import LoadAccounts
+from sharedlogkv_replica.core.writes.restores import BeginRestore, FinishRestore, LoadBackup, RestoreStep
+from sharedlogkv_replica.http_api.backup_items import ItemJson, LeaseJson, RoleJson, UserJson
+from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject
 from sharedlogkv_replica.http_api.writes import WriteEndpoints
 from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields
 from sharedlogkv_replica.http_server.urls import NO_PARAMETERS, parse_query
-from sharedlogkv_replica.service.backups import build_begin_step
+from sharedlogkv_replica.service.backups import Backups, build_begin_step
 from sharedlogkv_replica.service.service import Service
 
 PATH: Final = b"/v1/restores/"
@@ -31,6 +32,13 @@ def find_body_limit_bytes(value_limit_bytes: int) -> int:
     return 2 * value_limit_bytes + 8 * KEY_LIMIT_BYTES
 
 
+class AccountsJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
+    """What `begin` must know about the users of a backup."""
+
+    auth_enabled: bool
+    has_root: bool
+
+
 class BeginJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
     """The body of `begin`."""
 
@@ -39,9 +47,12 @@ class BeginJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
     cancel: bool = False
     backup_store: _Id = ""
     backup_id: _Id = ""
+    accounts: AccountsJson | None = None
 
-    def parse(self, run: str) -> RestoreStep:
-        """Return the step."""
+    def parse(self, run: str, backups: Backups) -> RestoreStep:
+        """Return the step. Raises the errors of `Backups.require_accounts_restorable`."""
+        if self.accounts is not None:
+            backups.require_accounts_restorable(enables=self.accounts.auth_enabled, has_root=self.accounts.has_root)
         origin = {"backup_store": self.backup_store, "backup_id": self.backup_id}
         return build_begin_step(run, Revision(self.backup_revision), self.checksum, cancels=self.cancel, **origin)
 
@@ -52,22 +63,29 @@ class LoadJson(msgspec.Struct, forbid_unknown_fields=True):
     revision: _Count
     leases: tuple[LeaseJson, ...] = ()
     items: tuple[ItemJson, ...] = ()
+    roles: tuple[RoleJson, ...] = ()
+    users: tuple[UserJson, ...] = ()
 
-    def parse(self, run: str) -> RestoreStep:
+    def parse(self, run: str, _backups: Backups) -> RestoreStep:
         """Return the step. Raises `RequestRefused` if an item or a lease is not valid."""
         leases, items = tuple(map(LeaseJson.parse, self.leases)), tuple(map(ItemJson.parse, self.items))
-        return LoadBackup(run, self.revision, leases, items)
+        roles, users = (
+            {each.name: each.parse() for each in self.roles},
+            {each.name: each.parse() for each in self.users},
+        )
+        return LoadBackup(run, self.revision, leases, items, LoadAccounts(roles, users) if roles or users else None)
 
 
-class FinishJson(msgspec.Struct, forbid_unknown_fields=True):
+class FinishJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
     """The body of `finish`."""
 
     revision: _Count
     keys: _Count
+    auth_enabled: bool = False
 
-    def parse(self, run: str) -> RestoreStep:
-        """Return the step."""
-        return FinishRestore(run, self.revision, self.keys)
+    def parse(self, run: str, backups: Backups) -> RestoreStep:
+        """Return the step. Raises the errors of `Backups.build_enable`."""
+        return FinishRestore(run, self.revision, self.keys, backups.build_enable() if self.auth_enabled else None)
 
 
 _Body: TypeAlias = type[BeginJson | LoadJson | FinishJson]
@@ -100,11 +118,17 @@ class RestoreEndpoints:
             document: BeginJson | LoadJson | FinishJson = msgspec.json.decode(request.body, type=body)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise RequestRefused("bad-request", f"the body is not a step of a restore: {str(error)[:200]}") from None
-        return PendingResponse(
-            self._service.backups.send(request, document.parse(run)), self._finish, abandonable=False
-        )
+        backups = self._service.backups
+        step = document.parse(run, backups)
+        return PendingResponse(backups.send(request, step), functools.partial(self._finish, step), abandonable=False)
 
-    def _finish(self, request: Request, pending: PendingResponse) -> Response:
+    def _finish(self, step: RestoreStep, request: Request, pending: PendingResponse) -> Response:
         result = self._service.writes.take_result(request, pending.future, began_at=pending.began_at)
         headers = NO_STORE + JSON_TYPE + self._writes.result_headers(request, result)
-        return Response(200, headers, orjson.dumps({"done": result.succeeded, "revision": result.revision}))
+        document: JsonObject = {"done": result.succeeded, "revision": result.revision}
+        if isinstance(step, BeginRestore):
+            document["userManagement"] = self._service.users.is_managed
+        elif isinstance(step, LoadBackup) and step.accounts is not None:
+            roles, users = self._service.backups.list_kept(step.accounts)
+            document["kept"] = {"roles": roles, "users": users}
+        return Response(200, headers, orjson.dumps(document))

@@ -3,13 +3,17 @@
 import itertools
 from typing import Final, NamedTuple, final
 
+from msgspec.structs import replace
+
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
-from sharedlogkv_replica.core.control_records import Ownership, Restore
+from sharedlogkv_replica.core.access.accounts import ROOT, Accounts
+from sharedlogkv_replica.core.control_records import ACCOUNTS_VERSION, Ownership, Restore
 from sharedlogkv_replica.core.keys import check_key
 from sharedlogkv_replica.core.leadership.ownership import first_revision_after_take_over
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, LeaseId, Revision
+from sharedlogkv_replica.core.writes.account_changes import EnableAuth, LoadAccounts
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.restores import (
     MAX_LOAD_PARTS,
@@ -17,18 +21,24 @@ from sharedlogkv_replica.core.writes.restores import (
     LoadBackup,
     RestoreStep,
     count_data_bytes,
+    count_parts,
 )
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.errors import NeedsLeaderMode, TransactionTooLarge
+from sharedlogkv_replica.errors import LeaderTooOld, NeedsLeaderMode, RestoreRefused, TransactionTooLarge
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.pages import LeasePageQuery
-from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL, READER_OF_ALL
+from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL, READER_OF_ALL, is_admin
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.users import Users
 
 _MISSING_KEYS_WARNINGS: Final = ("BeginningLost", "RecordLost", "WritesLost")
+_CANNOT_CLOSE: Final = (
+    "AuthEnable had closed the backup's store, and here nobody could log in as an admin, because {}; restore into a "
+    "store with spec.access or an access file, or add --no-users, which leaves the data open to all"
+)
 
 
 def build_begin_step(
@@ -61,10 +71,12 @@ class BackupSource(NamedTuple):
 class Backups:
     """Backups and restores through one replica."""
 
-    def __init__(self, replica: Replica, state: StoreState, guard: Guard) -> None:
+    def __init__(self, replica: Replica, state: StoreState, guard: Guard, users: Users) -> None:
         self._replica = replica
         self._state = state
         self._guard = guard
+        self._users = users
+        self._accounts = replica.state.accounts
 
     def count_keys(self, call: Call) -> int:
         """Return the number of keys. Raises `AccessDenied` unless the caller may read all of them."""
@@ -77,6 +89,15 @@ class Backups:
         warnings = self._replica.warnings()
         problem = next((reason for reason in _MISSING_KEYS_WARNINGS if reason in warnings), "")
         return BackupSource(self._replica.identity, self._replica.state.restore, problem)
+
+    def get_accounts(self) -> Accounts | None:
+        """Return the users and roles from etcd's API; None if a backup has nothing to say about them."""
+        accounts = self._accounts
+        return accounts if accounts.users or accounts.roles or accounts.is_enabled else None
+
+    def may_save_accounts(self, call: Call) -> bool:
+        """Return whether the caller may learn the users, with the hashes of their passwords, and the roles."""
+        return self._guard.is_open or is_admin(call.require_caller())
 
     def list_leases(self, call: Call, query: LeasePageQuery) -> list[tuple[LeaseId, Lease]]:
         """Return a page of the leases of all users. Raises `AccessDenied` unless the caller may read all keys."""
@@ -96,6 +117,43 @@ class Backups:
             raise NeedsLeaderMode(self._state.explain_write_mode("restores"))
         self._replica.require_ready()
 
+    def require_accounts_restorable(self, *, enables: bool, has_root: bool) -> None:
+        """Refuse the users and roles of a backup before the store changes, if a later step would.
+
+        Args:
+            enables: `AuthEnable` had closed the backup's store.
+            has_root: the backup has the user `root` with the role `root`.
+
+        Raises:
+            LeaderTooOld: the leader does not know users and roles.
+            RestoreRefused: the restored store would be closed to everybody.
+        """
+        if self._replica.state.leader_version < ACCOUNTS_VERSION:
+            raise LeaderTooOld("the leader is of an earlier release, which can't restore users; finish the rollout")
+        if enables and self.build_enable().needs_root:
+            own_root = self._accounts.users.get(ROOT)
+            if not (has_root if own_root is None else ROOT in own_root.roles):
+                raise RestoreRefused(_CANNOT_CLOSE.format("there would be no user 'root' with the role 'root'"))
+
+    def build_enable(self) -> EnableAuth:
+        """Return the change that closes a restored store. Raises `RestoreRefused` if none of its users could log in."""
+        enable = self._users.build_enable()
+        if enable.needs_root and not self._users.is_managed:
+            raise RestoreRefused(_CANNOT_CLOSE.format("--etcd-user-management is off"))
+        return enable
+
+    def list_kept(self, saved: LoadAccounts) -> tuple[list[str], list[str]]:
+        """Return the names of the roles and of the users in a backup that mean something else in this store."""
+        roles, users = self._accounts.roles, self._accounts.users
+        return (
+            [name for name, role in saved.roles.items() if replace(roles.get(name, role), narrowed_at=0) != role],
+            [
+                name
+                for name, user in saved.users.items()
+                if replace(users.get(name, user), narrowed_at=0) != user or self._guard.policy.has_user(name)
+            ],
+        )
+
     def send(self, call: Call, step: RestoreStep) -> FutureLike:
         """Start a step of a restore, and return the future for `Writes.take_result`.
 
@@ -104,9 +162,9 @@ class Backups:
         self.require_restorable(call)
         if isinstance(step, LoadBackup):
             limit_bytes = request_limit_bytes(self._state.value_limit_bytes) + KEY_LIMIT_BYTES
-            if len(step.items) + len(step.leases) > MAX_LOAD_PARTS or count_data_bytes(step) > limit_bytes:
+            if count_parts(step) > MAX_LOAD_PARTS or count_data_bytes(step) > limit_bytes:
                 raise TransactionTooLarge(
-                    f"one step may load {MAX_LOAD_PARTS} keys and leases, and {limit_bytes} bytes"
+                    f"one step may load {MAX_LOAD_PARTS} keys, leases, users and roles, and {limit_bytes} bytes"
                 )
             for key, _, _ in step.items:
                 check_key(key)

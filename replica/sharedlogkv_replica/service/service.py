@@ -60,5 +60,5 @@ class Service:
         self.watches = WatchService(replica, guard, self.counters)
         self.members = Members(replica)
         self.past = PastReads(replica, guard)
-        self.backups = Backups(replica, self.state, guard)
         self.users = Users(replica, self.state, guard, logins)
+        self.backups = Backups(replica, self.state, guard, self.users)

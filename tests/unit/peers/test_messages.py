@@ -6,12 +6,12 @@ import msgspec
 import pytest
 from msgspec import msgpack
 
-from sharedlogkv_replica.core.access.accounts import PasswordHash, PermissionType, RolePermission
+from sharedlogkv_replica.core.access.accounts import PasswordHash, PermissionType, RolePermission, User
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.lease.leases import MAX_TTL_SECONDS
 from sharedlogkv_replica.core.records import LeaseId, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import record_bound_bytes
-from sharedlogkv_replica.core.writes.account_changes import AddUser, GrantPermission
+from sharedlogkv_replica.core.writes.account_changes import AddUser, EnableAuth, GrantPermission, LoadAccounts
 from sharedlogkv_replica.core.writes.batch_planner import READ_LIMIT_BYTES, READ_LIMIT_KEYS
 from sharedlogkv_replica.core.writes.branch_rules import BRANCH_READ_LIMIT_KEYS, MAX_PARTS
 from sharedlogkv_replica.core.writes.branches import (
@@ -119,7 +119,8 @@ WRITES = [
     Transaction((BeginRestore("f" * 16, LAST_REVISION, LAST_REVISION, "f" * 64, True),)),
     Transaction((LoadBackup("f" * 16, LAST_REVISION, (SavedLease("f" * 16, 10**17, "ü" * 200, True),) * 9, ()),)),
     Transaction((LoadBackup("f" * 16, LAST_REVISION, (), ((b"k" * 300, b"9" * 73, b"v" * 70_000),) * 9),)),
-    Transaction((FinishRestore("f" * 16, LAST_REVISION, 10**17),)),
+    Transaction((LoadBackup("f" * 16, LAST_REVISION, (), (), LoadAccounts({}, {"ü" * 128: User(("r" * 256,) * 9)})),)),
+    Transaction((FinishRestore("f" * 16, LAST_REVISION, 10**17, EnableAuth(needs_root=True)),)),
     Transaction((AddUser("ü" * 128, PasswordHash(600_000, bytes(16), bytes(32))),), auth_revision=LAST_REVISION),
     Transaction((GrantPermission("role", RolePermission(bytes(4000), bytes(4001), PermissionType.WRITE)),)),
     Transaction((ReadLeaseTtl(LEASE),)),

@@ -8,17 +8,20 @@ A leader announces its version in its claim (`core/control_records.py`). The ver
 | 3 | end the connection at an operation of etcd's API, or at a value above the limit of the HTTP API |
 | 4 | end the connection at a `RaiseRevision` |
 | 5 | end the connection at a step of a restore |
+| 6 | end the connection at a change of users or roles, and leave them out of a restore |
 """
 
 from sharedlogkv_replica.core.control_records import (
+    ACCOUNTS_VERSION,
     ETCD_API_VERSION,
     RAISE_REVISION_VERSION,
     RESTORE_VERSION,
     ZERO_BYTE_KEYS_VERSION,
 )
 from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.account_changes import AccountChange
 from sharedlogkv_replica.core.writes.branches import Branch
-from sharedlogkv_replica.core.writes.restores import RestoreStep
+from sharedlogkv_replica.core.writes.restores import RestoreStep, changes_accounts
 from sharedlogkv_replica.core.writes.transactions import (
     Compact,
     Put,
@@ -38,6 +41,10 @@ def find_missing_feature(transaction: Transaction, store: Store, *, version: int
         version: the version in the leader's claim.
         value_limit_bytes: size of the largest value that the HTTP API accepts.
     """
+    if version < ACCOUNTS_VERSION and any(
+        isinstance(each, AccountChange) or changes_accounts(each) for each in transaction.then
+    ):
+        return "users and roles"
     if version < RESTORE_VERSION and any(isinstance(each, RestoreStep) for each in transaction.then):
         return "restores"
     if version < RAISE_REVISION_VERSION and any(isinstance(each, RaiseRevision) for each in transaction.then):

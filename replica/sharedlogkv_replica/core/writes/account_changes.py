@@ -82,11 +82,10 @@ class RevokePermission(msgspec.Struct, frozen=True, array_like=True, gc=False, t
 
 
 class LoadAccounts(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=31):
-    """Write the roles and users of a backup over those with the same names. With `enables`, also close the store."""
+    """Write the roles and users of a backup over those with the same names."""
 
     roles: dict[str, Role] = {}
     users: dict[str, User] = {}
-    enables: bool = False
 
 
 UserChange: TypeAlias = AddUser | DeleteUser | ChangePassword | GrantRole | RevokeRole

@@ -131,7 +131,6 @@ class _AccountPlanner:
                     self._require_role(role_name)
             _check_fields(name, user)
             self._write_user(name, replace(user, roles=tuple(sorted(set(user.roles))), narrowed_at=self._revision))
-        self.is_enabled = self.is_enabled or change.enables
 
     # --- users ---
 

@@ -258,7 +258,7 @@ class BatchPlanner:
         """Plan a step of a restore as `add` does. It is the first transaction of its batch, so it sees only the map."""
         if not self.is_empty:
             return None
-        planner = RestorePlanner(self._store, self._draft, self._writer, self._restore)
+        planner = RestorePlanner(self._store, self._accounts, self._draft, self._writer, self._restore)
         try:
             is_done = planner.run(step)
             self._check_limits(self._store.size_bytes, may_exceed=True)  # the original may have been that large

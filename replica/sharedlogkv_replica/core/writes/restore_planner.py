@@ -13,6 +13,11 @@ the loaded keys, and raises the revision. The later steps of that run have the o
 A command may die just after its last step. So if the store has not changed since, a new run of the same backup takes
 over the finished restore, and its steps do nothing.
 
+A restore adds only the users and roles whose names the store lacks. So it takes no right from its own caller, and a
+cancelled restore leaves the store's users as they were. Nobody else changes them meanwhile, so those above
+`Restore.auth_revision` are the loaded ones. `AuthEnable` comes with the last step: the store is never open with the
+data, and its anonymous caller is not shut out before.
+
 Keys keep their versions, which are below the store's revision. So the history begins after the restore, and etcd's API
 reports all earlier revisions as compacted.
 """
@@ -21,12 +26,15 @@ import itertools
 from dataclasses import replace
 from typing import Final, assert_never, final
 
+from sharedlogkv_replica.core.access.accounts import Accounts, AuthState, encode_auth_state, encode_role, encode_user
 from sharedlogkv_replica.core.control_records import Restore, RestorePhase, encode_control_record
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
 from sharedlogkv_replica.core.records import NO_LEASE, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, lease_of, record_bound_bytes, revision_of
 from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.account_changes import AccountChange, LoadAccounts
+from sharedlogkv_replica.core.writes.account_planner import plan_account_change
 from sharedlogkv_replica.core.writes.draft import Draft
 from sharedlogkv_replica.core.writes.record_writer import RecordWriter
 from sharedlogkv_replica.core.writes.restores import (
@@ -44,7 +52,7 @@ RESTORING: Final = "the store waits for a backup to be restored completely; if `
 _ENDED_LEASE: Final = Lease(MIN_TTL_SECONDS, "", ends_when_empty=True)
 """Stands for a lease that ended while the backup was taken. Its keys expire soon, as they did in the original."""
 
-_RECORD_BYTES: Final = 512  # upper bound of a `Restore` record, and of the end of a lease
+_RECORD_BYTES: Final = 512  # upper bound of a `Restore` record, of the end of a lease, and of an `AuthState`
 
 
 @final
@@ -56,10 +64,13 @@ class RestorePlanner:
         revision: revision of the store after the step.
     """
 
-    def __init__(self, store: Store, draft: Draft, writer: RecordWriter, restore: Restore | None) -> None:
+    def __init__(
+        self, store: Store, accounts: Accounts, draft: Draft, writer: RecordWriter, restore: Restore | None
+    ) -> None:
         self.restore = restore
         self.revision = writer.revision
         self._store = store
+        self._accounts = accounts
         self._draft = draft
         self._writer = writer
 
@@ -69,6 +80,7 @@ class RestorePlanner:
         Raises:
             RestoreRefused: the step does not fit the state of the store.
             InvalidTransaction: a key has a version above the backup's revision.
+            ReplicaError: an error of `plan_account_change`.
         """
         if isinstance(step, BeginRestore):
             return self._begin(step)
@@ -96,12 +108,32 @@ class RestorePlanner:
                 raise RestoreRefused(
                     f"the store is not empty: it has {len(self._store)} keys; restore into a new store"
                 )
-        is_empty = self._delete_leftovers()
+        auth_revision = 0 if restore is None or restore.is_finished else restore.auth_revision
+        has_loaded_accounts = auth_revision > 0 and self._delete_loaded_accounts(auth_revision)
+        is_empty = not has_loaded_accounts and self._delete_leftovers()
         self.revision = Revision(max(self.revision + 1, step.first_revision))
         phase = RestorePhase.LOADING if is_empty else RestorePhase.CLEARING
         origin = step.backup_store, step.backup_id
-        self._record(Restore(phase, step.run, step.backup_revision, step.checksum, self.revision, *origin))
+        begun = Restore(phase, step.run, step.backup_revision, step.checksum, self.revision, *origin)
+        self._record(replace(begun, auth_revision=auth_revision) if has_loaded_accounts else begun)
         return is_empty
+
+    def _delete_loaded_accounts(self, auth_revision: int) -> bool:
+        """Delete as many users, and then roles, as fit a batch. Return True if there were any."""
+        accounts = self._accounts
+        users = sorted(name for name, user in accounts.users.items() if user.narrowed_at > auth_revision)
+        roles = sorted(name for name, role in accounts.roles.items() if role.narrowed_at > auth_revision)
+        if not users and not roles:
+            return False
+        deletions = itertools.chain(
+            (encode_user(name, None) for name in users), (encode_role(name, None) for name in roles)
+        )
+        for entry in itertools.islice(deletions, MAX_LOAD_PARTS):
+            if self._writer.free_bytes < record_bound_bytes(entry.key, None) + 2 * _RECORD_BYTES:
+                break
+            self._draft.append(entry)
+        self._draft.append(encode_auth_state(AuthState(accounts.is_enabled, accounts.revision + 1)))
+        return True
 
     def _delete_leftovers(self) -> bool:
         """Delete as many keys, or else leases, as fit a batch. Return True if there was nothing to delete."""
@@ -118,6 +150,8 @@ class RestorePlanner:
 
     def _load(self, step: LoadBackup) -> None:
         draft, restore = self._draft, self._require_loading(step)
+        if step.accounts is not None:
+            self._load_accounts(step.accounts, restore)
         for lease in step.leases:
             draft.write_lease(lease.id, Lease(lease.ttl_seconds, lease.user, lease.ends_when_empty))
         for key, saved_rev, value in step.items:
@@ -129,12 +163,25 @@ class RestorePlanner:
             rev = join_rev(self.revision, self.revision, 1, NO_LEASE) if saved_rev == FOREIGN_REV else saved_rev
             draft.write(key, value, rev, previous=draft.get_visible(key))
 
+    def _load_accounts(self, saved: LoadAccounts, restore: Restore) -> None:
+        roles = {name: role for name, role in saved.roles.items() if name not in self._accounts.roles}
+        users = {name: user for name, user in saved.users.items() if name not in self._accounts.users}
+        if not restore.auth_revision:
+            self._record(replace(restore, auth_revision=self._accounts.revision))
+        self._change_accounts(LoadAccounts(roles, users))
+
+    def _change_accounts(self, change: AccountChange) -> None:
+        for entry in plan_account_change(self._accounts, change, room_bytes=self._writer.free_bytes).entries:
+            self._draft.append(entry)
+
     def _finish(self, step: FinishRestore) -> None:
         restore = self._require_loading(step)
         if len(self._store) != step.keys:
             raise RestoreRefused(f"the store has {len(self._store)} keys instead of {step.keys}; restore it again")
         self._draft.write_compaction(self.revision)
         self._record(replace(restore, phase=RestorePhase.FINISHED))
+        if step.enable is not None:
+            self._change_accounts(step.enable)
 
     def _require_loading(self, step: LoadBackup | FinishRestore) -> Restore:
         restore, is_current = self.restore, step.revision == self.revision

@@ -9,15 +9,16 @@ from typing import Final, TypeAlias
 import msgspec
 
 from sharedlogkv_replica.core.records import LeaseId
+from sharedlogkv_replica.core.writes.account_changes import EnableAuth, LoadAccounts, change_bound_bytes
 from sharedlogkv_replica.core.writes.branch_rules import PART_BYTES
 from sharedlogkv_replica.core.writes.branches import Item
 
 MAX_LOAD_PARTS: Final = 1000
-"""Limit of the keys and leases of one `LoadBackup`."""
+"""Limit of the keys, leases, users and roles of one `LoadBackup`."""
 
 
 class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=17):
-    """Close an empty store to its clients. Repeat it until no key or lease of an earlier restore remains.
+    """Close an empty store to its clients. Repeat it until nothing of an earlier restore remains.
 
     Attributes:
         run: id of the command.
@@ -48,28 +49,44 @@ class SavedLease(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadBackup(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=18):
-    """Write leases, and keys with the headers `slkv-rev` that they had in the backup."""
+    """Write leases, keys with the headers `slkv-rev` that they had in the backup, and users and roles."""
 
     run: str
     revision: int
     leases: tuple[SavedLease, ...]
     items: tuple[Item, ...]
+    accounts: LoadAccounts | None = None
 
 
 class FinishRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=19):
-    """Open the store to its clients, if it has this number of keys."""
+    """Open the store to its clients, if it has this number of keys. With `enable`, they need a login from then on."""
 
     run: str
     revision: int
     keys: int
+    enable: EnableAuth | None = None
 
 
 RestoreStep: TypeAlias = BeginRestore | LoadBackup | FinishRestore
 
 
+def changes_accounts(step: object) -> bool:
+    """Return whether `step` has fields about users and roles. A leader of an earlier release ignores them."""
+    if isinstance(step, LoadBackup):
+        return step.accounts is not None
+    return isinstance(step, FinishRestore) and step.enable is not None
+
+
+def count_parts(load: LoadBackup) -> int:
+    """Return the number of keys, leases, users and roles."""
+    accounts = load.accounts or LoadAccounts()
+    return len(load.leases) + len(load.items) + len(accounts.users) + len(accounts.roles)
+
+
 def count_data_bytes(load: LoadBackup) -> int:
-    """Return the size of the keys, the values and the leases' users."""
+    """Return the size of the keys, the values, the leases' users, and the users and roles."""
     size_bytes = sum(len(lease.user.encode()) for lease in load.leases)
+    size_bytes += 0 if load.accounts is None else change_bound_bytes(load.accounts)
     return size_bytes + sum(len(key) + len(value) for key, _, value in load.items)
 
 

@@ -1,0 +1,57 @@
+"""Backups pass between today and the last release without users from etcd's API, and lose no user on the way."""
+
+import subprocess
+from contextlib import contextmanager
+
+import pytest
+
+from tests.bench.programs import free_port
+from tests.support.replica.cli import build_environ
+from tests.support.replica.client import ReplicaClient
+from tests.support.replica.contents import fill, read_values
+from tests.support.replica.process import ENVIRONMENT, leading
+from tests.upgrade.releases import Release, for_each
+from tools.commands import CommandFailed, run
+
+RELEASE = Release("563ddf4")
+
+
+@contextmanager
+def serving(release):
+    """Yield the URL of an empty store of the release."""
+    port = free_port()
+    options = "--log=memory:", "--write-mode=Leader", "--host=127.0.0.1", f"--http-port={port}", "--admin-port=0"
+    with subprocess.Popen([*release.replica_program(), *options], env=ENVIRONMENT) as process:
+        try:
+            yield f"http://127.0.0.1:{port}"
+        finally:
+            process.kill()
+
+
+@for_each([RELEASE], slow=[RELEASE])
+def test_the_release_handles_backups_without_users_and_refuses_all_others(release, tmp_path):
+    etcd_port, without_users, with_users = free_port(), str(tmp_path / "without"), str(tmp_path / "with")
+    today, earlier = build_environ(), build_environ(PYTHONPATH=str(release.unpack() / "client"))
+
+    def slkv(environ, url, *words):
+        return run("slkv", *words, f"--url={url}", "--timeout=60s", environ=environ)
+
+    with serving(release) as old, leading(f"--etcd-port={etcd_port}", "--etcd-user-management") as replica:
+        new = f"http://127.0.0.1:{replica.http_port}"
+        fill(new, 3)
+        slkv(today, new, "backup", without_users)
+        slkv(earlier, new, "backup", "--verify", without_users)
+
+        with ReplicaClient("127.0.0.1", etcd_port) as client:
+            assert client.request("POST", "/v3/auth/role/add", body=b'{"name":"shop"}').status == 200
+        with pytest.raises(CommandFailed, match="use slkv of the store's release"):
+            slkv(earlier, new, "backup", with_users)
+        slkv(today, new, "backup", with_users)
+        with pytest.raises(CommandFailed, match="has the format version 2"):
+            slkv(earlier, old, "restore", with_users)
+        with pytest.raises(CommandFailed, match="can't restore users; upgrade it, or add --no-users"):
+            slkv(today, old, "restore", with_users)
+
+        slkv(today, old, "restore", with_users, "--no-users")
+        assert read_values(old) == read_values(new)
+        assert "saved 3 keys" in slkv(today, old, "backup", str(tmp_path / "old"))
