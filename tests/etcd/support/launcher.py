@@ -1,7 +1,7 @@
 """Runs a replica from etcd's command line: `python -m tests.etcd.support.launcher --data-dir DIR ...`.
 
 The replicas of one `--initial-cluster` share a log file beside their data folders. Flags that mean nothing to a replica
-are ignored. Variables `SLKV_REPLICA_*` set the other options of the replica.
+are ignored. Variables `SLKV_REPLICA_*` set the other options of the replica. As in etcd, user management is on.
 """
 
 import argparse
@@ -55,7 +55,8 @@ def run(arguments: Sequence[str]) -> int:
     if url.startswith("https:") and not flags["cert-file"]:
         flags |= _write_self_signed_certificate(Path(flags["data-dir"]))
     threading.Thread(target=_announce, args=(url, turn), daemon=True).start()
-    return program.run([*_client_options(url, flags), *_cluster_options(flags)], os.environ)
+    variables = {"SLKV_REPLICA_ETCD_USER_MANAGEMENT": "true", **os.environ}
+    return program.run([*_client_options(url, flags), *_cluster_options(flags)], variables)
 
 
 def _parse_flags(arguments: Sequence[str]) -> dict[str, str]:
