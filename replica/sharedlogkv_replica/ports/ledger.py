@@ -17,7 +17,7 @@ class TransferLedger:
     def __init__(self, transfers: Transfers, session: Session) -> None:
         self._transfers = transfers
         self._session = session
-        self._tenant = NO_TENANT  # for whom the bytes count
+        self._tenant = NO_TENANT  # the bytes count in the share of this tenant
         self._held_bytes = self._reserved_bytes = 0
 
     @property
