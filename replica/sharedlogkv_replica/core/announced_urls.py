@@ -34,7 +34,7 @@ class AnnouncedUrls:
             self._announcements.pop(record.url, None)
 
     def list_of(self, store_id: str) -> list[UrlAnnouncement]:
-        """Return the announcements of one store. A log that was copied or taken over also has those of its origin."""
+        """Return the announcements of one store. After a copy or a take-over, the log also names other stores."""
         return [each for each in self._announcements.values() if each.store_id == store_id]
 
     def has_all(self, own: Collection[UrlAnnouncement]) -> bool:

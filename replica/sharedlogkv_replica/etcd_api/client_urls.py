@@ -4,13 +4,13 @@
 
 | entry | host |
 |---|---|
-| this replica | the one that the client has named, if that is the socket's; otherwise as below, or the socket's |
+| this replica | the client's name for this socket; otherwise as for the others, or the socket's address |
 | each other replica | the address that it listens on, or else its peer address; with TLS, a name in its certificate |
-| a load balancer, NAT or tunnel | the one that the client has named, if it is another host |
+| a load balancer, NAT or tunnel | the host that the client has named, if it is not the socket's |
 
 The client names a host in `:authority`, which can't be trusted. clientv3 3.5.9 leaves out the port, 3.5.0 sends no
 address at all, and 3.4 sends its first endpoint to every server, even if that one is down. So it never replaces the URL
-of a replica. An additional URL that is wrong costs a client nothing that it did not have before.
+of a replica. A wrong additional URL does little harm, because clients skip the endpoints that fail.
 """
 
 import ipaddress
@@ -109,7 +109,7 @@ class ClientUrls:
 
 
 def _parse_authority(authority: bytes, default_port: int) -> Address | None:
-    """Return the address in `authority`; None unless it is one that a client can connect to."""
+    """Return the address in `authority`; None if no client could connect to it."""
     match = _AUTHORITY.fullmatch(authority)
     if match is None:
         return None

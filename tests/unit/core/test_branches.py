@@ -93,6 +93,14 @@ def test_a_deletion_whose_unknown_values_exceed_a_result_is_refused_and_not_spli
     assert planner.is_empty
 
 
+def test_many_deletions_of_empty_ranges_after_many_changes_are_refused():
+    updates = [Update(b"a%d" % number, b"") for number in range(1100)]
+    planner = Leader(0).plan()
+    with pytest.raises(TransactionTooLarge, match="too many ranges"):
+        planner.add(run(*updates, *[DeleteRange(b"x", b"y")] * 1100))
+    assert planner.is_empty
+
+
 def test_a_deletion_that_fits_an_empty_batch_waits_for_one():
     planner = Leader(10).plan(room_bytes=1200)
     planner.add(Transaction((Put(b"a", b"1"),)))

@@ -236,7 +236,7 @@ async def test_a_replayed_connection_is_refused() -> None:
     [
         (encode_frame(["garbage"]), PeerFault.MALFORMED),
         (encode_frame([[77, 1]]), PeerFault.MALFORMED),
-        (b"\x00\x40\x00\x00", PeerFault.OVERSIZE),
+        (b"\x7f\x00\x00\x00", PeerFault.OVERSIZE),
     ],
     ids=["garbage", "unknown request", "too large"],
 )

@@ -179,6 +179,7 @@ class BranchPlanner:
                 value = b"" if is_known(rev, delete.known_revision) else value
                 self._count_read(key, value, PART_LIMIT_KEYS if delete.may_stop else BRANCH_READ_LIMIT_KEYS)
             items.append((key, rev, value))
+        self._count_visits(0)  # even an empty range has looked at all changed keys
         return items, None
 
     def _find_lease_end_bytes(self, found: Versioned, known: set[LeaseId]) -> int:
