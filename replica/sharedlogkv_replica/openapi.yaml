@@ -895,7 +895,7 @@ components:
     basic:
       type: http
       scheme: basic
-      description: The password is the token. The user name is ignored.
+      description: A token as the password, with any user name; or the name and the password of a user from etcd's API.
     certificate:
       type: mutualTLS
       description: The common name identifies the user, if the request has no `Authorization`.

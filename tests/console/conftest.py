@@ -33,11 +33,14 @@ def access_file(tmp_path_factory: pytest.TempPathFactory) -> Path:
 @pytest.fixture(scope="session")
 def shared_store(access_file: Path) -> Iterator[Store]:
     """Its revisions are close to their limit, so every test shows that the page keeps them exact."""
-    with running("--write-mode=Leader", "--etcd-port=0", f"--access-file={access_file}") as replica:
+    flags = "--write-mode=Leader", "--etcd-port=0", "--etcd-user-management=true", f"--access-file={access_file}"
+    with running(*flags) as replica:
         (etcd_port,) = (line["etcd_port"] for line in replica.lines if "etcd_port" in line)
         store = Store(replica.http_port)
         store.put("first", "waits for the leader")
         Store(etcd_port).send("POST", "/v3/sharedlogkv/raise-revision", b'{"revision":"%d"}' % FIRST_REVISION)
+        Store(etcd_port).send("POST", "/v3/auth/user/add", '{"name":"zoë","password":" pass: wörd"}'.encode())
+        Store(etcd_port).send("POST", "/v3/auth/user/grant", '{"user":"zoë","role":"root"}'.encode())
         assert store.put("first", "") > FIRST_REVISION
         yield store
 

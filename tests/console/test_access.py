@@ -22,6 +22,14 @@ def test_a_user_logs_in_stays_logged_in_and_logs_out(store, open_url) -> None:
     assert window.tab.evaluate("sessionStorage.length + localStorage.length + document.cookie.length") == 0
 
 
+def test_a_user_from_etcds_api_logs_in_with_its_name_and_password(store, open_url) -> None:
+    window = open_url(f"{store.url}/ui")
+    window.fill("#user", "zoë")
+    window.fill("#token", " pass: wörd")
+    window.press("Enter")
+    window.expect(".user", "zoë")
+
+
 def test_a_token_leaves_the_address_and_the_next_user_sees_nothing_of_the_last(store, log_in) -> None:
     store.transact({"put": "shop/a", "value": "1"}, {"put": "secret", "value": "2"})
     window = log_in(key="shop/a")

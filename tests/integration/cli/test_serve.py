@@ -12,6 +12,7 @@ import pytest
 from sharedlogkv.cli import serve
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
+from tests.support.replica.accounts import enable_auth
 from tests.support.replica.cli import build_environ, run_in_one_shell
 from tests.support.replica.etcd import GrpcClient, refused
 from tests.support.replica.serve import serving
@@ -102,13 +103,15 @@ def test_the_default_port_of_etcd_is_opened_only_if_it_is_free(is_free, options,
 
 
 @pytest.mark.asyncio
-async def test_etcds_api_has_the_given_limit_of_operations_and_lists_its_own_url(tmp_path):
-    with serving(tmp_path, "--log=memory:", "--max-txn-ops=200") as (process, _):
+async def test_etcds_api_follows_the_given_options_and_lists_its_own_url(tmp_path):
+    with serving(tmp_path, "--log=memory:", "--max-txn-ops=200", "--etcd-user-management") as (process, _):
         url = re.search(r"--endpoints=(\S+)", process.stdout.readline() + process.stdout.readline())[1]
         async with aclosing(GrpcClient(int(url.rpartition(":")[2]))) as client:
             assert (await client.call("Txn", compare=[{"key": b"a"}] * 200)).succeeded
             assert "too many operations" in (await refused(client.call("Txn", compare=[{"key": b"a"}] * 201)))[1]
             assert (await client.call("MemberList")).members[0].clientURLs == [url]
+            await enable_auth(client)
+            assert (await client.call("UserList")).users == ["root"]
 
 
 def test_it_refuses_the_url_of_another_store(capfd):

@@ -6,6 +6,7 @@ from sharedlogkv_replica.core.control_records import LEADER_VERSION
 from sharedlogkv_replica.core.leadership.leader_version import find_missing_feature
 from sharedlogkv_replica.core.records import LeaseId, Offset
 from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.core.writes.account_changes import AddRole
 from sharedlogkv_replica.core.writes.branches import Branch
 from sharedlogkv_replica.core.writes.restores import BeginRestore
 from sharedlogkv_replica.core.writes.transactions import (
@@ -43,6 +44,7 @@ def find_lowest_version(operation, store):
         (Compact(5), 3),
         (RaiseRevision(5), 4),
         (BeginRestore("run", 5, 6), 5),
+        (AddRole("role"), 6),
         (ReadLeaseTtl(LEASE), 3),
     ],
     ids=repr,
