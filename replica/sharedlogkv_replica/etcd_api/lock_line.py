@@ -48,6 +48,7 @@ from sharedlogkv_replica.grpc_server import status
 from sharedlogkv_replica.grpc_server.call import RpcCall
 from sharedlogkv_replica.service.request_ids import create_lease_id
 from sharedlogkv_replica.service.service import Service
+from sharedlogkv_replica.service.transaction_rights import require_branch_rights
 from sharedlogkv_replica.service.watch import Watcher
 from sharedlogkv_replica.service.writes import CheckedWrite
 
@@ -134,15 +135,18 @@ class Waiter:
             self._put(lease_id_of(lease), value)
         else:
             grant = GrantLease(create_lease_id(), DEFAULT_TTL_SECONDS)
+            require_branch_rights(self._service.guard, self._call, self._build_entry(grant.lease, value))
             self._runner.write(self._call, grant, lambda *_: self._put(grant.lease, value))
+
+    def _build_entry(self, lease: LeaseId, value: bytes) -> Branch:
+        key = b"%b/%x" % (self._name, lease_number(lease))
+        return Branch(
+            then=(Update(key, value, lease), Range(key, keys_only=True), select_first(self._name, keys_only=True))
+        )
 
     def _put(self, lease: LeaseId, value: bytes) -> None:
         """Put the key. `Runner` would drop the result if the call ends first, but `_leave` needs it for the removal."""
-        key = b"%b/%x" % (self._name, lease_number(lease))
-        branch = Branch(
-            then=(Update(key, value, lease), Range(key, keys_only=True), select_first(self._name, keys_only=True))
-        )
-        write = self._service.writes.check(self._call, Transaction((branch,)))
+        write = self._service.writes.check(self._call, Transaction((self._build_entry(lease, value),)))
         finish = functools.partial(self._finish_put, lease, write, clock.monotonic())
         self._service.writes.send(write).add_done_callback(finish)
         self._call.is_working = True

@@ -419,6 +419,8 @@ class RpcCall(Call):
         self._decision = None
         self.held_bytes = max(0, self.held_bytes - len(message or b""))
         self.run(decision.result)
+        if message is not None:
+            self.run(functools.partial(self._context.guard.admit_again, self))
         self.resume_input()
         self._take_input(message, may_wait=False)
 

@@ -2,11 +2,12 @@
 
 import asyncio
 
+from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.world.log import BROKER_HOST
-from tests.support.replica.accounts import add_tenant, authenticate, enable_auth, range_of
-from tests.support.replica.etcd import GrpcClient, refused
+from tests.support.replica.accounts import add_tenant, authenticate, basic, enable_auth, range_of
+from tests.support.replica.etcd import GatewayClient, GrpcClient, refused
 
 with_users = scenario(etcd_port=ETCD_PORT, etcd_user_management="true")
 
@@ -14,8 +15,9 @@ DENIED = 7, "etcdserver: permission denied"
 OLD_REVISION = 3, "etcdserver: revision of auth store is old"
 
 
-def connect(replica, kind=GrpcClient, **metadata):
-    return kind(ETCD_PORT, host=replica.address, metadata=metadata)
+def connect(store, replica, kind=GrpcClient, **metadata):
+    store.clients.append(kind(ETCD_PORT, host=replica.address, metadata=metadata))
+    return store.clients[-1]
 
 
 async def put(replica, key, value=b"1", **headers):
@@ -23,18 +25,56 @@ async def put(replica, key, value=b"1", **headers):
 
 
 @with_users
+async def test_a_replica_that_is_behind_refuses_no_new_user_and_no_new_right(store):
+    leader, follower, other = await find_roles(store)
+    root = connect(store, other)
+    await enable_auth(root)
+    await authenticate(connect(store, follower), "root")
+    network, link = store.world.network, (BROKER_HOST, follower.address)
+
+    network.cut(link)
+    await add_tenant(root, "shop")
+    token = await authenticate(connect(store, leader), "shop")
+    shop = connect(store, follower, authorization=token)
+    requests = asyncio.gather(
+        authenticate(connect(store, follower), "shop"),
+        shop.call("Put", key=b"shop/a", value=bytes(200_000)),
+        connect(store, follower, authorization=token).call("Put", key=b"shop/b"),
+        connect(store, follower, GatewayClient, authorization=token).call("Put", key=b"shop/c", value=bytes(100_000)),
+        put(follower, "shop/d", bytes(100_000), authorization=basic("shop")),
+    )
+    await asyncio.sleep(0.5)
+    network.heal(link)
+    assert (await requests)[-1] == 204
+
+    network.cut(link)
+    await root.call("RoleGrantPermission", name="shop", perm={"permType": "READWRITE", **range_of("new")})
+    watch = await shop.open("Watch", pb.WatchRequest(create_request=range_of("new")))
+    requests = asyncio.gather(
+        shop.call("Put", key=b"new/a"),
+        shop.call("Lock", name=b"new/lock"),
+        put(follower, "new/b", authorization=basic("shop")),
+    )
+    await asyncio.sleep(0.5)
+    network.heal(link)
+    assert not (await watch.receive()).canceled
+    assert (await requests)[-1] == 204
+    assert await refused(shop.call("Put", key=b"other")) == DENIED
+
+
+@with_users
 async def test_a_replica_that_is_behind_writes_nothing_with_a_right_that_has_ended(store):
     leader, follower, _ = await find_roles(store)
-    root, network, link = connect(leader), store.world.network, (BROKER_HOST, follower.address)
+    root, network, link = connect(store, leader), store.world.network, (BROKER_HOST, follower.address)
     await add_tenant(root, "shop")
 
     network.cut(link)
     await enable_auth(root)
     assert await put(follower, "anonymous") == 503
-    assert await refused(connect(follower).call("LeaseGrant", TTL=60)) == OLD_REVISION
+    assert await refused(connect(store, follower).call("LeaseGrant", TTL=60)) == OLD_REVISION
     network.heal(link)
 
-    shop = connect(follower)
+    shop = connect(store, follower)
     await authenticate(shop, "shop")
     network.cut(link)
     await root.call("UserRevokeRole", name="shop", role="shop")
@@ -49,11 +89,11 @@ async def test_a_replica_that_is_behind_writes_nothing_with_a_right_that_has_end
 @with_users
 async def test_users_and_tokens_survive_a_failover_and_a_compaction_and_deleted_ones_stay_away(store):
     leader, follower, _ = await find_roles(store)
-    root = connect(follower)
+    root = connect(store, follower)
     await enable_auth(root)
     for name in ("shop", "blog"):
         await add_tenant(root, name)
-    shop, blog = [f"Bearer {await authenticate(connect(leader), name)}" for name in ("shop", "blog")]
+    shop, blog = [f"Bearer {await authenticate(connect(store, leader), name)}" for name in ("shop", "blog")]
 
     leader.kill()
     await asyncio.sleep(5)
@@ -78,7 +118,7 @@ async def test_users_and_tokens_survive_a_failover_and_a_compaction_and_deleted_
 async def test_a_log_that_loses_its_auth_enable_does_not_open_the_store(store):
     leader, *_ = await find_roles(store)
     end = store.broker.end
-    await enable_auth(connect(leader))
+    await enable_auth(connect(store, leader))
     await asyncio.sleep(1)
     store.broker.lose_from(end)
     await store.until(lambda: all(each.app.replica.state.lost.skipped_to for each in store.replicas), "the skip")

@@ -223,7 +223,8 @@ class GrpcClient(_Client):
     def _send(self):
         for stream in list(self._unsent):
             data = self._unsent[stream]
-            while size := min(len(data), self._h2.local_flow_control_window(stream), self._h2.max_outbound_frame_size):
+            window = functools.partial(self._h2.local_flow_control_window, stream)  # new settings can make it negative
+            while (size := min(len(data), window(), self._h2.max_outbound_frame_size)) > 0:
                 self._h2.send_data(stream, data[:size], end_stream=size == len(data))
                 data = self._unsent[stream] = data[size:]
             if not data:

@@ -125,7 +125,7 @@ class Gateway:
         if isinstance(route, _Route):
             carrier = self._build_carrier(request, route)
             call, carrier.call.carrier = carrier.call, None
-            call.is_counted = True
+            call.is_counted, call.may_wait = True, request.may_wait
             try:
                 self._context.api.admit(call)
             except ReplicaError as error:
