@@ -37,13 +37,15 @@ class Guard:
         is_open: whether requests need no credentials.
         unlimited_caller: the anonymous caller if the port is open and has no limits, otherwise None.
         connections: the connections that have a caller. The port's server sets the capacity.
-        policy_listeners: called after each change of the policy, or of the rights of a user that has logged in.
+        policy_listeners: called after each change of the policy.
+        account_listeners: called with the names of the users that have logged in, and whose accounts have changed.
     """
 
     def __init__(self, policy: AccessPolicy, *, clock: CoarseClock, audit: AuditLog) -> None:
         self.clock = clock
         self.audit = audit
         self.policy_listeners: list[Callable[[], None]] = []
+        self.account_listeners: list[Callable[[set[str]], None]] = []
         self.connections = Pool("connections", lambda: NO_LIMIT)
         self._cache: dict[Credentials, Authenticated] = {}  # only valid credentials, the oldest first
         self._usages: dict[str, Usage] = {}
@@ -91,8 +93,8 @@ class Guard:
             for name in outdated:
                 if name in self._usages and not self._usages[name].connections:
                     del self._usages[name]
-            for listener in self.policy_listeners:
-                listener()
+            for listener in self.account_listeners:
+                listener(outdated)
 
     # --- connections ---
 

@@ -11,6 +11,7 @@ the accounts is only final once the map is current, and the password, if there i
 
 import asyncio
 import logging
+import math
 from collections.abc import Callable
 from functools import partial
 from typing import Final, final
@@ -67,7 +68,7 @@ class Logins:
         self._replica = replica
         self._accounts = replica.state.accounts
         self._callers: dict[str, Caller] = {}  # of the users that have logged in
-        self._enabled_at = 0  # the last auth revision at which the store was seen closed
+        self._enabled_at: float = 0  # only a later auth revision can open the store
         timeout_seconds = replica.write_timeout_seconds  # it covers a failover
         self._waits = ReadWaits(replica, timeout_seconds=timeout_seconds)
         is_read_only = replica.write_mode is WriteMode.READ_ONLY
@@ -178,5 +179,6 @@ class Logins:
             self.is_closed = self.is_closed or self.is_managed
         elif accounts.revision > self._enabled_at:
             self.is_closed = False
-        else:
+        elif self._enabled_at < math.inf:
+            self._enabled_at = math.inf
             logger.warning("the log has lost its AuthEnable; this replica stays closed until it is restarted")

@@ -16,6 +16,7 @@ class LongPoll:
         watches: the watches of the replica.
         key_range: the range that has only this key.
         tenant: the tenant of the caller.
+        user: see `Watches.set_user`.
         revision: revision of the map.
         wait_seconds: longest time to wait.
         keeps_waiting: returns False once the key or the access rules have changed.
@@ -30,6 +31,7 @@ class LongPoll:
         key_range: KeyRange,
         *,
         tenant: str,
+        user: str,
         revision: Revision,
         wait_seconds: float,
         keeps_waiting: Callable[[], bool],
@@ -40,6 +42,7 @@ class LongPoll:
         self._watch = watches.open(
             (key_range,), after=revision, with_previous=False, on_ready=self._check, tenant=tenant
         )
+        watches.set_user(self._watch, user)
         self._timer = loop.call_later(wait_seconds, self.end)
         self.ended: asyncio.Future[None] = loop.create_future()
         self.ended.add_done_callback(self._close)

@@ -62,6 +62,7 @@ class WatchService:
         self.memory: Final = Pool("memory for watches", lambda: replica.budget.watchers_bytes)
         self.senders: Final[dict[int, int]] = {}
         guard.policy_listeners.append(self.watches.wake_all)  # watches and long polls then check their caller
+        guard.account_listeners.append(self.watches.wake_users)
 
     def staleness_ms(self) -> int | None:
         """Return the maximum age of an acknowledged write that a current watcher may lack. None if unknown."""
@@ -161,6 +162,7 @@ class WatchService:
             self.watches,
             (key, key_end(key)),
             tenant=tenant_of(call.require_caller()),
+            user=_account_of(call.require_caller()),
             revision=self.history.revision,
             wait_seconds=wait_seconds,
             keeps_waiting=keeps_waiting,
@@ -190,6 +192,7 @@ class Watcher:
         self._checked_caller = call.require_caller()
         self._is_progress_due = False
         self._timer: asyncio.TimerHandle | None = None
+        service.watches.set_user(watch, _account_of(self._checked_caller))
 
     @property
     def revision(self) -> Revision:
@@ -302,6 +305,12 @@ class Watcher:
             detail = "the rules for the watched keys have changed; list the keys again, and begin a new watch"
             raise AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
         self._checked_caller = caller
+        self._service.watches.set_user(self._watch, _account_of(caller))
+
+
+def _account_of(caller: Caller) -> str:
+    """Return the caller's name if a change of the accounts can change its rights; otherwise an empty name."""
+    return caller.name if caller.auth_revision > 0 else ""
 
 
 def _readable_ranges(caller: Caller, key_range: KeyRange) -> Ranges:

@@ -1,6 +1,7 @@
 """Users and roles through etcd's API, at one replica. tests/property/test_accounts.py has the rules of each change."""
 
 import asyncio
+import functools
 import logging
 
 import pytest
@@ -184,6 +185,24 @@ async def test_auth_enable_closes_all_protocols_and_auth_disable_opens_them(stor
     assert await find_status(store, "/v1/kv") == 200
 
 
+@pytest.mark.parametrize("protocol", CLIENTS)
+async def test_a_password_or_a_token_gives_the_rights_of_the_roles_in_any_protocol(store, root, protocol):
+    by_password = await connect(store, protocol, metadata={"authorization": basic("shop")})
+    await by_password.call("Put", key=b"shop/a", value=bytes(200_000))
+    assert await refused(by_password.call("Put", key=b"blog/a")) == DENIED
+    token = await authenticate(await connect(store, protocol), "shop")
+    for authorization in (basic("shop"), f"Bearer {token}", basic("anybody", token)):
+        assert await find_status(store, "/v1/kv/shop/a", authorization) == 200
+        assert await find_status(store, "/v1/kv/blog/a", authorization) == 403
+    for authorization in (
+        basic("shop", "wrong"),
+        basic("blog", password_of("shop")),
+        basic("nobody"),
+        "Bearer slkv1.a",
+    ):
+        assert await find_status(store, "/v1/kv/shop/a", authorization) == 401
+
+
 @pytest.mark.parametrize("size_bytes", [1, 500_000])
 @pytest.mark.parametrize(("password", "status"), [(None, 204), ("wrong", 401)])
 async def test_the_first_request_with_a_password_may_have_a_body(store, root, size_bytes, password, status):
@@ -268,6 +287,19 @@ async def test_a_revocation_ends_the_waits_of_its_user_and_no_others(store, root
     await root.call("Put", key=b"blog/a")
     assert (len((await watches["blog"].receive()).events), await polls["blog"]) == (1, 200)
     assert locks["blog"].queue.empty()
+
+
+async def test_a_change_wakes_only_the_watches_of_its_users(store, root):
+    clients = [await log_in(store, name) for name in ("shop", "blog")]
+    for client, name in zip(clients, ("shop", "blog"), strict=True):
+        await client.call("Watch", create_request=range_of(name))
+    woken, watches = [], store.replica.watches
+    for watch in watches._watches:
+        watch.on_ready = functools.partial(woken.append, watch.feed.ranges[0][0])
+    await root.call("RoleGrantPermission", name="shop", perm={"key": b"more"})
+    await eventually(lambda: woken)
+    await root.call("UserList")
+    assert woken == [b"shop/"]
 
 
 # --- the access file ---

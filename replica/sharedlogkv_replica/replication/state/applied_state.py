@@ -346,13 +346,14 @@ class AppliedState:
         events: list[Event] = []
         own_records = store.apply(batch.records, events)
         control_records = revisions.apply(own_records, batch.position)
-        for _, key, _, _ in own_records:
+        for record in own_records:
+            key = record[1]
             if key is not None and key.startswith(ACCOUNTS_PREFIX):
                 self._announce_accounts(self.accounts.apply(own_records))
                 break
         if store.records_without_rev > records_without_rev or store.foreign.pending:
             leader_offset = revisions.leader_offset
-            if any(isinstance(record, OffsetNumbering) for _, record in control_records):
+            if any(isinstance(each, OffsetNumbering) for _, each in control_records):
                 self.recorder.history.hidden_by_foreign.clear()  # the foreign records are ordinary keys now
             count = store.foreign.apply(batch.records, dict(control_records), leader_offset=leader_offset)
             if self.has_map:

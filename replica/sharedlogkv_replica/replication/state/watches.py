@@ -44,6 +44,8 @@ class Watches:
         self._common_rounds = Rounds(NO_TENANT, _do_nothing)
         self._tenant_rounds: dict[str, Rounds] = {}
         self._feed_rounds: dict[Feed, Rounds] = {}  # of the tenants' feeds
+        self._users: dict[Watch, str] = {}  # see `set_user`
+        self._by_user: dict[str, dict[Watch, None]] = {}
         self.on_round_end: Callable[[], None] = _do_nothing
 
     def __len__(self) -> int:
@@ -109,6 +111,7 @@ class Watches:
             return
         self._watches.remove(watch)
         del watch.feed.watches[watch]
+        self.set_user(watch, "")
         if not watch.feed.watches:
             self._feeds.close(watch.feed)
             self._quiet.close(watch.feed)
@@ -141,6 +144,22 @@ class Watches:
     def wake(self, watch: Watch) -> None:
         """Call `on_ready` of the watch in the next round."""
         self._feed_rounds.get(watch.feed, self._common_rounds).wake(watch)
+
+    def set_user(self, watch: Watch, user: str) -> None:
+        """Name the user for which `wake_users` wakes an open watch; "" for none."""
+        if former := self._users.pop(watch, ""):
+            del self._by_user[former][watch]
+            if not self._by_user[former]:
+                del self._by_user[former]
+        if user and watch in self._watches:
+            self._users[watch] = user
+            self._by_user.setdefault(user, {})[watch] = None
+
+    def wake_users(self, users: set[str]) -> None:
+        """Call `on_ready` of the watches of these users in the next round."""
+        for user in sorted(users):  # the order of a set differs from run to run
+            for watch in self._by_user.get(user, {}):
+                self.wake(watch)
 
     def wake_all(self) -> None:
         """Call `on_ready` of every watch in the next round."""
