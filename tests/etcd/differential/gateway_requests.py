@@ -215,8 +215,8 @@ REQUESTS = {
         Request(path, GET_A)
         for path in (
             *("/v3beta/kv/range", "/v3alpha/kv/range", "/v3/kv/range/", "/v3/kv/range?key=Yg%3D%3D"),
-            *("/v3/kv/%72ange", "/v3/kv%2Frange", "//v3/kv/range", "/v3//kv/range", "/v3/kv/../kv/range", "/v3/kv", "/v3/"),
-            *("/v2/keys", "/v3/kv/Range", "/v3/kv/lease/leases"),
+            *("/v3/kv/%72ange", "/v3/kv%2Frange", "//v3/kv/range", "/v3//kv/range", "/v3/kv/../kv/range"),
+            *("/v3/kv", "/v3/", "/v2/keys", "/v3/kv/Range", "/v3/kv/lease/leases"),
         )
     ],
     "streams": [
