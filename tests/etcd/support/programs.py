@@ -109,7 +109,8 @@ def build_cilium_tests() -> None:
 
 
 def build_etcd_tests() -> None:
-    """Build etcd's own tests."""
+    """Build etcd's own tests, and ours of its client."""
+    _build_suite(suites.RESOLVER)
     _build_suite(suites.COMMON)
     with _copy_of(suites.ETCD_TESTS, _TESTBED) as (tests, with_copy):
         for folder in ("fixtures", "integration/fixtures-expired"):
