@@ -14,7 +14,7 @@ NAMESPACE = "sharedlogkv-demo-tenant"
 KUBECONFIG = f"{NAMESPACE}.kubeconfig"
 STORE = "tenant-store"
 KUBECTL = f"kubectl --namespace {NAMESPACE}"
-REMOVE = f"{KUBECTL} delete --filename {EXAMPLE} --ignore-not-found"
+REMOVE = f"{EXAMPLE}/remove-tenant {NAMESPACE}"
 PORT_FORWARD = f"{KUBECTL} port-forward service/tenant-apiserver 16443:443"
 TENANT_KUBECTL = f"kubectl --kubeconfig {KUBECONFIG} --server https://localhost:16443"
 
@@ -37,10 +37,11 @@ class ControlPlaneStory:
         self._create_objects()
         self._lose_all_replicas()
         self._show_records()
+        self._show_controllers()
 
     def _create_control_plane(self) -> None:
         terminal = self._terminal
-        terminal.say("Create a control plane for a tenant: a store and an API server. Neither has a disk.")
+        terminal.say("Create a control plane for a tenant: a store, an API server and controllers. None has a disk.")
         create_namespace(terminal, NAMESPACE)
         terminal.run(f"{EXAMPLE}/create-credentials {NAMESPACE}")
         if self._environment.testbed:
@@ -50,6 +51,7 @@ class ControlPlaneStory:
             terminal.run(f"{replace} | {KUBECTL} apply --filename -")
         terminal.run(f"{KUBECTL} wait --for=condition=Ready slkv/{STORE} --timeout=10m")
         terminal.run(f"{KUBECTL} apply --filename {EXAMPLE}/api-server.yaml")
+        terminal.run(f"{KUBECTL} apply --filename {EXAMPLE}/controller-manager.yaml")
         terminal.run(f"{KUBECTL} rollout status deployment/tenant-apiserver --timeout=10m")
         terminal.run(f"{KUBECTL} get deployments,persistentvolumeclaims")
 
@@ -72,6 +74,7 @@ class ControlPlaneStory:
         terminal.run(f"{KUBECTL} delete pods --selector sharedlog.dev/store={STORE}")
         terminal.run(f"{KUBECTL} rollout status deployment/{STORE} --timeout=10m")
         terminal.run_quietly(f"until {TENANT_KUBECTL} get --raw /readyz; do ((SECONDS < 300)) || exit; sleep 1; done")
+        terminal.run_quietly(f"{KUBECTL} wait --for=condition=Available deployment/tenant-apiserver --timeout=5m")
         terminal.run(f"{KUBECTL} get pods")
         terminal.run(get)
         expect(terminal.run_quietly(f"{get} --output json") == before, "the objects have not changed")
@@ -82,8 +85,17 @@ class ControlPlaneStory:
         terminal.run(f"""{TENANT_KUBECTL} patch configmap settings --patch '{{"data": {{"colour": "blue"}}}}'""")
         terminal.run(f"{TENANT_KUBECTL} delete configmap draft")
         topic = terminal.run_quietly(f"{KUBECTL} get slkv {STORE} --output jsonpath='{{.status.topic.name}}'")
-        consumer = f"python - {self._environment.kafka} {topic} '(configmaps|secrets)/default/' < demo/topic_records.py"
+        keys = "default/(settings|draft|login)$"
+        consumer = f"python - {self._environment.kafka} {topic} '{keys}' < demo/topic_records.py"
         records = terminal.run(f"{KUBECTL} exec --stdin deployment/{STORE} -- {consumer}").splitlines()
         words = ("red", "hello", "k8s:enc:secretbox", "blue", "(deleted)")
         found = [word for word, record in zip(words, records[-len(words) :], strict=False) if word in record]
         expect(len(found) == len(words), "the topic ends with the five changes")
+
+    def _show_controllers(self) -> None:
+        terminal = self._terminal
+        terminal.say("The controller manager creates the pod of a Deployment. It is Pending, because there is no node.")
+        terminal.run_quietly(f"{TENANT_KUBECTL} delete deployment web --ignore-not-found")
+        terminal.run(f"{TENANT_KUBECTL} create deployment web --image nginx")
+        terminal.run(f"{TENANT_KUBECTL} wait --for=jsonpath='{{.status.replicas}}'=1 deployment/web --timeout=5m")
+        terminal.run(f"{TENANT_KUBECTL} get replicasets,pods")

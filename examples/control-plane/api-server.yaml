@@ -48,10 +48,13 @@ spec:
             httpGet: {path: /readyz, port: https, scheme: HTTPS}
             periodSeconds: 2
             failureThreshold: 150
-          # While the store or Kafka is down, the API server still serves its cache, and a restart would not help.
+          # The pod is not Ready after 30 s without its store. This outlasts the loss of a broker or of the leader.
           readinessProbe:
-            httpGet: {path: "/readyz?exclude=etcd&exclude=etcd-readiness", port: https, scheme: HTTPS}
+            httpGet: {path: /readyz, port: https, scheme: HTTPS}
+            periodSeconds: 5
             timeoutSeconds: 5
+            failureThreshold: 6
+          # A restart would not help while Kafka is down. It is needed after the store's event CAAdded.
           livenessProbe:
             httpGet: {path: "/livez?exclude=etcd", port: https, scheme: HTTPS}
             timeoutSeconds: 15

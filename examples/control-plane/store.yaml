@@ -6,6 +6,9 @@ metadata:
 spec:
   kafka:
     bootstrapServers: kafka.kafka.svc:9092
+  topic:
+    # The topic outlives the namespace. A new tenant of the same name must not get the objects of the former tenant.
+    adoptionPolicy: Never
   replicas: 3
   resources:
     requests:

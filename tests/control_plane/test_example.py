@@ -3,11 +3,13 @@
 import json
 
 import pytest
+from confluent_kafka.admin import AdminClient
 
 from demo.control_plane_story import EXAMPLE, KUBECONFIG, NAMESPACE, REMOVE, STORE, ControlPlaneStory
 from demo.terminal import Terminal
 from tests.etcd.support.cluster import Server, running_cluster
 from tests.support.replica.cli import build_environ
+from tests.support.waiting import wait_until
 from tools import control_plane_images
 from tools.commands import run
 from tools.project import REPOSITORY
@@ -24,7 +26,8 @@ def workplace(tmp_path, monkeypatch):
 
 @pytest.mark.timeout(900)
 def test_a_hosted_control_plane_outlasts_all_pods_of_its_store(environment, cluster, workplace):
-    run(environment.testbed, "load", control_plane_images.API_SERVER)
+    for tag in control_plane_images.PROGRAMS:
+        run(environment.testbed, "load", tag)
     cluster.kubectl("create", "namespace", NAMESPACE)
     cluster.kubectl("label", "namespace", NAMESPACE, "pod-security.kubernetes.io/enforce=restricted")
     with Terminal({}) as terminal:
@@ -32,7 +35,7 @@ def test_a_hosted_control_plane_outlasts_all_pods_of_its_store(environment, clus
 
     check_a_renewal_keeps_the_keys(cluster)
     check_the_plugin_exports_the_store(workplace)
-    run(*REMOVE.split())
+    check_a_removal_leaves_no_data_and_no_key(cluster)
 
 
 def check_a_renewal_keeps_the_keys(cluster):
@@ -50,3 +53,12 @@ def check_the_plugin_exports_the_store(workplace):
         summary = json.loads(run("kubectl", "slkv", *export, environ=build_environ()))
         assert summary["keys"] > 100
         assert "/registry/secrets/default/login" in etcd.etcdctl("get", "", "--prefix", "--keys-only").split()
+
+
+def check_a_removal_leaves_no_data_and_no_key(cluster):
+    kafka, topic = AdminClient({"bootstrap.servers": cluster.environment.kafka}), f"{NAMESPACE}.{STORE}"
+    assert topic in kafka.list_topics(timeout=30).topics
+    assert f"Deleted the topic {topic}." in run(*REMOVE.split(), timeout_seconds=300)
+    wait_until(lambda: topic not in kafka.list_topics(timeout=30).topics, what="the topic is gone", timeout_seconds=60)
+    left = ("get", "slkv,deployments,services,secrets", "--output=name")
+    wait_until(lambda: not cluster.kubectl(*left, namespace=NAMESPACE), what="nothing is left", timeout_seconds=120)

@@ -69,6 +69,7 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         *options.testbed("move", nodes=1, brokers=3).around(tests("move", 180)),
         *options.testbed("losses", storage="store").around(tests("lost writes", 240)),
         *options.testbed("disaster", nodes=1).around(tests("disaster", 300)),
+        *options.testbed("tenant", nodes=1, brokers=3).around(tests("tenant life", 600)),
     ]
     faults = options.testbed("faults", nodes=1, storage="store").around(tests("faults", 1500, "--capture=no"))
     return [
