@@ -121,6 +121,18 @@ spec:
                   message: commonNames needs tls.clientCASecretRef, the CA that signs the client certificates
                 - rule: "!has(self.etcd) || !self.etcd.enabled || self.writeMode.lowerAscii() == 'leader'"
                   message: etcd.enabled needs writeMode Leader, because etcd's transactions and leases need a leader
+                - rule: >-
+                    !has(self.etcd) || !has(self.etcd.userManagement) || !self.etcd.userManagement ||
+                    self.access.mode.lowerAscii() != 'open'
+                  message: >-
+                    etcd.userManagement needs access.mode Authenticated, because an open store gives every client all
+                    keys
+                - rule: >-
+                    !has(self.access.defaultQuotaBytes) ||
+                    has(self.etcd) && has(self.etcd.userManagement) && self.etcd.userManagement
+                  message: >-
+                    access.defaultQuotaBytes applies only to roles from etcd's API; set etcd.userManagement, or name the
+                    prefixes in access.quotas
                 - rule: "!has(self.bootstrap) || self.writeMode.lowerAscii() == 'leader'"
                   message: bootstrap needs writeMode Leader, because only a leader can restore versions and leases
                 - rule: "!has(self.history) || !has(self.history.retentionSeconds) || self.writeMode.lowerAscii() != 'readonly'"
@@ -1164,6 +1176,11 @@ spec:
                 etcd:
                   type: object
                   description: etcd's v3 API, for etcdctl and all other clients of etcd.
+                  x-kubernetes-validations:
+                    - rule: self.enabled || !has(self.userManagement) || !self.userManagement
+                      message: etcd.userManagement needs etcd.enabled, because users are managed through etcd's API
+                    - rule: self.enabled || !has(self.maxTxnOps)
+                      message: etcd.maxTxnOps needs etcd.enabled, because it applies only to etcd's API
                   properties:
                     enabled:
                       type: boolean
@@ -1171,6 +1188,17 @@ spec:
                         Serve gRPC and the JSON gateway on port 2379 of the pods and the Service. tls, access and
                         networkPolicy apply as on the data port. Needs writeMode Leader. A change replaces the pods.
                       default: false
+                    userManagement:
+                      type: boolean
+                      description: >-
+                        Let admins manage further users and roles through etcd's API. Needs access.mode Authenticated.
+                        A change replaces the pods.
+                    maxTxnOps:
+                      type: integer
+                      description: >-
+                        Maximum length of each list of a transaction; 128 if unset. A change replaces the pods.
+                      minimum: 1
+                      maximum: 1000000000
                 networkPolicy:
                   type: object
                   description: The NetworkPolicy that limits connections to the replicas.
@@ -1218,6 +1246,45 @@ spec:
                           description: Maximum number of open connections. 0 means no limit.
                           minimum: 0
                           maximum: 1000000000
+                        writeBytesPerSecond:
+                          x-kubernetes-int-or-string: true
+                          description: Maximum rate of written bytes, such as 1Mi. 0 means no limit.
+                          minimum: 0
+                          maxLength: 32
+                          pattern: *size
+                    quotas:
+                      type: array
+                      description: >-
+                        Size limits of up to 1,000 prefixes, counted like maxBytes. Deletions always succeed.
+                      maxItems: 1000
+                      x-kubernetes-list-type: map
+                      x-kubernetes-list-map-keys: [prefix]
+                      items:
+                        type: object
+                        required: [prefix, maxBytes]
+                        properties:
+                          prefix:
+                            type: string
+                            description: The quota counts the keys that begin with this text.
+                            maxLength: 256
+                          maxBytes:
+                            x-kubernetes-int-or-string: true
+                            description: Size above 0, such as 100Mi. A write that would exceed it is refused (507).
+                            minimum: 1
+                            maxLength: 32
+                            pattern: *size
+                            # A rule for so many items would exceed the API server's budget for CEL.
+                            allOf:
+                              - pattern: "[1-9]"
+                    defaultQuotaBytes:
+                      x-kubernetes-int-or-string: true
+                      description: Quota of each other prefix that a role from etcd's API may write, such as 100Mi.
+                      minimum: 1
+                      maxLength: 32
+                      pattern: *size
+                      x-kubernetes-validations:
+                        - rule: type(self) == int || self.matches('[1-9]')
+                          message: defaultQuotaBytes must be above 0; remove the field for no quota
                     corsOrigins:
                       type: array
                       description: >-

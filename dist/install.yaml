@@ -141,6 +141,17 @@ spec:
                         rule: self.matches('(?i)^https?://[a-z0-9]([-a-z0-9.]*[a-z0-9])?(:[0-9]{1,5})?/?$')
                     maxItems: 64
                     type: array
+                  defaultQuotaBytes:
+                    description: Quota of each other prefix that a role from etcd's
+                      API may write, such as 100Mi.
+                    maxLength: 32
+                    minimum: 1
+                    pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
+                    x-kubernetes-int-or-string: true
+                    x-kubernetes-validations:
+                    - message: defaultQuotaBytes must be above 0; remove the field
+                        for no quota
+                      rule: type(self) == int || self.matches('[1-9]')
                   limits:
                     description: Limits for each caller at each replica. A request
                       above a limit gets status 429.
@@ -156,6 +167,13 @@ spec:
                         maximum: 1000000000
                         minimum: 0
                         type: integer
+                      writeBytesPerSecond:
+                        description: Maximum rate of written bytes, such as 1Mi. 0
+                          means no limit.
+                        maxLength: 32
+                        minimum: 0
+                        pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
+                        x-kubernetes-int-or-string: true
                     type: object
                   mode:
                     default: Authenticated
@@ -171,6 +189,34 @@ spec:
                     - OPEN
                     maxLength: 16
                     type: string
+                  quotas:
+                    description: Size limits of up to 1,000 prefixes, counted like
+                      maxBytes. Deletions always succeed.
+                    items:
+                      properties:
+                        maxBytes:
+                          allOf:
+                          - pattern: '[1-9]'
+                          description: Size above 0, such as 100Mi. A write that would
+                            exceed it is refused (507).
+                          maxLength: 32
+                          minimum: 1
+                          pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
+                          x-kubernetes-int-or-string: true
+                        prefix:
+                          description: The quota counts the keys that begin with this
+                            text.
+                          maxLength: 256
+                          type: string
+                      required:
+                      - prefix
+                      - maxBytes
+                      type: object
+                    maxItems: 1000
+                    type: array
+                    x-kubernetes-list-map-keys:
+                    - prefix
+                    x-kubernetes-list-type: map
                   users:
                     description: Up to 64 users in addition to admin. Two users must
                       not share a credential.
@@ -199,6 +245,14 @@ spec:
                               maximum: 1000000000
                               minimum: 0
                               type: integer
+                            writeBytesPerSecond:
+                              description: Maximum rate of written bytes, such as
+                                1Mi. 0 means no limit.
+                              maxLength: 32
+                              minimum: 0
+                              pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})?
+                                ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
+                              x-kubernetes-int-or-string: true
                           type: object
                         name:
                           description: Name of the user in the audit log.
@@ -887,7 +941,25 @@ spec:
                       on the data port. Needs writeMode Leader. A change replaces
                       the pods.
                     type: boolean
+                  maxTxnOps:
+                    description: Maximum length of each list of a transaction; 128
+                      if unset. A change replaces the pods.
+                    maximum: 1000000000
+                    minimum: 1
+                    type: integer
+                  userManagement:
+                    description: Let admins manage further users and roles through
+                      etcd's API. Needs access.mode Authenticated. A change replaces
+                      the pods.
+                    type: boolean
                 type: object
+                x-kubernetes-validations:
+                - message: etcd.userManagement needs etcd.enabled, because users are
+                    managed through etcd's API
+                  rule: self.enabled || !has(self.userManagement) || !self.userManagement
+                - message: etcd.maxTxnOps needs etcd.enabled, because it applies only
+                    to etcd's API
+                  rule: self.enabled || !has(self.maxTxnOps)
               history:
                 description: The past states of the store, for undo, for clones, and
                   for backups of an earlier moment.
@@ -2903,6 +2975,14 @@ spec:
                 and leases need a leader
               rule: '!has(self.etcd) || !self.etcd.enabled || self.writeMode.lowerAscii()
                 == ''leader'''
+            - message: etcd.userManagement needs access.mode Authenticated, because
+                an open store gives every client all keys
+              rule: '!has(self.etcd) || !has(self.etcd.userManagement) || !self.etcd.userManagement
+                || self.access.mode.lowerAscii() != ''open'''
+            - message: access.defaultQuotaBytes applies only to roles from etcd's
+                API; set etcd.userManagement, or name the prefixes in access.quotas
+              rule: '!has(self.access.defaultQuotaBytes) || has(self.etcd) && has(self.etcd.userManagement)
+                && self.etcd.userManagement'
             - message: bootstrap needs writeMode Leader, because only a leader can
                 restore versions and leases
               rule: '!has(self.bootstrap) || self.writeMode.lowerAscii() == ''leader'''

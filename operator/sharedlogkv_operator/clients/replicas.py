@@ -53,6 +53,7 @@ class ReplicaStatus:
         warnings: problems that need a person, as messages by reason.
         log_unavailable_seconds: time since Kafka stopped answering the replica; 0 while it answers.
         has_etcd_api: True if the replica's version can serve etcd's API.
+        features: the abilities of the replica's version; see `core.model.features`.
         restore: the progress of a restore; None if the replica's version has no restores.
         log: the replica's place in its log; None until it has opened the log.
     """
@@ -69,6 +70,7 @@ class ReplicaStatus:
     warnings: Mapping[Reason, str] = field(default_factory=dict)
     log_unavailable_seconds: float = 0.0
     has_etcd_api: bool = False
+    features: tuple[str, ...] = ()
     restore: RestoreStatus | None = None
     log: LogReport | None = None
 
@@ -194,6 +196,7 @@ class _Document(msgspec.Struct, rename="camel"):
     ownership: _Ownership | None = None
     warnings: tuple[_Warning, ...] = ()
     apis: tuple[str, ...] = ()
+    features: tuple[str, ...] = ()
     restore: _Restore | None = None
     write_mode: str = ""
 
@@ -238,6 +241,7 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         warnings={reason: messages[reason.value] for reason in WARNING_REASONS if reason.value in messages},
         log_unavailable_seconds=parsed.log.unavailable_seconds,
         has_etcd_api="etcd" in parsed.apis,
+        features=parsed.features,
         restore=parsed.restore.to_status() if parsed.restore else None,
         log=parsed.to_log_report(),
     )

@@ -84,6 +84,7 @@ class Reason(Enum):
     ROLLOUT_STALLED = "RolloutStalled"
     MEMORY_TOO_LOW = "MemoryTooLow"
     ETCD_UNSUPPORTED = "EtcdUnsupported"
+    SETTINGS_UNSUPPORTED = "SettingsUnsupported"
     RESTORE_FAILED = "RestoreFailed"
     RESTORE_UNSUPPORTED = "RestoreUnsupported"
     CHILD_CONFLICT = "ChildConflict"
@@ -123,6 +124,7 @@ STALLED: Final = frozenset(
         Reason.ROLLOUT_STALLED,
         Reason.MEMORY_TOO_LOW,
         Reason.ETCD_UNSUPPORTED,
+        Reason.SETTINGS_UNSUPPORTED,
         Reason.RESTORE_FAILED,
         Reason.RESTORE_UNSUPPORTED,
         Reason.CHILD_CONFLICT,

@@ -20,6 +20,7 @@ from sharedlogkv_operator.core.children.scaling import count_replicas
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
 from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.features import list_unsupported_fields
 from sharedlogkv_operator.core.model.leader import Leader, find_deletion_costs, find_leader
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.pods import (
@@ -110,6 +111,7 @@ class ReplicaObserver:
             warnings=select_warnings(_collect_warnings(resource, pods, statuses), ready_pods=ready),
             unready={name: (status.reason, status.message) for name, status in statuses.items() if not status.is_ready},
             lacks_etcd_api=has_etcd_port and not all(status.has_etcd_api for status in ready.values()),
+            unsupported_fields=list_unsupported_fields(resource.spec, [status.features for status in ready.values()]),
             restore=merge_reports(status.restore for status in ready.values()),
             lacks_restore_api=any(status.restore is None for status in ready.values()),
             logs={name: status.log for name, status in statuses.items() if status.log is not None},

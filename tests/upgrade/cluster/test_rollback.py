@@ -29,7 +29,13 @@ RULE = {"prefix": "", "actions": ["read"]}
 STORAGE = {"url": "s3://backups/shop/", "secretRef": {"name": "s3"}, "addressingStyle": "Path"}
 TODAY = {
     "kafka": {"bootstrapServers": "kafka:9092"},
-    "access": {"users": [{"name": "shop", "secretName": "shop-login", "rules": [RULE]}]},
+    "etcd": {"enabled": True, "userManagement": True, "maxTxnOps": 1000},
+    "access": {
+        "users": [{"name": "shop", "secretName": "shop-login", "rules": [RULE], "limits": {"writeBytesPerSecond": 1}}],
+        "limits": {"writeBytesPerSecond": "1Mi"},
+        "quotas": [{"prefix": "", "maxBytes": "1Gi"}, {"prefix": "a/", "maxBytes": 1000}],
+        "defaultQuotaBytes": "1Mi",
+    },
     "console": {"enabled": False},
     "backup": {"schedule": "0 3 * * *", "destination": STORAGE | {"serverSideEncryption": {"algorithm": "AES256"}}},
     "bootstrap": {"backup": STORAGE | {"allowEmpty": True, "store": "shop", "time": "2026-03-01T14:05:00Z"}},

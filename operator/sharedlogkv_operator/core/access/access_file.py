@@ -16,7 +16,7 @@ import msgspec
 from sharedlogkv.inputs.saved import to_utf8
 from sharedlogkv_operator.core.certificates import check_certificates
 from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject
-from sharedlogkv_operator.core.model.resource import AccessMode, Resource, User
+from sharedlogkv_operator.core.model.resource import AccessMode, AccessSpec, Resource, User
 
 TOKEN: Final = re.compile(rb"[A-Za-z0-9._~+/=-]{32,512}")
 """The characters of RFC 6750, section 2.1. Tokens are hashed without a salt, so a short token could be guessed."""
@@ -26,6 +26,9 @@ BUILT_IN_ACTIONS: Final = {"admin": "admin", "operator": "admin", "monitor": "mo
 
 CREDENTIAL_NOUNS: Final = {"tokenHashes": "token", "commonNames": "common name", "serviceAccounts": "service account"}
 """The fields of a user that list credentials, and their names in messages."""
+
+MAX_LIMIT: Final = (1 << 53) - 1
+"""Replicas refuse a file with a larger number. The CRD accepts sizes such as `9000Ti`, so they are lowered to this."""
 
 Entries = Mapping[str, bytes]
 """The decoded data of a Secret. It is empty if the Secret is missing."""
@@ -90,7 +93,8 @@ def build_access_file(
         problems.append("the keys of the cluster's service accounts can't be read; see the operator's log")
     for user in access.users:
         accounts = {f"{one.namespace or resource.identity.namespace}/{one.name}" for one in user.service_accounts}
-        users[user.name] = {"rules": user.rules, **({} if user.limits is None else {"limits": user.limits})}
+        limits = {} if user.limits is None else {"limits": _cap_numbers(user.limits)}
+        users[user.name] = {"rules": user.rules, **limits}
         credentials[user.name] = {
             "tokenHashes": _collect_token_hashes(user, secrets, generated_tokens.get(user.name), problems),
             # The kubelet keeps the files of a deleted Secret, so the replicas would still trust its CA.
@@ -101,7 +105,8 @@ def build_access_file(
     document = {
         "open": access.mode is AccessMode.OPEN,
         "users": [{"name": name, **user, **credentials[name]} for name, user in users.items()],
-        "limits": access.limits,
+        "limits": _cap_numbers(access.limits),
+        **_build_quotas(access),
         "corsOrigins": access.cors_origins,
         **({"serviceAccountIssuer": issuer} if issuer and access.has_service_accounts else {}),
     }
@@ -119,6 +124,17 @@ def find_entry_problem(
     except ValueError as error:
         return f"the entry {entry} of the Secret {name} {error}"
     return None
+
+
+def _build_quotas(access: AccessSpec) -> JsonObject:
+    """Return the members for quotas. A store without quotas has none, because earlier replicas would warn of them."""
+    quotas = [_cap_numbers(quota.to_json()) for quota in access.quotas]
+    members = {"quotas": quotas, "defaultQuotaBytes": access.default_quota_bytes}
+    return _cap_numbers({name: value for name, value in members.items() if value})
+
+
+def _cap_numbers(members: JsonObject) -> JsonObject:
+    return {name: min(value, MAX_LIMIT) if isinstance(value, int) else value for name, value in members.items()}
 
 
 def _collect_token_hashes(

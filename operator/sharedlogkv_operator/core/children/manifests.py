@@ -14,6 +14,7 @@ from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_obj
 from sharedlogkv_operator.core.model.kafka_login import build_environment, build_volume
 from sharedlogkv_operator.core.model.pods import read_template_variables
 from sharedlogkv_operator.core.model.resource import (
+    EtcdSpec,
     Identity,
     PodTemplate,
     Resource,
@@ -373,8 +374,7 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
             environment.append({"name": constants.ENV_AWAIT_RESTORE, "value": "true"})
         # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
         if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:
-            environment.append({"name": constants.ENV_ETCD_PORT, "value": str(constants.ETCD_PORT)})
-            environment.append({"name": constants.ENV_ETCD_ADVERTISE_URLS, "value": etcd_endpoint})
+            environment += _build_etcd_environment(spec.etcd, etcd_endpoint)
             ports.append({"name": "etcd", "containerPort": constants.ETCD_PORT, "protocol": "TCP"})
     container: Manifest = {
         "name": constants.CONTAINER,
@@ -434,6 +434,15 @@ def _build_access_environment(resource: Resource) -> list[Manifest]:
         values[constants.ENV_TLS_KEY_FILE] = f"{folder}/{constants.KEY_ENTRY}"
     if tls.client_ca_secret_ref is not None:
         values[constants.ENV_TLS_CLIENT_CA_FILE] = f"{MOUNT_ROOT}/{CLIENT_CA_VOLUME}/{constants.CA_ENTRY}"
+    return [{"name": name, "value": value} for name, value in values.items()]
+
+
+def _build_etcd_environment(etcd: EtcdSpec, endpoint: str) -> list[Manifest]:
+    values = {constants.ENV_ETCD_PORT: str(constants.ETCD_PORT), constants.ENV_ETCD_ADVERTISE_URLS: endpoint}
+    if etcd.user_management:
+        values[constants.ENV_ETCD_USER_MANAGEMENT] = "true"
+    if etcd.max_txn_ops is not None:
+        values[constants.ENV_MAX_TXN_OPS] = str(etcd.max_txn_ops)
     return [{"name": name, "value": value} for name, value in values.items()]
 
 

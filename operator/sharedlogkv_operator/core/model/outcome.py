@@ -43,6 +43,7 @@ class Replicas:
         warnings: problems that replicas report, the gravest first.
         unready: the reason and the message of each replica that has said that it is not ready, by pod.
         lacks_etcd_api: True if the pod template has the etcd port, and a ready replica is too old to open it.
+        unsupported_fields: the fields of the spec that a ready replica is too old for.
         restore: the progress of a restore; None if no ready replica reports it.
         lacks_restore_api: True if a ready replica is too old to wait for a restore.
         logs: the place of each replica in its log, by pod.
@@ -63,6 +64,7 @@ class Replicas:
     warnings: tuple[ReplicaWarning, ...] = ()
     unready: Mapping[str, tuple[str, str]] = field(default_factory=dict)
     lacks_etcd_api: bool = False
+    unsupported_fields: tuple[str, ...] = ()
     restore: RestoreStatus | None = None
     lacks_restore_api: bool = False
     logs: Mapping[str, LogReport] = field(default_factory=dict)

@@ -237,6 +237,8 @@ class EtcdSpec(ApiStruct, frozen=True):
     """`spec.etcd`."""
 
     enabled: bool = False
+    user_management: bool = False
+    max_txn_ops: int | None = None
 
 
 class ConsoleSpec(ApiStruct, frozen=True):
@@ -278,12 +280,21 @@ class User(ApiStruct, frozen=True):
     limits: JsonObject | None = None
 
 
+class Quota(ApiStruct, frozen=True):
+    """An item of `spec.access.quotas`."""
+
+    prefix: str
+    max_bytes: int
+
+
 class AccessSpec(ApiStruct, frozen=True):
     """`spec.access`."""
 
     mode: AccessMode
     users: Sequence[User] = ()
     limits: Mapping[str, object] = {}
+    quotas: Sequence[Quota] = ()
+    default_quota_bytes: int | None = None
     cors_origins: Sequence[str] = ()
 
     @property

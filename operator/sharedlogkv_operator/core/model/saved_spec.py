@@ -120,17 +120,21 @@ def _descend(owners: Owners, name: str) -> Owners:
     return get_object(owners, name) if name in owners else None
 
 
-def _name_item(item: object, owners: Owners) -> str | None:
-    """Return the name of an item's node, if the list is keyed and the item has an owner."""
-    if not isinstance(item, Mapping):
-        return None
-    names = (name for name in owners or () if name.startswith("k:"))
-    return next((name for name in names if json.loads(name[2:]).items() <= item.items()), None)
+def _name_items(items: Sequence[object], owners: Owners) -> list[str | None]:
+    """Return the name of each item's node; None unless the list is keyed and the item has an owner."""
+    keys = {name: json.loads(name[2:]) for name in owners or () if name.startswith("k:")}
+    fields = sorted({field for key in keys.values() for field in key})
+
+    def identify(item: JsonObject) -> str:
+        return repr([item.get(field) for field in fields])
+
+    names = {identify(key): name for name, key in keys.items()}
+    return [names.get(identify(item)) if isinstance(item, Mapping) else None for item in items]
 
 
-def _find_item(items: object, owners: Owners, name: str) -> object:
-    found = (item for item in items if _name_item(item, owners) == name) if isinstance(items, list) else iter(())
-    return next(found, _UNKNOWN)
+def _index_items(items: object, owners: Owners) -> dict[str | None, object]:
+    """Return the items of a list by the names of their nodes."""
+    return dict(zip(_name_items(items, owners), items, strict=True)) if isinstance(items, list) else {}
 
 
 def _list_unowned(value: object, owners: Owners, path: str) -> Iterator[str]:
@@ -141,9 +145,9 @@ def _list_unowned(value: object, owners: Owners, path: str) -> Iterator[str]:
         for name, field in value.items():
             yield from _list_unowned(field, _descend(owners, f"f:{name}"), f"{path}.{name}")
     elif owners and isinstance(value, list):
-        for item in value:
-            name = _name_item(item, owners) or "k:"
-            yield from _list_unowned(item, _descend(owners, name), f"{path}.{name}")
+        for item, name in zip(value, _name_items(value, owners), strict=True):
+            step = name or "k:"
+            yield from _list_unowned(item, _descend(owners, step), f"{path}.{step}")
 
 
 # --- the merge -------------------------------------------------------------------------------------------------------
@@ -189,9 +193,10 @@ class _Merge:
         """Merge the fields of the items. No schema prunes a whole item, so a missing item stays away."""
         merged = []
         is_unedited = current == before and len(saved) == len(current)
-        for index, item in enumerate(current):
-            if (name := _name_item(item, owners)) is not None:
-                saved_item, earlier = _find_item(saved, owners, name), _find_item(before, owners, name)
+        saved_items, earlier_items = _index_items(saved, owners), _index_items(before, owners)
+        for index, (item, name) in enumerate(zip(current, _name_items(current, owners), strict=True)):
+            if name is not None:
+                saved_item, earlier = saved_items.get(name, _UNKNOWN), earlier_items.get(name, _UNKNOWN)
             else:
                 saved_item, earlier = saved[index] if is_unedited else _UNKNOWN, item
             if saved_item is _UNKNOWN:

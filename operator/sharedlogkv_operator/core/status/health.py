@@ -190,6 +190,12 @@ def _judge_readiness(outcome: Outcome, topic: Finding, previous: _Previous) -> C
         return outcome.incomplete.to_condition("Ready", FALSE)
     if replicas.lacks_etcd_api:
         return ETCD_UNSUPPORTED.to_condition("Ready", FALSE)
+    if replicas.unsupported_fields:
+        message = (
+            f"the replicas ignore {', '.join(replicas.unsupported_fields)}, because their image is too old; remove "
+            f"spec.image, or set it to the operator's version"
+        )
+        return Finding(Reason.SETTINGS_UNSUPPORTED, message).to_condition("Ready", FALSE)
     # Each new spec must be checked against Kafka once. After that, the replicas show whether the topic works.
     if topic.reason in NOT_OBSERVED and not previous.was_true("Ready"):
         return topic.to_condition("Ready", UNKNOWN)
