@@ -18,7 +18,7 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     make_store: Callable[[str], Store], tmp_path: Path
 ) -> None:
     store = make_store("settings")
-    store.apply(replicas=2)
+    store.apply(replicas=2, access={"quotas": [{"prefix": "tenant/", "maxBytes": "1Ki"}]})
     cluster, namespace = store.cluster, store.namespace
     cluster.kubectl("create", "rolebinding", "viewer", "--clusterrole=view", "--user=viewer", namespace=namespace)
     kubeconfig = tmp_path / "kubeconfig"
@@ -31,7 +31,8 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     *outputs, screen = run_in_one_shell([command for command, _ in examples], environ)
     for output, (_, expected) in zip(outputs, examples[:-1], strict=True):
         assert re.sub(r"\d+", "N", output).split() == re.sub(r"\d+", "N", expected).split()
-    assert re.findall(r"^\w+", screen, re.MULTILINE) == re.findall(r"^\w+", examples[-1][1], re.MULTILINE), screen
+    headings = [heading for heading in re.findall(r"^\w+", screen, re.MULTILINE) if heading != "Quotas"]
+    assert headings == re.findall(r"^\w+", examples[-1][1], re.MULTILINE), screen
     roles = re.findall(r"^  settings-\S+ +yes +Serving +(\w+) +\d+ +\d+m?s +\d+Mi ", screen, re.MULTILINE)
     assert sorted(roles) == ["follower", "leader"], screen
     assert re.search(r"^  \d+[sm] +Normal +\w+", screen, re.MULTILINE), screen
@@ -45,6 +46,13 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     assert run(*plugin, environ=environ).splitlines()[1].split()[:3] == ["settings", "2/2", "Serving"]
     with pytest.raises(CommandFailed, match=f"the stores in the namespace {namespace} are: settings"):
         run(*plugin, "get", environ=environ)
+
+    run(*plugin, "put", "settings", "tenant/a", "x" * 600, environ=environ)
+    with pytest.raises(CommandFailed, match="quota"):
+        run(*plugin, "put", "settings", "tenant/b", "x", environ=environ)
+    screen = run(*plugin, "status", "settings", environ=environ)
+    assert re.search(r"^  tenant/ +908B +1Ki +88%$", screen, re.MULTILINE), screen
+    assert "A quota has reached 80%" in screen
 
     with subprocess.Popen([*plugin, "console", "settings"], env=environ, stdout=subprocess.PIPE, text=True) as console:
         try:

@@ -20,7 +20,7 @@ from sharedlogkv_operator.core.children.manifests import PodMonitorSettings, bui
 from tests.recipes import programs
 from tests.recipes.shell import WAIT_SECONDS, Shell
 from tests.support.operator.objects import build_resource
-from tests.support.replica.access import ADMIN
+from tests.support.replica.access import ADMIN, build_user
 from tests.support.replica.client import ReplicaClient
 from tests.support.replica.led_store import ADMIN_PORT, LONG_TIMEOUTS, LedStore
 from tests.support.waiting import wait_until
@@ -102,9 +102,12 @@ def store(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LedStore]:
     """A store that does not run yet."""
     folder = tmp_path_factory.mktemp("store")
     store = LedStore(f"file://{folder}/log", folder)
+    access = {"open": True, "users": [build_user("admin", "admin")], "quotas": [{"prefix": "http", "maxBytes": 1000}]}
+    (folder / "access.json").write_text(json.dumps(access))
     for replica in store.replicas:
         # With a long lease, the leader stays the same on a busy machine.
         replica.options = {"etcd-port": ETCD_PORT, "lease-seconds": 10, **LONG_TIMEOUTS}
+        replica.options["access-file"] = folder / "access.json"
     yield store
     store.stop()
 
@@ -158,6 +161,7 @@ def test_the_overview_shows_the_state_of_the_store(prometheus: Prometheus, store
     assert 0 < prometheus.show("Revision A")["revision"] <= store.leader().metric("slkv_replica_revision")
     size = prometheus.show("Size A")["size"] / prometheus.show("Size B")["limit"]
     assert prometheus.show("Size limit used A") == {"size": pytest.approx(size)}
+    assert prometheus.show("Fullest quotas A") == {"http": pytest.approx(0.309)}
 
 
 def test_each_panel_has_a_description_a_unit_and_the_selected_data_source() -> None:

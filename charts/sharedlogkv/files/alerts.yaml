@@ -50,6 +50,17 @@ groups:
         annotations:
           summary: Store {{ $labels.namespace }}/{{ $labels.store }} has reached 80% of its size limit.
           runbook_url: docs/operations.md#sharedlogkvnearlyfull
+      - alert: SharedLogKVQuotaNearlyFull
+        expr: |
+          max by (namespace, store, prefix) (label_replace(
+            slkv_replica_quota_used_bytes / slkv_replica_quota_limit_bytes, "store", "$1", "sharedlog_dev_store", "(.+)"
+          )) >= 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Prefix {{ $labels.prefix }} of store {{ $labels.namespace }}/{{ $labels.store }} has reached 80% of its quota.
+          runbook_url: docs/operations.md#sharedlogkvquotanearlyfull
       - alert: SharedLogKVTopicProblem
         expr: |
           max by (namespace, store) (slkv_operator_store_condition{condition="TopicReady", status="True", reason!~"TopicBound|WritesLost"})

@@ -211,6 +211,33 @@ tests:
               runbook_url: docs/operations.md#sharedlogkvreplicalagging
     promql_expr_test: *alone
 
+  - name: SharedLogKVQuotaNearlyFull fires once for all replicas, and only for the full prefix
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_replica_quota_used_bytes{namespace="shop", sharedlog_dev_store="prices", pod="prices-1", prefix="a/"}
+        values: 80x60
+      - series: slkv_replica_quota_limit_bytes{namespace="shop", sharedlog_dev_store="prices", pod="prices-1", prefix="a/"}
+        values: 100x60
+      - series: slkv_replica_quota_used_bytes{namespace="shop", sharedlog_dev_store="prices", pod="prices-2", prefix="a/"}
+        values: 81x60
+      - series: slkv_replica_quota_limit_bytes{namespace="shop", sharedlog_dev_store="prices", pod="prices-2", prefix="a/"}
+        values: 100x60
+      - series: slkv_replica_quota_used_bytes{namespace="shop", sharedlog_dev_store="prices", pod="prices-1", prefix="b/"}
+        values: 79x60
+      - series: slkv_replica_quota_limit_bytes{namespace="shop", sharedlog_dev_store="prices", pod="prices-1", prefix="b/"}
+        values: 100x60
+    alert_rule_test:
+      - {alertname: SharedLogKVQuotaNearlyFull, eval_time: 4m, exp_alerts: []}
+      - alertname: SharedLogKVQuotaNearlyFull
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: shop, store: prices, prefix: a/}
+            exp_annotations:
+              summary: Prefix a/ of store shop/prices has reached 80% of its quota.
+              runbook_url: docs/operations.md#sharedlogkvquotanearlyfull
+    promql_expr_test: *alone
+
   - name: SharedLogKVReadsRefused fires in time, and alone
     interval: 1m
     input_series:

@@ -263,3 +263,34 @@ def test_pods_that_cannot_be_created_get_a_remedy_instead_of_the_advice_to_wait(
 @pytest.mark.parametrize("reason", ["NoLeader", "BeginningLost"])
 def test_a_command_about_replicas_leaves_out_the_pods_of_jobs(reason):
     assert "app.kubernetes.io/component=replica," in STEPS[reason].command
+
+
+def report_on_quotas(*quotas: Manifest, count: int) -> Report:
+    status = build_status("leader") | {"quotas": list(quotas), "quotaCount": count}
+    return report_on(build_store(), statuses={LEADER: status, FOLLOWER: build_status("follower")})
+
+
+def test_the_ten_fullest_quotas_are_shown_and_a_nearly_full_one_needs_a_step() -> None:
+    quotas = [{"prefix": f"t{number}/", "usedBytes": number << 20, "maxBytes": 100 << 20} for number in range(100)]
+    report = report_on_quotas(*quotas, count=1000)
+    lines = show(report).partition("\nQuotas\n")[2].partition("\n\n")[0].splitlines()
+    assert [line.split() for line in lines[:2]] == [
+        ["PREFIX", "USED", "LIMIT", "USE"],
+        ["t99/", "99Mi", "100Mi", "99%"],
+    ]
+    assert (len(lines), lines[-1].split()[:3]) == (12, ["and", "990", "more"])
+    (section,) = list_runbook_sections(report)
+    assert section in list_anchors("docs/operations.md")
+    document = build_document(report, [])
+    assert (len(document["quotas"]), document["quotaCount"], document["quotas"][0]["usedBytes"]) == (
+        100,
+        1000,
+        99 << 20,
+    )
+
+
+def test_a_quota_with_room_needs_no_step_and_may_be_a_range_or_all_keys() -> None:
+    use = {"usedBytes": 799, "maxBytes": 1000}
+    screen = show(report_on_quotas({"prefix": "", **use}, {"prefix": "a\x1b", "rangeEnd": "c", **use}, count=2))
+    assert re.search(r'\n  "" .* 79%\n  \[a\\\S+, c\) .* 79%\n\n', screen), screen
+    assert "Nothing: the store is ready." in screen

@@ -111,6 +111,7 @@ STEPS: Final = {
     "RolloutStalled": Step("Solve the problem in the message. The rollout then continues by itself.", _LOGS),
     "MemoryTooLow": Step("Raise spec.resources.limits.memory to the amount in the message.", _EDIT),
     "EtcdUnsupported": Step("Remove spec.image, or set it to the operator's version.", _EDIT),
+    "SettingsUnsupported": Step("Remove spec.image, or set it to the operator's version.", _EDIT),
     "Restoring": Step("Wait for the restore. If somebody has interrupted `slkv restore`, run it again.", _PODS),
     "RestoreFailed": Step(
         "Solve the problem in the message, or correct spec.bootstrap. The restore is repeated.", _EDIT
@@ -158,6 +159,14 @@ _CREATION_STEPS: Final = {
 }
 """The advice for pods that can't be created, by a pattern in Kubernetes' error. The first match counts."""
 
+_NEARLY_FULL_RATIO: Final = 0.8
+_QUOTA: Final = Step(
+    f"A quota has reached {_NEARLY_FULL_RATIO:.0%}, and refuses writes that would exceed it. Delete keys of its "
+    "prefix, or raise it in spec.access.quotas. No replica restarts.",
+    _EDIT,
+    f"{RUNBOOK}#sharedlogkvquotanearlyfull",
+)
+
 _WAITING_REASONS: Final = ("ReplicasNotReady", "RollingOut", "RolloutStalled")
 
 _SCALING_PROBLEMS: Final = frozenset(
@@ -191,6 +200,8 @@ def _find_steps(report: Report) -> Iterator[Step]:
     if _is_ready_outdated(report):
         text = "A replica or the leader is missing. If Ready does not show this soon, check that the operator runs."
         yield Step(text, _OPERATOR, f"{RUNBOOK}#the-operator")
+    if any(quota.used_ratio >= _NEARLY_FULL_RATIO for quota in report.quotas):
+        yield _QUOTA
     if report.last_backup is not None and report.last_backup.warnings:
         yield Step(
             "The last backup has a warning. BackedUp shows it.", None, f"{RUNBOOK}#backupsucceeded-backuppending"

@@ -68,6 +68,21 @@ class StoreSize:
 
 
 @dataclass(frozen=True, slots=True)
+class Quota:
+    """The use of a quota. `range_end` is None unless the quota is for a range that is no prefix."""
+
+    prefix: str
+    used_bytes: int
+    max_bytes: int
+    range_end: str | None = None
+
+    @property
+    def used_ratio(self) -> float:
+        """The used share. It is above 1 if the quota was set below the size of its keys."""
+        return self.used_bytes / self.max_bytes
+
+
+@dataclass(frozen=True, slots=True)
 class Backup:
     """The last good backup. `time` is the end of its Job. The other fields are None if the result was lost."""
 
@@ -111,6 +126,7 @@ class Report:
         replicas: None if the pods could not be listed.
         events: the last events, the oldest first; None if they could not be listed.
         gaps: one sentence for each part that could not be read, with the cause.
+        quotas: the fullest first. A replica reports only the fullest of all `quota_count` quotas.
     """
 
     name: str
@@ -132,6 +148,8 @@ class Report:
     events: Sequence[ResourceEvent] | None
     gaps: Sequence[str]
     last_backup: Backup | None = None
+    quotas: Sequence[Quota] = ()
+    quota_count: int = 0
 
     def find_condition(self, type_: str) -> Condition | None:
         """Return the condition of this type, or None."""
@@ -151,6 +169,8 @@ def build_report(
     bound = status.get("topic", {})
     topic_name = spec.get("topic", {}).get("name", f"{metadata['namespace']}.{metadata['name']}")
     replicas = [_parse_replica(pod, statuses.get(pod["metadata"]["name"], {})) for pod in pods or ()]
+    newest = _find_newest(statuses)
+    quotas = _parse_quotas(newest)
     return Report(
         name=metadata["name"],
         namespace=metadata["namespace"],
@@ -164,13 +184,15 @@ def build_report(
         replica_summary=status.get("replicaSummary"),
         leader=_find_leader(status, statuses),
         topic=Topic(topic_name, spec["kafka"]["bootstrapServers"], bound.get("id"), bound.get("origin")),
-        data=_find_data(statuses),
+        data=_parse_data(newest),
         conditions=[_parse_condition(condition) for condition in status.get("conditions", ())],
         plan=status.get("plan", []),
         replicas=None if pods is None else sorted(replicas, key=lambda replica: replica.name),
         events=None if events is None else _parse_last_events(events),
         gaps=gaps,
         last_backup=_parse_last_backup(status),
+        quotas=quotas,
+        quota_count=newest.get("quotaCount", len(quotas)),
     )
 
 
@@ -208,9 +230,22 @@ def _find_leader(status: Manifest, statuses: Mapping[str, Manifest]) -> Leader |
     return None if leader is None else Leader(leader["name"], leader["term"])
 
 
-def _find_data(statuses: Mapping[str, Manifest]) -> StoreSize | None:
-    stores = [status["store"] for status in statuses.values() if status["ready"]]
-    store = max(stores, key=lambda store: store["revision"], default=None)
+def _find_newest(statuses: Mapping[str, Manifest]) -> Manifest:
+    """Return the `/status` of the ready replica with the highest revision; empty if none is ready."""
+    ready = [status for status in statuses.values() if status["ready"]]
+    return max(ready, key=lambda status: status["store"]["revision"], default={})
+
+
+def _parse_quotas(status: Manifest) -> list[Quota]:
+    quotas = [
+        Quota(each["prefix"], each["usedBytes"], each["maxBytes"], each.get("rangeEnd"))
+        for each in status.get("quotas", ())
+    ]
+    return sorted(quotas, key=lambda quota: (-quota.used_ratio, quota.prefix))
+
+
+def _parse_data(status: Manifest) -> StoreSize | None:
+    store = status.get("store")
     return None if store is None else StoreSize(store["revision"], store["keys"], store["sizeBytes"], store["maxBytes"])
 
 

@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from sharedlogkv.cli.plugin.next_steps import Step
-from sharedlogkv.cli.plugin.report import Backup, Condition, Replica, Report, ResourceEvent
+from sharedlogkv.cli.plugin.report import Backup, Condition, Quota, Replica, Report, ResourceEvent
 from sharedlogkv.cli.terminal.text import (
     MISSING,
     escape_text,
@@ -22,6 +22,8 @@ from sharedlogkv.cli.terminal.text import (
 
 _INDENT: Final = "  "
 _MIN_MESSAGE_COLUMNS: Final = 40
+_QUOTAS_SHOWN: Final = 10
+_MAX_PREFIX_COLUMNS: Final = 80
 _SUMMARY_CONDITIONS: Final = ("Reconciling", "Stalled")
 """These conditions repeat `Ready`. They are shown without a message, and only while they are True."""
 
@@ -34,6 +36,7 @@ def format_screen(report: Report, steps: Sequence[Step], *, now: datetime, colum
         "Replicas": []
         if report.replicas is None
         else _format_replicas(report.replicas, report.conditions, now, columns),
+        "Quotas": _format_quotas(report.quotas[:_QUOTAS_SHOWN], report.quota_count),
         "Last events": [] if report.events is None else _format_events(report.events, now, columns),
         "Not shown": [line for gap in report.gaps for line in _wrap(gap, columns)],
         "What to do next": list(_format_steps(report, steps)),
@@ -163,6 +166,24 @@ def _format_replicas(
 def _format_memory(replica: Replica) -> str:
     used = MISSING if replica.memory_bytes is None else format_size(replica.memory_bytes)
     return used if replica.memory_limit is None else f"{used}/{replica.memory_limit}"
+
+
+def _format_quotas(quotas: Sequence[Quota], count: int) -> list[str]:
+    if not quotas:
+        return []
+    rows = [
+        (_name_quota(each), format_size(each.used_bytes), format_size(each.max_bytes), f"{int(100 * each.used_ratio)}%")
+        for each in quotas
+    ]
+    lines = format_table([("PREFIX", "USED", "LIMIT", "USE"), *rows])
+    if count > len(quotas):
+        lines.append(f"and {count - len(quotas):,} more that are no fuller; /v1/status and the metrics have all")
+    return lines
+
+
+def _name_quota(quota: Quota) -> str:
+    name = quota.prefix or '""'
+    return shorten(name if quota.range_end is None else f"[{name}, {quota.range_end})", _MAX_PREFIX_COLUMNS)
 
 
 def _format_events(events: Sequence[ResourceEvent], now: datetime, columns: int) -> list[str]:
