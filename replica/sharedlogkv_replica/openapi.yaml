@@ -1275,11 +1275,11 @@ components:
         roles: {type: array, items: {type: string}}
         noPassword: {description: The user never gets a password., type: boolean}
         password:
-          description: The SHA-256 digest of the key that PBKDF2 with HMAC-SHA-256 derives from the password.
+          description: The SHA-256 digest of the key that scrypt (N 8192, r 8, p `iterations`) derives from the password.
           type: object
           required: [iterations, salt, storedKey]
           properties:
-            iterations: {type: integer, minimum: 1}
+            iterations: {type: integer, minimum: 1, maximum: 100}
             salt: {type: string, contentEncoding: base64}
             storedKey: {type: string, contentEncoding: base64}
     BackupItem:

@@ -8,7 +8,7 @@ T = TypeVar("T")
 
 
 def start_task(work: Coroutine[Any, Any, T]) -> "asyncio.Task[T]":
-    """Run `work` for one request. If the request has ended, and nobody takes an error, asyncio does not report it."""
+    """Run `work` for one request. The request may end first, so asyncio does not report an unread error."""
     task = asyncio.create_task(work)
     task.add_done_callback(lambda _: task.cancelled() or task.exception())
     return task

@@ -13,7 +13,6 @@ import os
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from functools import partial
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio.completion import fail
@@ -51,26 +50,27 @@ class _Attempt:
     client_key: "asyncio.Future[bytes]"
 
 
+async def _derive_in_thread(password: bytes, salt: bytes, iterations: int) -> bytes:
+    return await asyncio.to_thread(derive_client_key, password, salt, iterations)
+
+
 @final
 class PasswordHasher:
     """The slow hashes of one replica.
 
     Args:
-        iterations: the cost of a new hash.
         make_salt: returns so many random bytes.
-        run: calls a function without blocking the event loop.
+        derive: works like `derive_client_key`, without blocking the event loop.
     """
 
     def __init__(
         self,
         *,
-        iterations: int = ITERATIONS,
         make_salt: Callable[[int], bytes] = os.urandom,
-        run: Callable[[Callable[[], bytes]], Awaitable[bytes]] = asyncio.to_thread,
+        derive: Callable[[bytes, bytes, int], Awaitable[bytes]] = _derive_in_thread,
     ) -> None:
-        self._iterations = iterations
         self._make_salt = make_salt
-        self._run = run
+        self._derive = derive
         self._known: dict[str, _KnownPassword] = {}  # by user
         self._waiting: dict[_Attempt, None] = {}  # the oldest first
         self._failures_of_users: Counter[str] = Counter()
@@ -80,12 +80,12 @@ class PasswordHasher:
     async def create(self, user: str, password: bytes, *, client: str) -> PasswordHash:
         """Return the stored form of a new password. Raises `Overloaded` or `WaitTimeout`."""
         salt = self._make_salt(SALT_BYTES)
-        return build_hash(await self._derive(user, client, password, salt, None), salt, self._iterations)
+        return build_hash(await self._queue(user, client, password, salt, None), salt, ITERATIONS)
 
     async def verify(self, user: str, password: bytes, expected: PasswordHash, *, client: str) -> None:
         """Check a password. If it is right, `recall` knows it afterwards. Raises `Overloaded` or `WaitTimeout`."""
         if self.recall(user, password, expected) is None:
-            await self._derive(user, client, password, expected.salt, expected)
+            await self._queue(user, client, password, expected.salt, expected)
 
     def recall(self, user: str, password: bytes, expected: PasswordHash) -> bytes | None:
         """Return the client key if `verify` has found this password right; otherwise None."""
@@ -98,7 +98,7 @@ class PasswordHasher:
         """Free the memory of a deleted user."""
         self._known.pop(user, None)
 
-    async def _derive(
+    async def _queue(
         self, user: str, client: str, password: bytes, salt: bytes, expected: PasswordHash | None
     ) -> bytes:
         attempt = _Attempt(user, client, password, salt, expected, asyncio.get_running_loop().create_future())
@@ -130,10 +130,10 @@ class PasswordHasher:
     async def _serve(self, attempt: _Attempt) -> None:
         """Finish `attempt` even if its client has gone. Otherwise a client could start many threads, or hide."""
         user, password, expected = attempt.user, attempt.password, attempt.expected
-        iterations = self._iterations if expected is None else expected.iterations
+        iterations = ITERATIONS if expected is None else expected.iterations
         client_key = None if expected is None else self.recall(user, password, expected)
         if client_key is None:
-            client_key = await self._run(partial(derive_client_key, password, attempt.salt, iterations))
+            client_key = await self._derive(password, attempt.salt, iterations)
         if not attempt.client_key.done():
             attempt.client_key.set_result(client_key)
         if expected is None:

@@ -1,6 +1,7 @@
 """Users and roles from etcd's API, for tests."""
 
 import base64
+import hashlib
 import itertools
 
 from sharedlogkv_replica.service.passwords import PasswordHasher
@@ -10,10 +11,10 @@ def build_quick_hasher() -> PasswordHasher:
     """Return a hasher without cost, thread and randomness."""
     counter = itertools.count()
 
-    async def run(derive):
-        return derive()
+    async def derive(password, salt, _):
+        return hashlib.sha256(salt + password).digest()
 
-    return PasswordHasher(iterations=1, make_salt=lambda size: next(counter).to_bytes(size), run=run)
+    return PasswordHasher(make_salt=lambda size: next(counter).to_bytes(size), derive=derive)
 
 
 def password_of(name: str) -> str:

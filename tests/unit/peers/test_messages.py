@@ -121,7 +121,7 @@ WRITES = [
     Transaction((LoadBackup("f" * 16, LAST_REVISION, (), ((b"k" * 300, b"9" * 73, b"v" * 70_000),) * 9),)),
     Transaction((LoadBackup("f" * 16, LAST_REVISION, (), (), LoadAccounts({}, {"ü" * 128: User(("r" * 256,) * 9)})),)),
     Transaction((FinishRestore("f" * 16, LAST_REVISION, 10**17, EnableAuth(needs_root=True)),)),
-    Transaction((AddUser("ü" * 128, PasswordHash(600_000, bytes(16), bytes(32))),), auth_revision=LAST_REVISION),
+    Transaction((AddUser("ü" * 128, PasswordHash(100, bytes(16), bytes(32))),), auth_revision=LAST_REVISION),
     Transaction((GrantPermission("role", RolePermission(bytes(4000), bytes(4001), PermissionType.WRITE)),)),
     Transaction((ReadLeaseTtl(LEASE),)),
     Transaction((Branch((WIDEST_COMPARE,), (WIDEST_RANGE, Update(b"k", b"v", LEASE)), (Branch(), DeleteRange(b"a"))),)),

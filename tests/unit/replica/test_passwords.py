@@ -1,6 +1,7 @@
 """The order and the cost of the checks of passwords."""
 
 import asyncio
+import hashlib
 import threading
 
 import pytest
@@ -12,7 +13,7 @@ from sharedlogkv_replica.service.passwords import PasswordHasher
 
 pytestmark = pytest.mark.asyncio
 
-EXPECTED = build_hash(derive_client_key(b"right", b"salt", 1), b"salt", 1)
+EXPECTED = build_hash(hashlib.sha256(b"salt" + b"right").digest(), b"salt", 1)
 
 
 @pytest.fixture
@@ -20,13 +21,19 @@ def hashed(monkeypatch):
     """The passwords that were hashed, each with its thread."""
     calls = []
 
-    def derive(password, salt, iterations):
+    def derive(password, salt, _):
         calls.append((password, threading.current_thread()))
-        return derive_client_key(password, salt, iterations)
+        return hashlib.sha256(salt + password).digest()
 
     monkeypatch.setattr(passwords, "derive_client_key", derive)
     monkeypatch.setattr(passwords, "PAUSE_SECONDS", 0)
     return calls
+
+
+async def test_the_hash_stays_the_one_that_stored_passwords_have():
+    assert (
+        derive_client_key(b"password", b"salt", 2) == hashlib.scrypt(b"password", salt=b"salt", n=8192, r=8, p=2)[:32]
+    )
 
 
 async def test_many_logins_with_one_password_cost_one_hash_in_another_thread(hashed):
@@ -36,9 +43,7 @@ async def test_many_logins_with_one_password_cost_one_hash_in_another_thread(has
     assert hashed[0][1] is not threading.current_thread()
     assert hasher.recall("ada", b"right", EXPECTED)
     assert hasher.recall("ada", b"wrong", EXPECTED) is None
-    assert (
-        hasher.recall("ada", b"right", await PasswordHasher(iterations=1).create("ada", b"right", client="a")) is None
-    )
+    assert hasher.recall("ada", b"right", await PasswordHasher().create("ada", b"right", client="a")) is None
 
 
 @pytest.mark.parametrize(("user", "client"), [("ada", "home"), ("bob", "proxy")])

@@ -90,7 +90,7 @@ class Role(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=F
 class PasswordHash(msgspec.Struct, frozen=True, rename="camel", gc=False):
     """The stored form of a password. `passwords.py` explains the fields."""
 
-    iterations: Annotated[int, msgspec.Meta(ge=1, le=10_000_000)]
+    iterations: Annotated[int, msgspec.Meta(ge=1, le=100)]
     salt: bytes
     stored_key: bytes
 
@@ -112,7 +112,7 @@ class User(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=F
 
 
 class AuthState(msgspec.Struct, frozen=True, gc=False):
-    """Whether `AuthEnable` has closed the store, and the auth revision."""
+    """The auth revision. `enabled` is True from `AuthEnable` until `AuthDisable`."""
 
     enabled: bool
     revision: Annotated[int, msgspec.Meta(ge=FIRST_AUTH_REVISION, lt=1 << 62)]

@@ -2,7 +2,7 @@
 
 The keys are those of SCRAM (RFC 5802), in a simpler form:
 
-    password -- PBKDF2 with HMAC-SHA-256 and a salt --> client key -- SHA-256 --> stored key
+    password -- scrypt with a salt --> client key -- SHA-256 --> stored key
 
 The log has the stored key, and a token has the user's name and the client key. So every replica checks a token with one
 quick hash, and needs no secret. A reader of the log or of a backup can't make a token, and must guess the password.
@@ -16,17 +16,19 @@ from typing import Final
 
 from sharedlogkv_replica.core.access.accounts import PasswordHash
 
-ITERATIONS: Final = 600_000
-"""Advice of OWASP's Password Storage Cheat Sheet. scrypt would need memory that a small replica does not have."""
+ITERATIONS: Final = 3
+"""scrypt's parameter p (RFC 7914), which multiplies the time. A hash then takes about as long as one of etcd's bcrypt,
+for which the timeouts of its clients are made."""
 SALT_BYTES: Final = 16
 
+_BLOCKS: Final = 8192  # scrypt's N, of 1 KiB each; 8 MiB fit the least reserve of a replica's memory
 _TOKEN_PREFIX: Final = b"slkv1."
 _CLIENT_KEY_BYTES: Final = 32
 
 
 def derive_client_key(password: bytes, salt: bytes, iterations: int) -> bytes:
     """Return the client key of a password. This is slow, and lets other threads run."""
-    return hashlib.pbkdf2_hmac("sha256", password, salt, iterations)
+    return hashlib.scrypt(password, salt=salt, n=_BLOCKS, r=8, p=iterations, dklen=_CLIENT_KEY_BYTES)
 
 
 def build_hash(client_key: bytes, salt: bytes, iterations: int) -> PasswordHash:
