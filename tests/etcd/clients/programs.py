@@ -21,6 +21,7 @@ PYTHON: Final = "/usr/bin/python3"
 """Runs the Python clients. Patroni runs as another user than root, who can't read a Python in root's home."""
 
 _DOWNLOAD_SECONDS: Final = 900.0
+_APT_LOCK: Final = "/run/lock/sharedlogkv-apt"  # as in tools/install-debian-packages
 _DEBIAN_PACKAGES: Final = {
     PYTHON: "python3",
     "dig": "bind9-dnsutils",
@@ -41,6 +42,9 @@ JETCD: Final = _folder_for("jetcd", SOURCES / "java/jgo.toml")
 NODE_ETCD3: Final = _folder_for("node-etcd3", SOURCES / "node/package-lock.json")
 UNPACKED_POSTGRESQL: Final = FOLDER / "postgresql"
 """The files of Debian's packages, on a machine without PostgreSQL."""
+UNPACKED_HAPROXY: Final = FOLDER / "haproxy"
+UNPACKED_ETCDCTL: Final = FOLDER / "etcd-client"
+"""Debian 12 has etcdctl 3.4. Later releases have 3.5, whose requests are well-formed."""
 
 
 def require(path: Path) -> Path:
@@ -63,7 +67,9 @@ def provide_programs() -> None:
     _provide(JETCD, lambda folder: toolchain.fetch_jars(SOURCES / "java/jgo.toml", folder))
     _provide(NODE_ETCD3, _install_node_packages)
     if find_postgresql(Path("/")) is None:
-        _provide(UNPACKED_POSTGRESQL, _unpack_postgresql)
+        _provide(UNPACKED_POSTGRESQL, lambda folder: _unpack_debian_package("postgresql", folder))
+    _provide(UNPACKED_HAPROXY, lambda folder: _unpack_debian_package("haproxy", folder))
+    _provide(UNPACKED_ETCDCTL, lambda folder: _unpack_debian_package("etcd-client", folder))
 
 
 def _provide(folder: Path, make: Callable[[Path], None]) -> None:
@@ -87,14 +93,14 @@ def _install_node_packages(folder: Path) -> None:
     run("env", "--chdir", str(folder), "npm", "ci", *options, timeout_seconds=_DOWNLOAD_SECONDS)
 
 
-def _unpack_postgresql(folder: Path) -> None:
-    """Unpack the server and the packages that it lacks on this machine. An installation would start a server."""
+def _unpack_debian_package(name: str, folder: Path) -> None:
+    """Unpack a package and those that it lacks on this machine. An installation could start a server."""
     if shutil.which("apt-get") is None:
-        raise SystemExit("Please install PostgreSQL below /usr/lib/postgresql, as Debian does.")
+        raise SystemExit(f"Please unpack the files of Debian's package {name} into {FOLDER / name}.")
     if os.geteuid() == 0:
-        run("apt-get", "update", timeout_seconds=_DOWNLOAD_SECONDS)
-    plan = run("apt-get", "install", "--simulate", "--no-install-recommends", "postgresql")
-    packages = re.findall(r"^Inst (\S+)", plan, re.MULTILINE)
+        run("flock", "--close", _APT_LOCK, "apt-get", "update", timeout_seconds=_DOWNLOAD_SECONDS)
+    plan = run("apt-get", "install", "--simulate", "--no-install-recommends", name)
+    packages = sorted({name, *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)})
     run("env", "--chdir", str(folder.parent), "apt-get", "download", *packages, timeout_seconds=_DOWNLOAD_SECONDS)
     for archive in folder.parent.glob("*.deb"):
         run("dpkg-deb", "--extract", str(archive), str(folder))
