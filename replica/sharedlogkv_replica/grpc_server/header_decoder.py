@@ -27,11 +27,13 @@ _NAME: Final = 1
 _VALUE: Final = 2
 
 _STATIC_TABLE: Final[list[tuple[bytes, bytes]]] = [(b"", b""), *HeaderTable.STATIC_TABLE]
-# A state machine that reads four bits at a time. The index of a step is the state plus these bits.
-_STATES: Final[list[int]] = [16 * step[0] for step in HUFFMAN_TABLE]
-_SYMBOLS: Final[list[int]] = [step[2] if step[1] & HUFFMAN_EMIT_SYMBOL else -1 for step in HUFFMAN_TABLE]
-_FAILS: Final[list[bool]] = [bool(step[1] & HUFFMAN_FAIL) for step in HUFFMAN_TABLE]
-_MAY_END: Final[list[bool]] = [bool(step[1] & HUFFMAN_COMPLETE) for step in HUFFMAN_TABLE]
+# A state machine that reads four bits in each step. The index of the next step is the new state plus the next bits.
+_FAILED: Final = len(HUFFMAN_TABLE)  # a further state, which is never left
+_STEPS: Final[list[tuple[int, int, int]]] = [*HUFFMAN_TABLE, *[(0, HUFFMAN_FAIL, 0)] * 16, (0, HUFFMAN_COMPLETE, 0)]
+_FIRST_STEP: Final = len(_STEPS) - 1
+_STATES: Final[list[int]] = [_FAILED if step[1] & HUFFMAN_FAIL else 16 * step[0] for step in _STEPS]
+_SYMBOLS: Final[list[int]] = [step[2] if step[1] & HUFFMAN_EMIT_SYMBOL else -1 for step in _STEPS]
+_MAY_END: Final[list[bool]] = [step[1] & (HUFFMAN_COMPLETE | HUFFMAN_FAIL) == HUFFMAN_COMPLETE for step in _STEPS]
 
 
 class MalformedBlock(ReplicaError):
@@ -48,7 +50,7 @@ class HeaderDecoder:
 
     Args:
         names: the fields to keep.
-        limit_bytes: limit of the values of these fields in one block.
+        limit_bytes: limit of their values in one block. Values from the table, which has 4 KiB, need not count.
     """
 
     def __init__(self, names: frozenset[bytes], limit_bytes: int) -> None:
@@ -75,16 +77,24 @@ class HeaderDecoder:
         """
         data = self._rest + fragment if self._rest else fragment
         position, size = self._position, len(data)
+        table, names, fields = self._table, self._names, self._fields
         try:
             while position < size:
-                first = data[position]
-                if self._expected == _FIELD and 0x80 < first < 0xFF:  # the usual case, in short
-                    self._keep(self._find(first - 0x80))
+                index = data[position] - 0x80
+                if 0 < index < 0x7F and index < len(table) and self._expected == _FIELD:  # the usual case, in short
+                    name, value = table[index]
+                    if name in names:
+                        fields[name] = value
                     position += 1
+                    continue
+                self._position = position
+                if self._expected == _FIELD:
+                    self._read_start(data)
+                elif self._expected == _NAME:
+                    self._read_name(data)
                 else:
-                    self._position = position
-                    self._read_item(data)
-                    position = self._position
+                    self._read_value(data)
+                position = self._position
         except _Incomplete:
             self._rest, self._position = data[position:], 0
         else:
@@ -102,21 +112,13 @@ class HeaderDecoder:
         self._fields, self._kept_bytes = {}, 0
         return fields
 
-    def _read_item(self, data: bytes) -> None:
-        """Read the start of a field, a name or a value (section 6). An incomplete item changes only the position."""
-        if self._expected == _FIELD:
-            self._read_start(data)
-        elif self._expected == _NAME:
-            name = self._read_string(data)
-            self._name, self._expected = bytes(_TABLE_BYTES) if name is None else name, _VALUE  # as large, and unknown
-        else:
-            self._read_value(data)
-            self._expected = _FIELD
+    # Each of the three items of a field (section 6) is read whole, or changes nothing but the position.
 
     def _read_start(self, data: bytes) -> None:
         first = data[self._position]
         if first & 0x80:
-            self._keep(self._find(self._read_integer(data, 0x7F)))
+            name, value = self._find(self._read_integer(data, 0x7F))
+            self._keep(name, value)
         elif first & 0x60 == 0x20:
             limit_bytes = self._read_integer(data, 0x1F)
             if limit_bytes > _TABLE_BYTES:
@@ -130,14 +132,21 @@ class HeaderDecoder:
                 self._name = self._find(index)[0]
             self._expected = _VALUE if index else _NAME
 
+    def _read_name(self, data: bytes) -> None:
+        name = self._read_string(data, is_needed=True)
+        self._name = bytes(_TABLE_BYTES) if name is None else name  # too large for the table, and not kept
+        self._expected = _VALUE
+
     def _read_value(self, data: bytes) -> None:
         name = self._name
         value = self._read_string(data, is_needed=self._is_indexed or name in self._names)
-        field = name, bytes(self._longest_bytes + 1) if value is None else value  # too large for the table and to keep
-        self._keep(field)
+        if value is None:
+            value = bytes(self._longest_bytes + 1)  # too large for the table, and for the limit
+        self._keep(name, value)
+        self._expected = _FIELD
         if self._is_indexed:
-            self._table.insert(_FIRST_DYNAMIC_INDEX, field)
-            self._table_bytes += _ENTRY_BYTES + len(name) + len(field[1])
+            self._table.insert(_FIRST_DYNAMIC_INDEX, (name, value))
+            self._table_bytes += _ENTRY_BYTES + len(name) + len(value)
             self._evict()
 
     def _read_integer(self, data: bytes, mask: int) -> int:
@@ -156,7 +165,7 @@ class HeaderDecoder:
                 return number
         raise MalformedBlock("an integer is too large")
 
-    def _read_string(self, data: bytes, *, is_needed: bool = True) -> bytes | None:
+    def _read_string(self, data: bytes, *, is_needed: bool) -> bytes | None:
         """Read a string (section 5.2). Skip it and return None if it is too long; return it empty if not needed."""
         is_huffman = data[self._position] >= 0x80
         size_bytes = self._read_integer(data, 0x7F)
@@ -175,15 +184,14 @@ class HeaderDecoder:
             raise MalformedBlock("an index is not in the table")
         return self._table[index]
 
-    def _keep(self, field: tuple[bytes, bytes]) -> None:
-        name, value = field
-        if name in self._names:
+    def _keep(self, name: bytes, value: bytes) -> None:
+        if name not in self._names:
+            return
+        if self._kept_bytes + len(value) > self._limit_bytes:
+            self._fields[TOO_LARGE] = b""
+        else:
             self._kept_bytes += len(value)
-            if self._kept_bytes <= self._limit_bytes:
-                self._fields[name] = value
-            else:
-                self._kept_bytes -= len(value)
-                self._fields[TOO_LARGE] = b""
+            self._fields[name] = value
 
     def _evict(self) -> None:
         while self._table_bytes > self._table_limit_bytes:
@@ -193,15 +201,15 @@ class HeaderDecoder:
 
 def _decode_huffman(data: bytes) -> bytes:
     symbols: list[int] = []
-    state = step = 0
-    for position in range(2 * len(data)):
-        byte = data[position >> 1]
-        step = state + (byte & 0x0F if position & 1 else byte >> 4)
-        state, symbol = _STATES[step], _SYMBOLS[step]
-        if symbol >= 0:
-            symbols.append(symbol)
-        elif _FAILS[step]:
-            raise MalformedBlock("a string has an invalid code")
-    if data and not _MAY_END[step]:
-        raise MalformedBlock("a string has invalid padding")
+    step = _FIRST_STEP
+    for position in range(len(data)):  # compiled, this is faster than the iterator of bytes
+        byte = data[position]
+        first_step = _STATES[step] + (byte >> 4)
+        step = _STATES[first_step] + (byte & 0x0F)
+        if _SYMBOLS[first_step] >= 0:
+            symbols.append(_SYMBOLS[first_step])
+        if _SYMBOLS[step] >= 0:
+            symbols.append(_SYMBOLS[step])
+    if not _MAY_END[step]:
+        raise MalformedBlock("a string has an invalid code, or invalid padding")
     return bytes(symbols)

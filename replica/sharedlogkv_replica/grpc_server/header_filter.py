@@ -91,12 +91,13 @@ class HeaderFilter:
         """Decode a frame of a block. After the last one, append the substitute to `parts`."""
         flags = data[start + 4]
         stream_id = (data[start + 5] & 0x7F) << 24 | data[start + 6] << 16 | data[start + 7] << 8 | data[start + 8]
+        fragment = data[start + _FRAME_HEADER_BYTES : end]
         if self._block_stream_id:
             self._check_continuation(data[start + 3], stream_id)
-            fragment = data[start + _FRAME_HEADER_BYTES : end]
         elif stream_id:
             self._block_stream_id, self._block_flags, self._continuations = stream_id, flags, 0
-            fragment = _find_fragment(data[start + _FRAME_HEADER_BYTES : end], flags)
+            if flags & (_PADDED | _PRIORITY):
+                fragment = _find_fragment(fragment, flags)
         else:
             raise Violation(_PROTOCOL_ERROR, "a block has no stream")
         try:
@@ -125,8 +126,6 @@ class HeaderFilter:
 
 def _find_fragment(payload: bytes, flags: int) -> bytes:
     """Return the payload of a HEADERS frame without padding and priority."""
-    if not flags & (_PADDED | _PRIORITY):
-        return payload
     start = (1 if flags & _PADDED else 0) + (_PRIORITY_BYTES if flags & _PRIORITY else 0)
     if start > len(payload):
         raise Violation(_FRAME_SIZE_ERROR, "a frame is too small for its flags")
