@@ -99,7 +99,7 @@ async def test_each_refusal_has_the_form_of_etcd_and_ends_no_other_call():
             (await ask(client, "/v3/kv/range", KEY, authorization="guess"), 401, 16),
             (await ask(client, "/v3/kv/range", KEY, authorization="x" * 17_000), 431, 8),
             (await ask(client, "/v3/kv/range", KEY, **token, origin="https://other.example"), 403, 7),
-            (await ask(client, "/v3/kv/range", KEY, **token, grpc_timeout="soon"), 500, 13),
+            (await ask(client, "/v3/kv/range", KEY, **token, grpc_timeout="soon"), 400, 3),
             (await ask(client, "/v3/kv/put", ends=False, **token, content_length=str(4 * MIB)), 429, 8),
             (await ask(client, "/v3/kv/put", bytes(4 * MIB), **token), 429, 8),
             (await ask(client, "/v3/auth/authenticate", bytes(20_000), ends=False), 429, 8),

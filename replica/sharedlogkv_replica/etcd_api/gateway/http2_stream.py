@@ -121,6 +121,7 @@ class GatewayStream(Http2Stream):
         requests = self._buffer.take(limit_bytes)
         if requests:
             self._consume(len(requests))
+            self._intake.output.request_flush()  # of the window; the call may run as long work of its own
         elif requests is not None and not self._needed_bytes:
             announced_bytes = self._find_announced_bytes()
             check_body_size(announced_bytes, limit_bytes)
