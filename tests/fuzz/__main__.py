@@ -28,7 +28,9 @@ from multiprocessing.process import BaseProcess
 from pathlib import Path
 from types import ModuleType
 
-TARGETS = ("tokens", "http_requests", "peer_messages", "gateway_bodies", "grpc_frames", "etcd_messages")
+TARGETS = (
+    "tokens", "http_requests", "peer_messages", "gateway_bodies", "grpc_frames", "etcd_messages", "websocket_frames",
+)  # fmt: skip
 """In the order of their start. `tokens` needs few modules, so it runs while the others' modules are instrumented."""
 RESULTS = Path("build/fuzz")
 SHORT_RUN_INPUTS = 10_000

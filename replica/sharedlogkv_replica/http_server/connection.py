@@ -8,7 +8,8 @@ Every event ends in `_advance`, which does all that has become possible. Long wo
 `Deferred` answer, a large response, and a long run of pipelined requests.
 
 A request with a streamed response stays in progress until its stream ends. Streams and long polls end early when the
-client has closed its side of the connection, and when the server stops.
+client has closed its side of the connection, and when the server stops. After a response 101, all further input goes to
+its `Tunnel`, and the connection ends with the stream.
 
 Invariants:
     1. No request begins, and no stream is read, while an earlier response waits for the client (`Output.is_blocked`).
@@ -37,6 +38,7 @@ from sharedlogkv_replica.http_server.messages import (
     Request,
     Response,
     Stream,
+    Tunnel,
     render_head,
 )
 from sharedlogkv_replica.http_server.output import Output
@@ -119,6 +121,7 @@ class HttpConnection(ServedConnection):
         self._unparsed = b""  # input held back from the parser
         self._output: Output
         self._stream: Stream | None = None  # of the only request in progress
+        self._tunnel: Tunnel | None = None  # of the same request
         self._job: DeferredJob | None = None  # of the first request in progress; see `may_begin`
         self._decision: FutureLike | None = None  # the wait of `RequestParser.undecided`
         self._is_ending = False  # no request may wait for long
@@ -177,7 +180,7 @@ class HttpConnection(ServedConnection):
                 self._waiting.append(request)
                 self._advance()
                 return
-        if parser.phase != CLOSED:
+        if parser.phase != CLOSED or self._tunnel is not None:
             self._unparsed += data
             self._advance()
 
@@ -249,7 +252,8 @@ class HttpConnection(ServedConnection):
             if waiting:
                 self._begin_requests()
             if parser.phase == CLOSED:
-                self._unparsed = b""
+                self._feed_tunnel()
+                break
             if parser.undecided is not None:
                 self._await_decision(parser.undecided)
                 break
@@ -288,6 +292,16 @@ class HttpConnection(ServedConnection):
             self._decision = None
             self._parser.continue_body(decision)
             self._advance()
+
+    def _feed_tunnel(self) -> None:
+        """Pass the input after the last request to the tunnel. Without a tunnel, drop it."""
+        if self._tunnel is None:
+            self._unparsed = b""
+        elif self._unparsed and not self._output.is_blocked:
+            taken_bytes = self._tunnel.receive(self._unparsed)
+            self._unparsed = self._unparsed[taken_bytes:]
+            if taken_bytes and self._unparsed:
+                self._resume_later()
 
     def _is_full(self) -> bool:
         """Return whether so many requests wait that no further ones should be parsed."""
@@ -408,6 +422,8 @@ class HttpConnection(ServedConnection):
         if isinstance(answer, bytes):
             output.add(answer)
         else:
+            if answer.tunnel is not None:
+                answer = self._open_tunnel(request, answer)
             if answer.status >= 400 and self._server.restate_problem is not None:
                 answer = self._server.restate_problem(answer)
             request.keep_alive = request.keep_alive and not answer.close
@@ -426,6 +442,18 @@ class HttpConnection(ServedConnection):
                 answer.stream.start(self._send_stream_part)
                 return
         self._complete(request)
+
+    def _open_tunnel(self, request: Request, response: Response) -> Response:
+        """Parse no further request, and return `response`. Refuse a client whose next bytes the parser has got."""
+        is_early = bool(self._waiting) or self._parser.phase in (HEAD, BODY)
+        request.keep_alive = False
+        self._parser.close()
+        if is_early:
+            assert response.stream is not None, "a tunnel has a stream"
+            response.stream.close()
+            return problem("bad-request", "after a request for an upgrade, wait for the response before you send more")
+        self._tunnel = response.tunnel
+        return response
 
     def _complete(self, request: Request) -> None:
         """Remove a request whose whole response is among the unsent ones."""
@@ -467,7 +495,7 @@ class HttpConnection(ServedConnection):
             self.abort()
             return
         if parts:
-            is_chunked = not next(iter(self._in_progress.values())).http_1_0
+            is_chunked = self._is_chunked()
             if is_chunked:
                 output.add(b"%x\r\n" % sum([len(part) for part in parts]))
             for part in parts:
@@ -477,20 +505,24 @@ class HttpConnection(ServedConnection):
             self._flush()
         if stream.is_ended:
             self._end_stream()
+        elif self._tunnel is not None:
+            self._advance()
+
+    def _is_chunked(self) -> bool:
+        return self._tunnel is None and not next(iter(self._in_progress.values())).http_1_0
 
     def _end_stream(self) -> None:
         """End the streamed body, and continue with the next request."""
-        self._close_stream()
-        request = next(iter(self._in_progress.values()))
-        if not request.http_1_0:
+        if self._is_chunked():
             self._output.add(b"0\r\n\r\n")
-        self._complete(request)
+        self._close_stream()
+        self._complete(next(iter(self._in_progress.values())))
         self._advance()
 
     def _close_stream(self) -> None:
         if self._stream is not None:
             self._stream.close()
-            self._stream = None
+            self._stream = self._tunnel = None
 
     # --- memory ---
 
@@ -499,7 +531,7 @@ class HttpConnection(ServedConnection):
         output = self._output
         deferred = [request for request in self._in_progress.values() if isinstance(request.answer, Deferred)]
         held_bytes = len(self._unparsed) + self._parser.held_bytes + _size_bytes(self._waiting + deferred)
-        held_bytes += output.buffered_bytes
+        held_bytes += output.buffered_bytes + (0 if self._tunnel is None else self._tunnel.input_bytes)
         if output.is_paused and self._stream is not None:
             held_bytes += self._stream.held_bytes
         self._set_held(0 if self._transport.is_closing() else held_bytes)

@@ -45,21 +45,35 @@ class Stream(Protocol):
         ...
 
 
+class Tunnel(Protocol):
+    """Takes the input of a connection that has switched to another protocol. A `Stream` makes the output."""
+
+    @property
+    def input_bytes(self) -> int:
+        """Size of the input that it holds."""
+        ...
+
+    def receive(self, data: bytes) -> int:
+        """Take some of `data`, and return how much. After 0, call the stream's `on_ready` once it takes more."""
+        ...
+
+
 @final
 class Response:
     """One final response.
 
     Attributes:
-        status: 200 to 599.
+        status: 200 to 599, or 101.
         headers: complete header lines, each with its line end. `Date`, `Connection` and the framing are added later.
         body: the content. A response to HEAD uses only its length.
         state: further header lines that describe the state of the store. None: `Handler.describe_state` supplies them
             when the response is sent.
         close: whether to close the connection after this response, even if the client wants to keep it.
         stream: source of a streamed body, never for HEAD; None if `body` is the whole body.
+        tunnel: with the status 101, gets all further input. `stream` is then sent without chunks.
     """
 
-    __slots__ = ("body", "close", "headers", "state", "status", "stream")
+    __slots__ = ("body", "close", "headers", "state", "status", "stream", "tunnel")
 
     def __init__(
         self,
@@ -70,6 +84,7 @@ class Response:
         state: bytes | None = b"",
         close: bool = False,
         stream: Stream | None = None,
+        tunnel: Tunnel | None = None,
     ) -> None:
         self.status = status
         self.headers = headers
@@ -77,6 +92,7 @@ class Response:
         self.state = state
         self.close = close
         self.stream = stream
+        self.tunnel = tunnel
 
 
 @final
@@ -217,6 +233,8 @@ def render_head(response: Response, request: Request, *, state: bytes, date_line
     Source: RFC 9112 section 6.3; RFC 9110 sections 8.6 (no Content-Length with 204), 9.3.2 (HEAD has the length of
     GET), 15.4.5 (304 has no body).
     """
+    if response.tunnel is not None:
+        return begin_head(response.status, date_line) + response.headers + b"Connection: Upgrade\r\n\r\n"
     if response.status in _BODILESS:
         assert not response.body, "204 and 304 have no content"
         length = b""

@@ -124,6 +124,6 @@ def test_a_replica_without_the_port_loads_none_of_its_libraries():
     program = (
         "import sys; from sharedlogkv_replica.program import App, parse_config;"
         "App(parse_config(['--log=memory:'], {}));"
-        "print([name for name in ('google.protobuf', 'ngh2') if name in sys.modules])"
+        "print([name for name in ('google.protobuf', 'ngh2', 'hpack', 'wsproto') if name in sys.modules])"
     )
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout == b"[]\n"

@@ -12,6 +12,7 @@ from google.protobuf.message import Message
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.errors import AccessDenied, ReplicaError
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
+from sharedlogkv_replica.etcd_api.gateway import websocket
 from sharedlogkv_replica.etcd_api.gateway.call import GatewayCall, find_body_limit_bytes
 from sharedlogkv_replica.etcd_api.gateway.errors import GatewayRefused, build_error_response
 from sharedlogkv_replica.etcd_api.gateway.probes import PROBE_PATHS, answer_probe
@@ -109,7 +110,7 @@ class Gateway:
         self._routes = dict(_build_routes(context.methods))
         self._metadata_names = {_METADATA_PREFIX + name: name for name in context.api.metadata_names}
         self.call_fields = cors.FIELDS | {_TIMEOUT_FIELD, *_TOKEN_FIELDS, *self._metadata_names}
-        self.fields = self.call_fields
+        self.fields = self.call_fields | websocket.FIELDS
         self._timed_calls: list[RpcCall] = []
 
     def find_body_limit_bytes(self, request: Request) -> int:
@@ -135,7 +136,9 @@ class Gateway:
     def route(self, request: Request) -> Callable[[], Answer]:
         """See `Handler`."""
         route = self._find_route(request)
-        return functools.partial(self._begin, request, route) if isinstance(route, _Route) else route
+        if not isinstance(route, _Route):
+            return route
+        return functools.partial(self._upgrade if websocket.is_requested(request) else self._begin, request, route)
 
     def prepare(self, request: Request) -> GatewayCall | Response:
         """Return the call for a request of HTTP/2, whose body is yet to arrive, or else the whole response."""
@@ -165,11 +168,13 @@ class Gateway:
         Raises:
             RequestRefused: origin, path or method are not valid.
         """
+        path, query = split_target(request.target)
+        if request.method == b"GET" and path not in PROBE_PATHS and websocket.is_requested(request):
+            request.method = b"POST"  # it may write, which the check of the origin must know
         try:
             self._check_origin(request)
         except AccessDenied as denial:
             raise self._refuse(denial) from denial
-        path, query = split_target(request.target)
         if path not in self._routes:
             path = unquote_to_bytes(path)
             clean = posixpath.normpath(b"/" + path.lstrip(b"/"))
@@ -193,8 +198,9 @@ class Gateway:
         return route
 
     def _check_origin(self, request: Request) -> None:
+        """Refuse a page of an origin that is not listed. Libraries for WebSocket name the port's own origin."""
         try:
-            cors.check_origin(self.guard.policy, request)
+            cors.check_origin(self.guard.policy, request, has_pages=websocket.is_requested(request))
         except AccessDenied as denial:
             self.guard.audit.record_refusal(request, denial, key=b"")
             raise
@@ -227,7 +233,18 @@ class Gateway:
 
     def _begin(self, request: Request, route: _Route) -> Answer:
         carrier = self._build_call(request, route)
-        answer, call = carrier.begin(), carrier.call
-        if not call.is_ended and (call.deadline != NO_DEADLINE or not route.method.is_long):
-            self._timed_calls.append(call)
+        answer = carrier.begin()
+        self._watch_timeouts(carrier.call)
         return answer
+
+    def _upgrade(self, request: Request, route: _Route) -> Answer:
+        headers = websocket.accept_handshake(request)
+        request.authorization = websocket.find_token(request) or request.authorization
+        carrier = self._build_call(request, route)
+        self._watch_timeouts(carrier.call)
+        socket = websocket.WebSocket(carrier, self._context.transfers)
+        return Response(101, headers, stream=socket, tunnel=socket)
+
+    def _watch_timeouts(self, call: RpcCall) -> None:
+        if not call.is_ended and (call.deadline != NO_DEADLINE or not call.route.is_long):
+            self._timed_calls.append(call)
