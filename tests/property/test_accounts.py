@@ -4,7 +4,7 @@ import copy
 from dataclasses import dataclass, field
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from sharedlogkv_replica import errors
@@ -210,6 +210,12 @@ def test_a_compacted_log_gives_the_same_accounts(history, data):
 
 
 @given(histories)
+@example([*SET_UP, changes.GrantPermission("r", RolePermission(b"a", b"b", PermissionType.READ))])
+@example([*SET_UP, changes.RevokePermission("r", b"a", b"b"), changes.GrantRole(USERS[1], "r")])
+@example([*SET_UP, changes.RevokeRole(USERS[1], "r")])
+@example([*SET_UP, changes.DeleteRole("r"), *SET_UP[1:3]])
+@example([*SET_UP, changes.DeleteUser(USERS[1]), SET_UP[0]])
+@example([*SET_UP, changes.ChangePassword(USERS[1], None)])
 def test_the_leader_refuses_the_write_of_a_caller_that_has_lost_a_right_or_its_password(history):
     leader, model, checked = Leader(), Model(), []
     for change in history:
