@@ -67,7 +67,8 @@ def _simulate_all(seeds: Iterable[int], jobs: int, folder: Path) -> Iterator[Out
 
 def _tell(outcome: Outcome) -> None:
     settings = outcome.settings
-    kind = f"{settings.replicas} x {settings.write_mode.value}{', lost tail' if settings.loses_tail else ''}"
+    variant = ", lost tail" if settings.loses_tail else ", tenants" if settings.has_tenants else ""
+    kind = f"{settings.replicas} x {settings.write_mode.value}{variant}"
     result = f"{len(outcome.breaches)} breaches" if outcome.breaches else "ok"
     print(f"seed {outcome.seed}: {kind}, {outcome.seconds:.0f} s, trace {outcome.trace}: {result}", flush=True)
     for breach in outcome.breaches[:_SHOWN_BREACHES]:

@@ -55,7 +55,7 @@ async def run_without_loss(nemesis: Nemesis, settings: Settings, report: Report)
     """Run the clients during the faults and a calm phase, and add the results of all checks to `report`."""
     store, world = nemesis.store, nemesis.store.world
     has_leader = settings.write_mode is WriteMode.LEADER
-    log, samples, lock_holders = _watch_log(store), Samples(), list[LockHolder]()
+    log, samples, lock_holders = store.watch_log(), Samples(), list[LockHolder]()
 
     def build_clients(context: Context) -> Clients:
         if not context.has_leader:
@@ -123,19 +123,6 @@ async def run_without_loss(nemesis: Nemesis, settings: Settings, report: Report)
     }
     if has_leader:
         report.judged["locks"] = sum(holder.acquisitions for holder in lock_holders)
-
-
-def _watch_log(store: Store) -> LogContents:
-    """Return the contents of the log, which get each record at the very moment of its append."""
-    log = LogContents()
-
-    def add(record: LogRecord) -> None:
-        log.add(record, read_at=int(store.world.scheduler.now * 1e9))
-
-    for record in store.broker.records:
-        add(record)
-    store.broker.listeners.append(add)
-    return log
 
 
 def _connect_probes(nemesis: Nemesis, shared: SharedState, *, has_leader: bool) -> Probes:

@@ -11,6 +11,7 @@ from tests.simulation.lost_tail_run import run_with_lost_tail
 from tests.simulation.normal_run import run_without_loss
 from tests.simulation.settings import Settings
 from tests.simulation.store import Store
+from tests.simulation.tenants_run import prepare_tenants, run_with_tenants
 from tests.simulation.world.world import World
 
 
@@ -54,7 +55,7 @@ def simulate(seed: int, parent: Path) -> Outcome:
         store = Store(
             world,
             folder,
-            settings.options,
+            settings.options | (prepare_tenants(folder) if settings.has_tenants else {}),
             compaction_lag_seconds=settings.compaction_lag_seconds,
             tombstone_seconds=settings.tombstone_seconds,
         )
@@ -62,7 +63,12 @@ def simulate(seed: int, parent: Path) -> Outcome:
         for _ in range(settings.replicas):
             nemesis.start(store.add_replica())
         await store.start()
-        await (run_with_lost_tail if settings.loses_tail else run_without_loss)(nemesis, settings, report)
+        if settings.has_tenants:
+            await run_with_tenants(nemesis, settings, report)
+        elif settings.loses_tail:
+            await run_with_lost_tail(nemesis, settings, report)
+        else:
+            await run_without_loss(nemesis, settings, report)
         report.judged |= {f"faults {name}": count for name, count in nemesis.counts.items()}
 
     try:

@@ -16,6 +16,7 @@ class Settings:
     Attributes:
         write_mode: write mode of the replicas.
         loses_tail: True if the log loses acknowledged records. Such a run has other clients and checks.
+        has_tenants: True if the store has users and quotas. Such a run has other clients and checks too.
         replicas: number of replicas.
         lease_seconds: the leader's long lease.
         write_timeout_seconds: longest time that a write waits.
@@ -30,6 +31,7 @@ class Settings:
 
     write_mode: WriteMode
     loses_tail: bool
+    has_tenants: bool
     replicas: int
     lease_seconds: float
     write_timeout_seconds: float
@@ -45,9 +47,11 @@ class Settings:
     def choose(cls, chance: random.Random) -> Self:
         """Return random settings."""
         [write_mode] = chance.choices(list(WriteMode), [_MODE_WEIGHTS[mode] for mode in WriteMode])
+        kind = chance.random() if write_mode is WriteMode.LEADER else 0.5
         return cls(
             write_mode=write_mode,
-            loses_tail=write_mode is WriteMode.LEADER and chance.random() < 0.15,
+            loses_tail=kind < 0.15,
+            has_tenants=kind > 0.8,
             replicas=chance.choice((1, 2, 2, 3, 3, 3, 3, 3, 5)),
             lease_seconds=chance.choice((1, 3, 3, 10)),
             write_timeout_seconds=chance.choice((1, 5, 5)),

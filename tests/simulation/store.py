@@ -8,7 +8,9 @@ from typing import Any, Final
 
 from sharedlogkv_replica.app import App
 from sharedlogkv_replica.config import parse_config
+from sharedlogkv_replica.core.records import LogRecord
 from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
+from tests.chaos.log_watch import LogContents
 from tests.simulation.world.log import Broker, RemoteLog
 from tests.simulation.world.network import HostProcess
 from tests.simulation.world.world import World
@@ -189,6 +191,18 @@ class Store:
             if not replica.runs:
                 replica.start()
         await self.until(lambda: all(replica.is_ready for replica in self.replicas), "all replicas to be Ready")
+
+    def watch_log(self) -> LogContents:
+        """Return the contents of the log, which get each record at the very moment of its append."""
+        log = LogContents()
+
+        def add(record: LogRecord) -> None:
+            log.add(record, read_at=int(self.world.scheduler.now * 1e9))
+
+        for record in self.broker.records:
+            add(record)
+        self.broker.listeners.append(add)
+        return log
 
     async def until(self, condition, what: str, *, seconds: float = RECOVERY_SECONDS) -> None:
         """Wait until `condition` returns a true value. Raises `AssertionError` after `seconds`."""

@@ -20,7 +20,8 @@ _PASSING_CODES: Final = (status.UNAVAILABLE, status.RESOURCE_EXHAUSTED)
 class GrpcConnections:
     """Persistent connections of one client, one for each host. Use them from one task at a time."""
 
-    def __init__(self) -> None:
+    def __init__(self, token: str = "") -> None:
+        self._token = token
         self._open: dict[str, GrpcClient] = {}
 
     async def call(self, host: str, request: Any, method: str, *, timeout_seconds: float = WRITE_SECONDS) -> Any:
@@ -32,7 +33,7 @@ class GrpcConnections:
         """
         if host in self._open and self._open[host].has_ended:
             self._open.pop(host).abort()
-        client = self._open.setdefault(host, GrpcClient(ETCD_PORT, host=host))
+        client = self._open.setdefault(host, _build_client(host, self._token))
         with _translating_errors():
             try:
                 async with asyncio.timeout(timeout_seconds):
@@ -48,9 +49,11 @@ class GrpcConnections:
         self._open.clear()
 
 
-async def watch(host: str, request: pb.WatchRequest, *, silence_seconds: float) -> AsyncGenerator[Any, None]:
+async def watch(
+    host: str, request: pb.WatchRequest, *, silence_seconds: float, token: str = ""
+) -> AsyncGenerator[Any, None]:
     """Yield the responses of a watch on a new connection, until `Unavailable` or `StatusError`."""
-    client = GrpcClient(ETCD_PORT, host=host)
+    client = _build_client(host, token)
     try:
         with _translating_errors():
             async with asyncio.timeout(silence_seconds):
@@ -61,6 +64,10 @@ async def watch(host: str, request: pb.WatchRequest, *, silence_seconds: float) 
                 yield response
     finally:
         client.abort()
+
+
+def _build_client(host: str, token: str) -> GrpcClient:
+    return GrpcClient(ETCD_PORT, metadata={"token": token} if token else None, host=host)
 
 
 @contextmanager
