@@ -98,3 +98,5 @@ each_release_without_revisions = for_each(
 )
 each_release_that_joins_a_store = for_each(_JOINING, slow=EARLY_STATES)
 each_release_without_etcd_api = for_each([each for each in _JOINING if not each.has_etcd_api], slow=EARLY_STATES)
+each_release_without_tenants = for_each([release for release in RELEASES if release.commit == "563ddf4"])
+"""Of the releases before quotas and the management of users, the one with etcd's API."""
