@@ -6,6 +6,7 @@ import json
 
 from tests.simulation.scenarios.scenario import scenario
 from tests.support.eventually import eventually
+from tests.support.log.memory import Fault
 from tests.support.replica.access import build_user
 
 KEY_BYTES = 300 + len("shop/000")
@@ -58,6 +59,19 @@ async def test_writers_at_all_replicas_fill_a_quota_exactly_while_the_leader_die
     assert await read_uses(store) == [60 * KEY_BYTES] * 3
     assert len(await leader.items()) == 60
     assert (await leader.ask("PUT", "/v1/kv/blog/a", body=b"")).status == 204
+
+
+@scenario(replicas=0)
+async def test_a_write_is_not_refused_because_of_others_that_the_log_then_refuses(store):
+    leader, *_ = await start(store, KEY_BYTES)
+    clients = [await leader.connect() for _ in range(20)]
+    assert (await leader.ask("PUT", "/v1/kv/other", body=b"")).status == 204
+    store.broker.fault = Fault.WRITE_REFUSED
+    with leader.paused():  # so that the writes meet in one batch
+        writes = [each.ask("PUT", f"/v1/kv/shop/{number:03}", body=b"") for number, each in enumerate(clients)]
+        replies = asyncio.gather(*writes)
+        await asyncio.sleep(0.05)
+    assert {reply.status for reply in await replies} == {503}
 
 
 @scenario(replicas=0)

@@ -132,6 +132,7 @@ class BatchPlanner:
     Attributes:
         entries: the records to append.
         revision: revision of the store after the batch. Without a leader, the number of writes in the batch.
+        has_leader: False if offsets number the changes.
     """
 
     def __init__(
@@ -153,7 +154,7 @@ class BatchPlanner:
         self._accounts = accounts or Accounts()
         self.entries: Final = self._draft.entries
         self.revision = self._map_revision = revision or Revision(0)
-        self._has_leader = revision is not None
+        self.has_leader = revision is not None
         self._store = store
         self._room_bytes = room_bytes
         self._now = now
@@ -366,7 +367,7 @@ class BatchPlanner:
             keys = self._find_keys(delete.key, limit=self._room_bytes // record_bound_bytes(delete.key, None))
             self._writer.require_fits_empty_batch(sum(record_bound_bytes(key, None) for key in keys))
         else:
-            keys = [] if self._has_leader and self._draft.get_visible(delete.key) is None else [delete.key]
+            keys = [] if self.has_leader and self._draft.get_visible(delete.key) is None else [delete.key]
         for key in keys:
             self._writer.delete(key)
         return len(keys)
@@ -457,7 +458,7 @@ class BatchPlanner:
         self._draft.write_lease(lease_id, None)
 
     def _end_leases_without_keys(self) -> None:
-        if not self._has_leader:  # the lease expires when there is a leader again
+        if not self.has_leader:  # the lease expires when there is a leader again
             return
         for lease_id in self._draft.leases_that_lost_keys:
             lease = self._draft.get_lease(lease_id)

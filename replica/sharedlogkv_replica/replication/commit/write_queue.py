@@ -87,7 +87,10 @@ rest."""
 QUOTA_WARNING_SECONDS: Final = 60.0
 """Time after the end of a quota's pause for which the replica warns."""
 
-PlannedWrite: TypeAlias = tuple[PendingWrite, WriteResult | StateConflict]
+_Answer: TypeAlias = WriteResult | StateConflict | StoreFull
+"""These errors state a fact about the store, as a read does. They may depend on earlier writes of their batch."""
+
+PlannedWrite: TypeAlias = tuple[PendingWrite, _Answer]
 
 
 @dataclass(slots=True)
@@ -338,16 +341,16 @@ class WriteQueue:
         if earlier is not None:
             self._answer(pending, earlier)
             return True
-        result: WriteResult | StateConflict | None
+        result: _Answer | None
         try:
             if request is not None:
                 self._request_shares.require_room(pending.transaction, now=clock.monotonic())
             result = planner.add(pending.transaction)
-        except StateConflict as error:  # like a read, this answer states a fact about the store
-            result = error
         except ReplicaError as error:
-            self._fail(pending, error)
-            return True
+            if not planner.has_leader or not isinstance(error, (StateConflict, StoreFull)):
+                self._fail(pending, error)
+                return True
+            result = error
         if result is None:
             return False
         if request is not None:
@@ -398,8 +401,8 @@ class WriteQueue:
         for pending in waiting:
             self._fail(pending, type(error)(*error.args))
 
-    def _answer(self, pending: PendingWrite, result: WriteResult | StateConflict) -> None:
-        if isinstance(result, StateConflict):
+    def _answer(self, pending: PendingWrite, result: _Answer) -> None:
+        if isinstance(result, (StateConflict, StoreFull)):
             self._fail(pending, result)
             return
         if not self._unanswered.discard(pending) or pending.done():
