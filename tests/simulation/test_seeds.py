@@ -18,7 +18,7 @@ from tests.simulation.world.world import World
 
 pytestmark = pytest.mark.timeout(900)  # the time of a run depends on the machine, but its result does not
 
-SEEDS = (14, 17, 21, 25, 34, 36, 39)
+SEEDS = (14, 17, 21, 25, 33, 34, 36, 39)
 
 SEEDS_OF_BUGS = {2174538615: "a cancelled read logged an error"}
 """Random seeds that have found a bug."""
@@ -41,6 +41,7 @@ def test_the_seeds_have_every_write_mode_and_every_fault():
     settings = {seed: Settings.choose(World(seed).chance("settings")) for seed in SEEDS}
     assert {each.write_mode for each in settings.values()} == set(WriteMode)
     assert any(each.loses_tail for each in settings.values())
+    assert any(each.has_tenants for each in settings.values())
     led = [seed for seed, each in settings.items() if each.write_mode is WriteMode.LEADER and each.replicas > 1]
     assert {fault for seed in led for fault in Nemesis(None, World(seed).chance("faults")).enabled} == set(FAULTS)
 
