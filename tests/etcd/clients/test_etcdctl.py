@@ -212,7 +212,11 @@ def test_a_replica_explains_the_commands_that_it_lacks(tmp_path: Path) -> None:
         "auth enable": "access",
         "member remove 1": "replicas",
     }
-    with running_cluster(tmp_path, Server.REPLICA) as cluster, open_shell(tmp_path, cluster) as shell:
+    variables = {"SLKV_REPLICA_ETCD_USER_MANAGEMENT": "false"}
+    with (
+        running_cluster(tmp_path, Server.REPLICA, variables=variables) as cluster,
+        open_shell(tmp_path, cluster) as shell,
+    ):
         for command, remedy in remedies.items():
             with pytest.raises(CommandFailed, match=f"Error: .*Unimplemented.*{remedy}"):
                 shell.run(f"etcdctl {command}")
