@@ -1,7 +1,10 @@
 # The settings that all nodes of a Patroni cluster share. See docs/etcd-recipes.md for the others.
 scope: shop # the keys are below /service/shop/
 
-etcd3:
+# Keep `retry_timeout` at its default of 10 seconds or above, so that it outlasts a failover of the store. If the store or
+# Kafka is down for longer, Patroni makes the primary read-only, as it does without etcd. `failsafe_mode` prevents that.
+
+etcd3: # do not set `url`, because Patroni then discards the user and the password
   protocol: https
   use_proxies: true # keep the given address, and ignore the list of members
 

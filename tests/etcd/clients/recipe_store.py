@@ -1,4 +1,4 @@
-"""The store that "Before you begin" in docs/etcd-recipes.md describes."""
+"""The store on which the commands of docs/etcd-recipes.md run."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""All differences from etcd that the comparison accepts. docs/etcd.md tells them to users.
+"""All differences from etcd that the comparison accepts. `etcd_api/__init__.py` tells them to users.
 
 Not sent (`is_left_out`):
     1. A transaction that writes a key and also deletes it, by a deletion that is nested or has no upper bound. etcd
