@@ -12,12 +12,13 @@ Failures:
     - Calls that require a leader fail with `no leader` only after three times `leaseSeconds` without a heartbeat.
     - A replica that starts or replays does not answer new gRPC connections, so a client uses its other endpoints. The
       gateway and the HTTP probes answer at once.
+    - The gateway answers a malformed message of a stream with an error, which etcd drops in silence.
     - A read without a deadline waits as long as a write.
     - A `Range` fails with `too many requests` if the history loses its revision while it is read.
 
 Keys:
-    - `mod_revision` is the `ETag` of the HTTP API. A serializable read is its `consistency=eventual`, but never shows an
-      older revision than an earlier answer on the same connection.
+    - `mod_revision` is the `ETag` of the HTTP API. A serializable read is its `consistency=eventual`, but never shows
+      an older revision than an earlier answer on the same connection.
     - An empty store has revision 1 only if its first election had one candidate. An adopted topic begins higher.
     - A transaction that puts and deletes the same key always fails with `duplicate key`. etcd accepts some of them. If
       it is also too large, it fails with `request is too large`.
@@ -32,6 +33,7 @@ Limits of a transaction:
     - If it writes, it may read a past revision that has up to 100,000 later changes.
     - If it only reads, it may return 100,000 keys more than the store has.
     - All levels together may have three times `--max-txn-ops` entries: at least 10,000, and at most 200,000.
+    - It may be nested 49 levels deep.
 
 Watches:
     - A watch from a negative revision is refused.
