@@ -4,7 +4,8 @@ The first bytes of a connection decide, with and without TLS. ALPN only tells a 
 
 While the replica starts, a new connection of HTTP/2 gets no answer, as from a member of etcd. A client with several
 endpoints sends calls to each one that has answered, and does not repeat a write that fails there. A request that is no
-gRPC call ends this wait. Clients such as curl and kubelet send it without waiting for the server's preface.
+gRPC call ends this wait. Clients such as curl and kubelet send it without waiting for the server's preface. HAProxy
+does wait, so its health check on HTTP/2 fails by its timeout.
 """
 
 import asyncio

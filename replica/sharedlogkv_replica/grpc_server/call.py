@@ -1,6 +1,6 @@
 """A remote procedure call, between the transport that carries it and the handler that answers it.
 
-    client <-> `Carrier` (a stream of HTTP/2, or a request of HTTP/1.1) <-> `RpcCall` <-> handler of a `Method`
+    client <-> `Carrier` (a stream of gRPC, or a call of the gateway) <-> `RpcCall` <-> handler of a `Method`
 
 Messages are encoded bytes on both sides. Handlers are callbacks on the event loop, and must not block.
 
@@ -30,7 +30,7 @@ from sharedlogkv_replica.service.tenants import require_share
 NO_DEADLINE: Final = float("inf")
 STALLED_SECONDS: Final = 3.0
 """If a client reads nothing of a lazy response for this time, the memory of the response counts as a transfer. A full
-budget then closes that connection, before other clients' large reads have waited for `Limits.queue_timeout_seconds`."""
+budget then ends that call, before other clients' large reads have waited for `Limits.queue_timeout_seconds`."""
 
 MIN_SHARED_CALLS: Final = 10_000
 """Number of open calls that the tenants share in any shortage of memory."""

@@ -1,5 +1,6 @@
 """The third-party clients, in the user's cache. `python -m tests.etcd.clients.programs` provides the missing ones."""
 
+import functools
 import hashlib
 import os
 import re
@@ -93,12 +94,17 @@ def _install_node_packages(folder: Path) -> None:
     run("env", "--chdir", str(folder), "npm", "ci", *options, timeout_seconds=_DOWNLOAD_SECONDS)
 
 
+@functools.cache
+def _update_package_lists() -> None:
+    if os.geteuid() == 0:
+        run("flock", "--close", _APT_LOCK, "apt-get", "update", timeout_seconds=_DOWNLOAD_SECONDS)
+
+
 def _unpack_debian_package(name: str, folder: Path) -> None:
     """Unpack a package and those that it lacks on this machine. An installation could start a server."""
     if shutil.which("apt-get") is None:
         raise SystemExit(f"Please unpack the files of Debian's package {name} into {FOLDER / name}.")
-    if os.geteuid() == 0:
-        run("flock", "--close", _APT_LOCK, "apt-get", "update", timeout_seconds=_DOWNLOAD_SECONDS)
+    _update_package_lists()
     plan = run("apt-get", "install", "--simulate", "--no-install-recommends", name)
     packages = sorted({name, *re.findall(r"^Inst (\S+)", plan, re.MULTILINE)})
     run("env", "--chdir", str(folder.parent), "apt-get", "download", *packages, timeout_seconds=_DOWNLOAD_SECONDS)
