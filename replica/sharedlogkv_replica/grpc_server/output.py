@@ -107,7 +107,7 @@ class Responder:
     def reset(self) -> None:
         """Close the stream at once, and drop its unsent output."""
         self.close()
-        self._has_headers = False  # there is nothing more to wait for
+        self._backlog, self._has_headers = None, False  # there is nothing more to wait for
         self._output.http2.reset(self.id)
         self._output.request_flush()
 

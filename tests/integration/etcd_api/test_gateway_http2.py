@@ -10,7 +10,7 @@ from h2.errors import ErrorCodes
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.etcd import serving_etcd
-from tests.support.replica.scripted_grpc import MIB, Http2Client, frame
+from tests.support.replica.scripted_grpc import MIB, Http2Client, ScriptedPort, frame
 
 pytestmark = pytest.mark.asyncio
 KEY = b'{"key":"YQ=="}'
@@ -109,6 +109,17 @@ async def test_each_refusal_has_the_form_of_etcd_and_ends_no_other_call():
         await await_state(client, lambda: b"events" in watch.body)
         assert watch.fields[b"access-control-allow-origin"] == ORIGIN.encode()
         assert (client.goaways, service.etcd.state.transfers.budget.transfer_bytes) == ([], 0)
+
+
+async def test_a_refused_request_is_reset_only_if_its_body_does_not_end():
+    server = ScriptedPort()
+    client = Http2Client(server.port)
+    whole, endless = [start(client, "/v3/nothing", bytes(200_000), ends=ends) for ends in (True, False)]
+    await client.settle()
+    assert [(describe(call), call.unsent, call.reset_code) for call in (whole, endless)] == [((404, 5), b"", None)] * 2
+    server.sweep(3)
+    await client.settle()
+    assert (whole.reset_code, endless.reset_code) == (None, ErrorCodes.NO_ERROR)
 
 
 async def test_a_call_ends_at_its_timeout_and_with_its_stream(store):

@@ -1,7 +1,8 @@
 """A request for the gateway or for a probe, on a stream of HTTP/2. It gets the same `Response` as on HTTP/1.1.
 
 Unlike there, a call that streams its requests is answered while its body is still open, and no error ends the
-connection.
+connection. After an early response, the rest of the body is dropped for `Limits.linger_seconds`. Only then is the
+stream reset, because curl would report the reset in place of the response.
 """
 
 from collections.abc import Callable
@@ -72,7 +73,7 @@ class GatewayStream(Http2Stream):
         carrier, buffer = self._carrier, self._buffer
         self._is_half_closed = is_last
         if carrier is None or carrier.call.is_ended:
-            self._dropped_bytes += len(data)
+            self._intake.output.http2.consume(self.responder.id, len(data))
             return
         if not buffer.is_incomplete:
             self._began_at = self._intake.context.clock.now
@@ -88,6 +89,13 @@ class GatewayStream(Http2Stream):
         if self._carrier is not None and not self._carrier.call.is_ended:
             self._carrier.call.wake()
             self._carrier.resume_input()
+
+    def sweep(self, now: float) -> None:
+        """See `Http2Stream`."""
+        super().sweep(now)
+        is_lingering = self._carrier is None and not self._is_half_closed
+        if is_lingering and now - self._began_at > self._intake.context.limits.linger_seconds:
+            self.responder.stop_input()
 
     def count_waiting_bytes(self, now: float) -> int:
         """See `Http2Stream`."""
@@ -192,8 +200,8 @@ class GatewayStream(Http2Stream):
     def _end_response(self) -> None:
         self._close_carrier()
         self.responder.end(())
-        if not self._is_half_closed:
-            self.responder.stop_input()
+        self._intake.output.http2.consume(self.responder.id, self._dropped_bytes)
+        self._dropped_bytes, self._began_at = 0, self._intake.context.clock.now
 
 
 def _convert_head(status: int, head: bytes) -> Headers:
