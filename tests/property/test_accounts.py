@@ -242,6 +242,15 @@ def test_a_new_right_or_another_users_change_refuses_no_write():
     assert leader.accepts_write(USERS[1], revision)
 
 
+def test_a_change_of_a_role_refuses_no_write_of_an_admin():
+    leader = Leader()
+    for change in [*SET_UP, changes.GrantRole(USERS[1], "root")]:
+        leader.run(change)
+    revision = leader.accounts.revision
+    leader.run(changes.LoadAccounts(roles={"root": Role()}))  # as in a restore that this admin runs
+    assert leader.accepts_write(USERS[1], revision)
+
+
 def test_a_second_change_waits_for_the_next_batch():
     planner = Leader().begin_batch()
     assert planner.add(Transaction((changes.AddRole("r"),))).succeeded

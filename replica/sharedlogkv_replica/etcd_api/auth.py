@@ -55,7 +55,6 @@ class LoginHandlers:
         """
         request = pb.AuthenticateRequest.FromString(message)
         if self._users.is_managed and not self._guard.is_token_of_file(request.password.encode()):
-            self._state.require_ready()
             _wait(call, self._create_token(call, request), partial(self._send_token, call, request))
         else:
             self._send_token(call, request, None)
@@ -84,7 +83,8 @@ class LoginHandlers:
                 raise
             has_none = self._users.is_managed and self._users.has_no_password(request.name)
             raise errors.build_error(errors.NO_PASSWORD if has_none else errors.AUTHENTICATION_FAILED) from denial
-        self._state.require_ready()
+        if created is None:  # an admin may need a token to complete a restore, so a password works meanwhile
+            self._state.require_ready()
         self._headers.respond(call, self._state.revision, pb.AuthenticateResponse(token=token))
 
 

@@ -23,7 +23,6 @@ from sharedlogkv_replica.core.writes.restores import (
     count_data_bytes,
     count_parts,
 )
-from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LeaderTooOld, NeedsLeaderMode, RestoreRefused, TransactionTooLarge
 from sharedlogkv_replica.replication.replica import Replica
@@ -32,6 +31,7 @@ from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.pages import LeasePageQuery
 from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL, READER_OF_ALL, is_admin
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.transaction_rights import build_command
 from sharedlogkv_replica.service.users import Users
 
 _MISSING_KEYS_WARNINGS: Final = ("BeginningLost", "RecordLost", "WritesLost")
@@ -170,4 +170,4 @@ class Backups:
                 check_key(key)
         else:
             self._guard.audit.record_command(call, query=b"")
-        return self._replica.write(Transaction((step,)))
+        return self._replica.write(build_command(call.require_caller(), step))

@@ -33,7 +33,12 @@ from sharedlogkv_replica.core.writes.transactions import (
 )
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
-from sharedlogkv_replica.service.permissions import READER_OR_WRITER, WRITER, WRITER_OF_ALL
+from sharedlogkv_replica.service.permissions import READER_OR_WRITER, WRITER, WRITER_OF_ALL, is_admin
+
+
+def build_command(caller: Caller, operation: Operation) -> Transaction:
+    """Return the transaction of one checked operation. The leader refuses it if `caller` has lost a right since."""
+    return Transaction((operation,), (), (), None, caller.name, is_admin(caller), caller.auth_revision)
 
 
 def require_rights(guard: Guard, call: Call, transaction: Transaction) -> None:

@@ -182,16 +182,32 @@ def test_a_restore_with_users_does_not_pass_for_one_without(start, slkv, closed_
     assert "is not empty" in slkv(target.url, "restore", closed_backup).notes
 
 
-def test_a_cancelled_restore_leaves_the_users_of_the_store(start, slkv, closed_backup, monkeypatch):
-    target = start()
-    add_tenant(target, "blog")
+@pytest.fixture
+def interrupt_restore(slkv, closed_backup, monkeypatch):
+    """Restores `closed_backup` into a store, without the last step."""
 
     async def fail(*_):
         raise Unavailable("the network is down")
 
-    with monkeypatch.context() as patches:
-        patches.setattr(_Run, "finish", fail)
-        assert slkv(target.url, "restore", closed_backup).status == ExitStatus.UNAVAILABLE
+    def interrupt(target, **variables):
+        with monkeypatch.context() as patches:
+            patches.setattr(_Run, "finish", fail)
+            assert slkv(target.url, "restore", closed_backup, **variables).status == ExitStatus.UNAVAILABLE
+
+    return interrupt
+
+
+def test_an_admin_gets_a_token_to_complete_an_interrupted_restore(start, slkv, closed_backup, interrupt_restore):
+    target = start()
+    interrupt_restore(target, SLKV_TOKEN=enable_auth(target))
+    token = call(target, "authenticate", name="root", password=password_of("root"))["token"]
+    assert slkv(target.url, "restore", closed_backup, SLKV_TOKEN=token).status == 0
+
+
+def test_a_cancelled_restore_leaves_the_users_of_the_store(start, slkv, interrupt_restore):
+    target = start()
+    add_tenant(target, "blog")
+    interrupt_restore(target)
     assert (names_of(target)[0], find_status(target, SHOP_KEY, basic("shop"))) == (["blog", "root", "shop"], 503)
     assert slkv(target.url, "restore", "--cancel").status == 0
     assert (names_of(target), find_status(target, SHOP_KEY)) == ((["blog"], ["blog"]), 404)

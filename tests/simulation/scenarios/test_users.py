@@ -72,6 +72,8 @@ async def test_a_replica_that_is_behind_writes_nothing_with_a_right_that_has_end
     await enable_auth(root)
     assert await put(follower, "anonymous") == 503
     assert await refused(connect(store, follower).call("LeaseGrant", TTL=60)) == OLD_REVISION
+    begin = b'{"backupRevision": 1, "checksum": "0"}'
+    assert (await follower.ask("POST", f"/v1/restores/{'0' * 16}/begin", body=begin)).status == 503
     network.heal(link)
 
     shop = connect(store, follower)

@@ -22,7 +22,14 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
-from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION, Action, Caller, KeyRange, key_end
+from sharedlogkv_replica.core.access.authorization import (
+    ANONYMOUS_REVISION,
+    Action,
+    Caller,
+    KeyRange,
+    is_allowed,
+    key_end,
+)
 from sharedlogkv_replica.core.keys import EXTENSION_PREFIX
 from sharedlogkv_replica.core.records import Entry, LogRecord
 from sharedlogkv_replica.errors import RightsChanged
@@ -179,6 +186,11 @@ class Accounts:
         ranges = [(action, each) for action in Action for role in roles for each in role.ranges(action)]
         return Caller(name, [], ranges=ranges, auth_revision=self.revision)
 
+    def may_write(self, name: str, keys: Iterable[bytes]) -> bool:
+        """Return whether an existing user may write all of these keys."""
+        caller = self.build_caller(name)
+        return all(is_allowed(caller, Action.WRITE, key, key_end(key)) for key in keys)
+
     def require_current(self, name: str, auth_revision: int) -> None:
         """Raise `RightsChanged` if a caller with this `Caller.auth_revision` has rights that its user has lost."""
         if auth_revision == ANONYMOUS_REVISION:
@@ -190,7 +202,9 @@ class Accounts:
             raise RightsChanged(f"the rights of the user {name!r} have just changed; send the request again")
 
     def _has_narrowed_role(self, user: User, auth_revision: int) -> bool:
-        return auth_revision < self.revision and any(role.narrowed_at > auth_revision for role in self._roles_of(user))
+        if auth_revision >= self.revision or ROOT in user.roles:  # an admin's rights depend on no role's record
+            return False
+        return any(role.narrowed_at > auth_revision for role in self._roles_of(user))
 
     def _roles_of(self, user: User) -> list[Role]:
         return [self.roles[name] for name in user.roles if name in self.roles]
