@@ -41,7 +41,7 @@ from sharedlogkv_replica.core.writes.branches import (
     Update,
 )
 from sharedlogkv_replica.core.writes.transactions import BranchResult, GrantLease, Transaction
-from sharedlogkv_replica.errors import AccessDenied, HistoryGone, LeaseNotFound, Overloaded, ReplicaError
+from sharedlogkv_replica.errors import AccessDenied, HistoryGone, LeaseNotFound, Overloaded, ReplicaError, RightsChanged
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api.runner import Runner
 from sharedlogkv_replica.grpc_server import status
@@ -238,6 +238,8 @@ class Waiter:
         def finish(future: FutureLike) -> None:
             try:
                 future.result()
+            except RightsChanged:
+                return  # the call has ended, so it can't be admitted again; the key ends with its lease
             except ReplicaError:
                 try_again()
 

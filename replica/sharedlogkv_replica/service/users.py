@@ -23,7 +23,7 @@ from sharedlogkv_replica.core.writes.account_changes import (
     change_bound_bytes,
 )
 from sharedlogkv_replica.core.writes.account_planner import ACCOUNT_LIMIT_BYTES
-from sharedlogkv_replica.core.writes.transactions import Transaction, TransactionResult
+from sharedlogkv_replica.core.writes.transactions import TransactionResult
 from sharedlogkv_replica.errors import (
     InvalidAccount,
     LeaderTooOld,
@@ -37,6 +37,7 @@ from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.logins import Logins
 from sharedlogkv_replica.service.permissions import ADMIN_OF_ALL
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.transaction_rights import build_command
 
 PASSWORD_LIMIT_BYTES: Final = 1024
 
@@ -81,7 +82,7 @@ class Users:
     async def get_user(self, call: Call, name: str) -> User:
         """Return a user to an admin, or to this user. Raises `UserNotFound`."""
         await self._confirm(call)
-        if not name or name != call.require_caller().name:
+        if not name or name != call.require_caller().account:
             self._require_admin(call)
         if name not in self._accounts.users:
             raise UserNotFound(f"there is no user {name!r}")
@@ -90,8 +91,7 @@ class Users:
     async def get_role(self, call: Call, name: str) -> Role:
         """Return a role to an admin, or to a user that has it. Raises `RoleNotFound`."""
         await self._confirm(call)
-        user = call.require_caller().name
-        if self._guard.policy.has_user(user) or name not in self._accounts.users.get(user, User()).roles:
+        if name not in self._accounts.users.get(call.require_caller().account, User()).roles:
             self._require_admin(call)
         if name not in self._accounts.roles:
             raise RoleNotFound(f"there is no role {name!r}")
@@ -164,8 +164,7 @@ class Users:
 
     async def _send(self, call: Call, change: AccountChange) -> bool:
         """Return whether the leader has carried out all of the change."""
-        caller = call.require_caller()
-        result = await self._replica.write(Transaction((change,), user=caller.name, auth_revision=caller.auth_revision))
+        result = await self._replica.write(build_command(call.require_caller(), change))
         assert isinstance(result, TransactionResult), "the write had no request id"
         return result.succeeded
 

@@ -162,7 +162,7 @@ class WatchService:
             self.watches,
             (key, key_end(key)),
             tenant=tenant_of(call.require_caller()),
-            user=_account_of(call.require_caller()),
+            user=call.require_caller().account,
             revision=self.history.revision,
             wait_seconds=wait_seconds,
             keeps_waiting=keeps_waiting,
@@ -192,7 +192,7 @@ class Watcher:
         self._checked_caller = call.require_caller()
         self._is_progress_due = False
         self._timer: asyncio.TimerHandle | None = None
-        service.watches.set_user(watch, _account_of(self._checked_caller))
+        service.watches.set_user(watch, self._checked_caller.account)
 
     @property
     def revision(self) -> Revision:
@@ -305,12 +305,7 @@ class Watcher:
             detail = "the rules for the watched keys have changed; list the keys again, and begin a new watch"
             raise AccessDenied(DenialReason.FORBIDDEN, detail, user=caller.name)
         self._checked_caller = caller
-        self._service.watches.set_user(self._watch, _account_of(caller))
-
-
-def _account_of(caller: Caller) -> str:
-    """Return the caller's name if a change of the accounts can change its rights; otherwise an empty name."""
-    return caller.name if caller.auth_revision > 0 else ""
+        self._service.watches.set_user(self._watch, caller.account)
 
 
 def _readable_ranges(caller: Caller, key_range: KeyRange) -> Ranges:

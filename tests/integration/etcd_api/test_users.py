@@ -9,6 +9,7 @@ import pytest_asyncio
 
 from sharedlogkv_replica.core.access.passwords import build_token
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.etcd_api import lock_line
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from tests.support.certificates import issue
 from tests.support.eventually import eventually
@@ -24,6 +25,7 @@ DENIED = 7, "etcdserver: permission denied"
 FAILED = 3, "etcdserver: authentication failed, invalid user ID or password"
 INVALID_MANAGEMENT = 3, "etcdserver: invalid auth management"
 INVALID_TOKEN = 16, "etcdserver: invalid auth token"
+NO_LEASE = 5, "etcdserver: requested lease not found"
 NO_CREDENTIALS = 3, "etcdserver: user name is empty"
 USER_EXISTS = 9, "etcdserver: user name already exists"
 
@@ -302,6 +304,70 @@ async def test_a_change_wakes_only_the_watches_of_its_users(store, root):
     assert woken == [b"shop/"]
 
 
+async def test_a_waiter_whose_login_has_ended_tries_once_to_leave_its_line(store, root, monkeypatch):
+    monkeypatch.setattr(lock_line, "RETRY_SECONDS", 0)
+    await root.call("Lock", name=b"shop/lock")
+    lock = await (await log_in(store, "shop")).open("Lock", pb.LockRequest(name=b"shop/lock"))
+    await eventually(lambda: len(store.replica.watches) == 2)
+    await root.call("UserDelete", name="shop")
+    assert await refused(lock.receive()) == INVALID_TOKEN
+    for _ in range(5):
+        await root.call("Put", key=b"a")
+    assert store.replica.committer.queue.counters.invalid == 1
+
+
+# --- leases ---
+
+
+async def hold_key(client, key):
+    """Write a key with a new lease, and return this lease."""
+    lease = (await client.call("LeaseGrant", TTL=600)).ID
+    await client.call("Put", key=key, lease=lease)
+    return lease
+
+
+async def keep_alive(client, lease):
+    """Return whether a keepalive has worked."""
+    return (await client.call("LeaseKeepAlive", ID=lease)).TTL > 0
+
+
+@pytest.mark.parametrize("is_added_again", [False, True])
+async def test_a_lease_gives_no_power_over_keys_that_its_user_may_not_write(store, root, is_added_again):
+    lease = await hold_key(await log_in(store, "shop"), b"shop/a")
+    if is_added_again:
+        await root.call("UserDelete", name="shop")
+        await root.call("UserAdd", name="shop", password=password_of("shop"))
+    else:
+        await root.call("UserRevokeRole", name="shop", role="shop")
+    await root.call("UserGrantRole", user="shop", role="blog")
+    shop = await log_in(store, "shop")
+    await shop.call("Put", key=b"blog/a", lease=lease)
+    assert not await keep_alive(shop, lease)
+    assert await refused(shop.call("LeaseRevoke", ID=lease)) == NO_LEASE
+    assert list((await shop.call("LeaseTimeToLive", ID=lease, keys=True)).keys) == [b"blog/a"]
+
+    await root.call("UserGrantRole", user="shop", role="shop")
+    assert await keep_alive(shop, lease)
+    await shop.call("LeaseRevoke", ID=lease)
+    assert len(store.replica.store) == 0
+
+
+async def test_a_client_keeps_its_lease_across_auth_enable_and_auth_disable(store):
+    root, anonymous = await connect(store), await connect(store)
+    for name in ("shop", "blog"):
+        await add_tenant(root, name)
+    before = await hold_key(anonymous, b"shop/a")
+    await enable_auth(root)
+    shop, blog = await log_in(store, "shop"), await log_in(store, "blog")
+    await shop.call("Put", key=b"shop/b", lease=before)
+    assert (await keep_alive(shop, before), await keep_alive(blog, before)) == (True, False)
+    assert await refused(blog.call("Put", key=b"blog/a", lease=before)) == NO_LEASE
+
+    after = await hold_key(shop, b"shop/c")
+    await root.call("AuthDisable")
+    assert await keep_alive(anonymous, after)
+
+
 # --- the access file ---
 
 
@@ -339,6 +405,8 @@ async def test_the_users_of_the_file_are_neither_changed_nor_shadowed():
         assert await refused(shop.call("Range", key=b"other/a")) == INVALID_TOKEN
         assert await refused(authenticate(shop, "shop")) == FAILED
         assert await find_status(store, "/v1/kv/shop/a", bearer("shop")) == 403
+        of_file = await connect(store, metadata={"authorization": token_of("shop")})
+        assert await refused(of_file.call("UserGet", name="shop")) == DENIED
         await admin.call("UserDelete", name="shop")
 
 

@@ -74,6 +74,11 @@ class Caller:
             for action in Action
         }
 
+    @property
+    def account(self) -> str:
+        """The name of a user from etcd's API. It is empty for a user of the access file, who may have the same name."""
+        return self.name if self.auth_revision > 0 else ""
+
 
 def is_allowed(caller: Caller, action: Action, start: bytes, end: bytes | None) -> bool:
     """Return whether `caller` may perform `action` on every possible key of the range, whether it exists or not."""

@@ -148,10 +148,10 @@ class BatchPlanner:
         accounts: Accounts | None = None,
     ) -> None:
         self._draft = Draft(store, Revision(compact_revision))
-        self._writer = RecordWriter(self._draft, room_bytes=room_bytes, has_leader=revision is not None)
+        self._accounts = accounts or Accounts()
+        self._writer = RecordWriter(self._draft, self._accounts, room_bytes=room_bytes, has_leader=revision is not None)
         self._past_views = past_views
         self._restore = restore
-        self._accounts = accounts or Accounts()
         self.entries: Final = self._draft.entries
         self.revision = self._map_revision = revision or Revision(0)
         self.has_leader = revision is not None
@@ -186,7 +186,7 @@ class BatchPlanner:
             InvalidTransaction: it grants a lease that exists.
             FutureRevision, RevisionCompacted: it reads or compacts a revision that the store does not have.
             KeyNotFound: it keeps the value or the lease of a key that does not exist.
-            LeaseNotFound: it uses a lease that does not exist, or that belongs to another user.
+            LeaseNotFound: it uses a lease that does not exist, or that its user may not use.
             LogUnavailable: a restore is not finished.
             RightsChanged: its caller has lost a right since it was checked.
             AccountConflict, InvalidAccount: it is a change of users or roles that is not possible.
@@ -342,7 +342,7 @@ class BatchPlanner:
         elif isinstance(operation, ReadLeaseTtl):
             return self._describe_lease(operation.lease, self._writer.require_lease(operation.lease, None), ())
         elif isinstance(operation, RevokeLease):
-            self._writer.require_lease(operation.lease, transaction)
+            self._writer.require_lease_and_keys(operation.lease, transaction)
             self._end_lease(operation.lease)
         elif isinstance(operation, ExpireLease):
             self._expire(operation.lease)
@@ -412,7 +412,7 @@ class BatchPlanner:
 
     def _keep_alive(self, lease_id: LeaseId, transaction: Transaction) -> LeaseState:
         """Extend the lease. This is not undone if the batch fails, because a lease may last longer than promised."""
-        lease = self._writer.require_lease(lease_id, transaction)
+        lease = self._writer.require_lease_and_keys(lease_id, transaction)
         if self._timers is not None and not self._draft.has_ended(lease_id):
             self._timers.extend(lease_id, self._now + lease.ttl_seconds)
         if lease.checkpoint_epoch:  # of any epoch, because the next leader may continue an earlier one

@@ -1,7 +1,15 @@
-"""Turn the changes of one transaction into records of a draft, within the limits of a batch and of a lease."""
+"""Turn the changes of one transaction into records of a draft, within the limits of a batch and of a lease.
+
+**Who may use a lease.** Its user, and admins. Users from etcd's API (`core/access/accounts.py`) also have etcd's rule:
+they keep a lease alive, or revoke it, only while they may write all its keys. So neither a revoked right nor the name
+of a deleted user gives power over a key. By the same rule they may use the leases from before `AuthEnable`, which have
+no user. After `AuthDisable`, anybody may use their leases. So neither call costs a client its locks.
+"""
 
 from typing import Final, final
 
+from sharedlogkv_replica.core.access.accounts import Accounts
+from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, record_bound_bytes
@@ -19,6 +27,7 @@ class RecordWriter:
 
     Args:
         draft: the draft of the batch.
+        accounts: the users and roles of the map.
         room_bytes: room for the records and requests of an empty batch.
         has_leader: False if offsets number the changes. Then the records get no header.
 
@@ -26,9 +35,10 @@ class RecordWriter:
         revision: revision of the store before the current transaction.
     """
 
-    def __init__(self, draft: Draft, *, room_bytes: int, has_leader: bool) -> None:
+    def __init__(self, draft: Draft, accounts: Accounts, *, room_bytes: int, has_leader: bool) -> None:
         self.revision = Revision(0)
         self._draft = draft
+        self._accounts = accounts
         self._room_bytes = room_bytes
         self._has_leader = has_leader
         self._entries_limit_bytes = 0  # above this `Draft.entries_bytes`, the current transaction fits no batch
@@ -66,9 +76,26 @@ class RecordWriter:
             LeaseNotFound: the lease does not exist, or the user of `transaction` may not use it.
         """
         lease = self._draft.get_lease(lease_id)
-        if lease is None or not (transaction is None or transaction.is_admin or lease.user == transaction.user):
+        if lease is None or not (transaction is None or self._may_use(lease_id, lease, transaction)):
             raise LeaseNotFound(f"the lease {lease_id} has ended, or this user has no such lease; create a new one")
         return lease
+
+    def require_lease_and_keys(self, lease_id: LeaseId, transaction: Transaction) -> Lease:
+        """Like `require_lease`, for an operation that decides when the keys of the lease end."""
+        lease = self.require_lease(lease_id, transaction)
+        if transaction.auth_revision > 0 and not (transaction.is_admin or self._may_write_keys(lease_id, transaction)):
+            raise LeaseNotFound(f"the lease {lease_id} has a key that this user may not write; create a new one")
+        return lease
+
+    def _may_use(self, lease_id: LeaseId, lease: Lease, transaction: Transaction) -> bool:
+        if transaction.is_admin or lease.user == transaction.user:
+            return True
+        if transaction.auth_revision == ANONYMOUS_REVISION:
+            return lease.user in self._accounts.users
+        return transaction.auth_revision > 0 and not lease.user and self._may_write_keys(lease_id, transaction)
+
+    def _may_write_keys(self, lease_id: LeaseId, transaction: Transaction) -> bool:
+        return self._accounts.may_write(transaction.user, self._draft.keys_of_lease(lease_id))
 
     def require_fits_empty_batch(self, further_bytes: int = 0) -> None:
         """Raise `TransactionTooLarge` if the records of the transaction, with `further_bytes`, fit no batch."""
