@@ -77,6 +77,7 @@ def test_a_request_may_have_either_spelling(has_schema_names):
         ('{"limit":9007199254740993.0,"revision":"12e2"}', {"limit": 9007199254740993, "revision": 1200}),
         ('{"limit":0e99999999999} nonsense', {}),
         ('{"sort_order":2,"sort_target":"MOD"}', {"sort_order": "DESCEND", "sort_target": "MOD"}),
+        ('{"sort_order":"\\ud800","sort_target":"MOD\\u0000"}', {}),
         ('{"sort_order":"sideways","key":null,"colour":{"a":[1]}}', {}),
     ],
 )

@@ -70,6 +70,12 @@ def _index_fields(descriptor: Any) -> dict[str, Any]:
     return {name: field for field in descriptor.fields for name in (field.name, field.json_name)}
 
 
+@functools.cache
+def _index_values(enum_type: Any) -> dict[str, int]:
+    """Return the numbers by name. protobuf's own index raises `SystemError` for a name with a surrogate."""
+    return {value.name: value.number for value in enum_type.values}
+
+
 def _parse_fields(document: object, descriptor: Any, depth: int) -> dict[str, Any]:
     """Return the arguments for the constructor of a message."""
     if not isinstance(document, dict):
@@ -107,8 +113,7 @@ def _parse_value(value: object, field: Any, depth: int) -> object:
             raise ValueError(f"{field.name} must be {'a string' if is_text else 'true or false'}")
         return value
     if field.enum_type is not None and isinstance(value, str):
-        named = field.enum_type.values_by_name.get(value)
-        return None if named is None else named.number
+        return _index_values(field.enum_type).get(value)
     return _parse_integer(value, field.name)
 
 
