@@ -2,6 +2,7 @@
 
 import pytest
 
+from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.writes.branch_rules import MAX_PARTS, list_parts, parts_limit
 from sharedlogkv_replica.errors import TooManyOperations
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
@@ -35,5 +36,5 @@ def test_all_levels_together_are_limited():
     assert len(list_parts(parse_txn(request, 100_000))) == 3 * 64 * 64
 
 
-def test_no_setting_admits_more_than_a_message_to_the_leader_can_hold():
-    assert parts_limit(10**9) == MAX_PARTS
+def test_no_setting_admits_more_than_the_leader_visits_in_one_turn_of_the_loop():
+    assert parts_limit(10**9) == MAX_PARTS <= SCAN_LIMIT_KEYS

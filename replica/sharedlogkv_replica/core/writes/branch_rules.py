@@ -24,9 +24,14 @@ from sharedlogkv_replica.errors import DuplicateKey
 MAX_OPERATIONS: Final = 128
 """Limit of each list of a transaction of the HTTP API. For etcd's API, it is the default of `--max-txn-ops`."""
 
-MAX_PARTS: Final = 200_000
-"""Highest limit of the compares and steps at all levels of a `Branch` together. The messages between replicas have room
-for so many, and the leader does not count them. So only the setting of the replica that a client calls matters."""
+MAX_PARTS: Final = 50_000
+"""Highest limit of the compares and steps at all levels of a `Branch` together.
+
+A branch is parsed in one turn of the event loop, and planned in another. Many more parts would take so long that the
+leader loses its lease. These are enough for a batch of small puts, with a compare and an alternative for each.
+
+The messages between replicas have room for so many, and the leader does not count them. So only the setting of the
+replica that a client calls matters."""
 
 _DEFAULT_PARTS: Final = 10_000
 
