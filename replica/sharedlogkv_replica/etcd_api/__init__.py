@@ -13,7 +13,8 @@ Failures:
     - A replica that starts or replays does not answer new gRPC connections, so a client uses its other endpoints. The
       gateway and the HTTP probes answer at once.
     - The gateway answers a malformed message of a stream with an error, which etcd drops in silence.
-    - A read without a deadline waits as long as a write.
+    - While no replica reaches the log, a read waits until its deadline; without one, as long as a write. At a replica
+      that is cut off alone, it fails with `no leader` after two times `leaseSeconds`.
     - A `Range` fails with `too many requests` if the history loses its revision while it is read.
 
 Keys:
@@ -32,7 +33,7 @@ Limits of a transaction:
     - Its comparisons, or all of it if it writes, may visit 50,000 keys.
     - If it writes, it may read a past revision that has up to 100,000 later changes.
     - If it only reads, it may return 100,000 keys more than the store has.
-    - All levels together may have three times `--max-txn-ops` entries: at least 10,000, and at most 200,000.
+    - All levels together may have three times `--max-txn-ops` entries: at least 10,000, and at most 50,000.
     - It may be nested 49 levels deep.
 
 Watches:

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from typing import Final, final
 
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
-from sharedlogkv_replica.errors import NoLeader
 from sharedlogkv_replica.etcd_api import errors
 from sharedlogkv_replica.etcd_api.auth import LoginHandlers, ManagementHandlers
 from sharedlogkv_replica.etcd_api.client_urls import ClientUrls
@@ -17,7 +16,7 @@ from sharedlogkv_replica.etcd_api.kv import KvHandlers
 from sharedlogkv_replica.etcd_api.leases import LeaseHandlers
 from sharedlogkv_replica.etcd_api.lock import LockHandlers
 from sharedlogkv_replica.etcd_api.open_calls import OpenCalls
-from sharedlogkv_replica.etcd_api.runner import Runner
+from sharedlogkv_replica.etcd_api.runner import REQUIRE_LEADER, Runner, requires_leader
 from sharedlogkv_replica.etcd_api.unsupported import list_unsupported_methods
 from sharedlogkv_replica.etcd_api.watch import WatchHandlers
 from sharedlogkv_replica.grpc_server.call import Method, RpcCall, bidirectional_stream, server_stream, unary
@@ -31,7 +30,6 @@ from sharedlogkv_replica.service.permissions import (
 )
 from sharedlogkv_replica.service.service import Service
 
-_REQUIRE_LEADER: Final = b"hasleader"
 _MESSAGE_MARGIN_BYTES: Final = 512 * 1024
 """As in etcd, a request that is only this much too large is still read, and gets etcd's error instead of gRPC's."""
 
@@ -111,7 +109,7 @@ class EtcdApi:
         table += [(method, Audience.PUBLIC) for method in list_unsupported_methods()]
         self.guard = service.guard
         self.methods: Mapping[bytes, Method] = {method.path.encode(): method for method, _ in table}
-        self.metadata_names = frozenset([_REQUIRE_LEADER])
+        self.metadata_names = frozenset([REQUIRE_LEADER])
         self.message_limit_bytes = write_limit_bytes + _MESSAGE_MARGIN_BYTES
         self._state = service.state
         self._needs = {method.path: need for method, need in table}
@@ -125,15 +123,11 @@ class EtcdApi:
             self.guard.admit_and_log(call, check_rate=True)
         if isinstance(need, Permission):
             self.guard.require_permission(call, need)
-        if call.metadata.get(_REQUIRE_LEADER) == b"true":
-            self._require_leader()
+        if requires_leader(call):
+            self._state.require_recent_leader()
             if call.route.is_long:
-                self._calls_that_need_leader.add(call, self._require_leader)
+                self._calls_that_need_leader.add(call, self._state.require_recent_leader)
 
     def describe_error(self, error: BaseException) -> tuple[int, str]:
         """See `Api`."""
         return errors.describe_error(error)
-
-    def _require_leader(self) -> None:
-        if not self._state.has_leader():
-            raise NoLeader("no leader has written to the log for three leases")

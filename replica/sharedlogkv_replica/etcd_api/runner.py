@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable
-from typing import TypeAlias, final
+from typing import Final, TypeAlias, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import FutureLike
@@ -26,6 +26,14 @@ from sharedlogkv_replica.service.writes import CheckedWrite
 AfterBranch: TypeAlias = Callable[[RpcCall, BranchResult], None]
 AfterWrite: TypeAlias = Callable[[RpcCall, TransactionResult], None]
 
+REQUIRE_LEADER: Final = b"hasleader"
+"""The metadata of clientv3's `WithRequireLeader`."""
+
+
+def requires_leader(call: RpcCall) -> bool:
+    """Return whether the client prefers an error to a wait for a leader."""
+    return call.metadata.get(REQUIRE_LEADER) == b"true"
+
 
 @final
 class Runner:
@@ -34,6 +42,7 @@ class Runner:
     def __init__(self, service: Service, *, write_limit_bytes: int) -> None:
         self._service = service
         self._write_limit_bytes = write_limit_bytes
+        self._on_sweep: Callable[[RpcCall], None] = self._check_wait  # bound once, as in `KvHandlers`
 
     def check_write_size(self, message: bytes) -> None:
         """Refuse an encoded request that is too large to be written."""
@@ -69,10 +78,20 @@ class Runner:
         reads, began_at = self._service.reads, clock.monotonic()
 
         def finish(call: RpcCall, done: FutureLike) -> None:
+            call.on_sweep = None
             reads.finish(call, done, began_at=began_at)
             then()
 
+        call.on_sweep = self._on_sweep
         call.wait(wait, finish, abandonable=True)
+
+    def _check_wait(self, call: RpcCall) -> None:
+        """End a read before its deadline if its client should turn to another replica."""
+        state = self._service.state
+        if state.is_cut_off():
+            raise LogUnavailable("this replica is cut off from the log; use another one")
+        if requires_leader(call):
+            state.require_recent_leader()
 
     def write(
         self,
@@ -84,7 +103,7 @@ class Runner:
     ) -> None:
         """Send one operation to the leader. If given, `without_lease` answers in place of the error `LeaseNotFound`."""
         write = self._service.writes.check(call, Transaction((operation,)))
-        pending = _PendingWrite(self._service, call, write, then, without_lease)
+        pending = _PendingWrite(self._service, call, write, then, without_lease, self._on_sweep)
         # A later step of a deletion reserves nothing, because it would wait for the memory that its own call holds.
         if write.result_bytes < LARGE_BYTES or call.held_bytes:
             pending.wait(self._service.writes.send(write))
@@ -93,7 +112,8 @@ class Runner:
 
     def put(self, call: RpcCall, key: bytes, value: bytes, then: AfterWrite) -> None:
         """Write a key without a lease. This is a short cut for `write`."""
-        _PendingWrite(self._service, call, None, then, None).wait(self._service.writes.send_plain(call, key, value))
+        pending = _PendingWrite(self._service, call, None, then, None, self._on_sweep)
+        pending.wait(self._service.writes.send_plain(call, key, value))
 
 
 @final
@@ -131,7 +151,7 @@ class _PendingRead:
 
 @final
 class _PendingWrite:
-    """A write from its check to its result. If it only reads, it is repeated until the deadline of its call."""
+    """A write from its check to its result. If it only reads, it is repeated for as long as a read would wait."""
 
     def __init__(
         self,
@@ -140,9 +160,11 @@ class _PendingWrite:
         write: CheckedWrite | None,
         then: AfterWrite,
         without_lease: Callable[[RpcCall], None] | None,
+        check_wait: Callable[[RpcCall], None],
     ) -> None:
         self._writes = service.writes
         self._reads = service.reads
+        self._check_wait = check_wait
         self._call = call
         self._write = write
         self._then = then
@@ -158,6 +180,7 @@ class _PendingWrite:
         self._call.wait(future, self._finish, abandonable=False)
 
     def _finish(self, call: RpcCall, future: FutureLike) -> None:
+        call.on_sweep = None
         try:
             result = self._writes.take_result(call, future, began_at=self._began_at, write=self._write)
         except LeaseNotFound:
@@ -168,6 +191,7 @@ class _PendingWrite:
             pause_seconds = self._reads.find_pause(call.deadline)
             if pause_seconds is None or self._write is None or not is_read_only(self._write.transaction):
                 raise
+            call.on_sweep = self._check_wait
             asyncio.get_running_loop().call_later(pause_seconds, call.run, self.confirm_and_send)
         else:
             self._then(call, result)

@@ -206,14 +206,15 @@ class RpcCall(Call):
             not read the responses.
         on_half_close: set by the handler: called after the last message of a client that streams.
         on_writable: set by the handler: called as long work some time after `may_send` has returned False.
+        on_sweep: set by the handler: gets the call at each sweep of the timeouts. Its error ends the call.
         on_cancel: set by the handler: called if anything but its own `respond`, `finish` or `fail` ends the call: the
             client, the deadline, a stop of the server, a shortage of memory, or an error that a callback raises.
     """
 
     __slots__ = (
         "_abandonable", "_context", "_decision", "_job", "_then", "authority", "carrier", "held_bytes", "is_ended",
-        "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_writable", "route",
-        "tenant",
+        "is_input_paused", "is_working", "metadata", "on_cancel", "on_half_close", "on_message", "on_sweep",
+        "on_writable", "route", "tenant",
     )  # fmt: skip
 
     def __init__(self, context: CallContext, carrier: Carrier, route: Method, path: bytes, session: Session) -> None:
@@ -228,6 +229,7 @@ class RpcCall(Call):
         self.on_message: Callable[[bytes], None] | None = None
         self.on_half_close: Callable[[], None] | None = None
         self.on_writable: Callable[[], None] | None = None
+        self.on_sweep: Callable[[RpcCall], None] | None = None
         self.on_cancel: Callable[[], None] | None = None
         self._context = context
         self.carrier: Carrier | None = carrier
@@ -368,6 +370,8 @@ class RpcCall(Call):
             self.cancel(StatusError(DEADLINE_EXCEEDED, "context deadline exceeded"))
         elif self._job is not None and self._job.is_overdue(now, self._context.limits):
             self.cancel(Overloaded("too many lists, large values and past reads wait; retry later"))
+        elif self.on_sweep is not None:
+            self.run(functools.partial(self.on_sweep, self))
 
     def stop(self) -> None:
         """End the call if it may stay open for any time, because its connection is about to end."""
@@ -461,6 +465,7 @@ class RpcCall(Call):
         ended_calls = self.route.ended_calls
         ended_calls[code] = ended_calls.get(code, 0) + 1
         self.on_message = self.on_half_close = self.on_writable = self.on_cancel = None
+        self.on_sweep = None
         if self._decision is not None:
             self._decision.cancel()
         if self._abandonable is not None:

@@ -6,7 +6,7 @@ from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import LeaseId, Revision
 from sharedlogkv_replica.core.writes.restore_planner import RESTORING
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.errors import NeedsLeaderMode, NotReady, ReadOnlyStore
+from sharedlogkv_replica.errors import NeedsLeaderMode, NoLeader, NotReady, ReadOnlyStore
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
 
@@ -79,6 +79,11 @@ class StoreState:
         """See `Replica.has_leader`."""
         return self._replica.has_leader()
 
+    def is_cut_off(self) -> bool:
+        """See `CutOffDetector.check`."""
+        leader_mode = self._replica.leader_mode
+        return leader_mode is not None and leader_mode.cut_off_detector.check()
+
     def find_health_problem(self) -> str:
         """Return why clients should use another replica; empty if there is no reason."""
         if not self.is_serving:
@@ -136,6 +141,11 @@ class StoreState:
         if self.write_mode is not WriteMode.LEADER:
             raise NeedsLeaderMode(self.explain_write_mode(feature))
         self.require_ready()
+
+    def require_recent_leader(self) -> None:
+        """Raise `NoLeader` unless `has_leader`."""
+        if not self.has_leader():
+            raise NoLeader("no leader has written to the log for three leases")
 
     def explain_write_mode(self, feature: str) -> str:
         """Return the message that a store without a leader lacks `feature`."""

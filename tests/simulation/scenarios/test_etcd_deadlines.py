@@ -1,7 +1,8 @@
-"""While the log is out of reach, the reads of etcd's API wait until their deadline."""
+"""While the log is out of reach, the reads of etcd's API wait until their deadline, unless others reach it."""
 
 import asyncio
 import contextlib
+import itertools
 
 import pytest
 
@@ -11,6 +12,7 @@ from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.world.log import BROKER_HOST
 from tests.support.replica.etcd import METHODS, GatewayClient, GrpcClient, refused
 
+NO_LEADER = status.UNAVAILABLE, "etcdserver: no leader"
 READS = {
     "Range": {"key": b"a"},
     "RangeStream": {"key": b"a"},
@@ -21,8 +23,9 @@ READS = {
 }
 
 
-async def call(replica, method, fields, timeout=None, client_class=GrpcClient):
-    client = client_class(ETCD_PORT, host=replica.address, metadata={"grpc-timeout": timeout} if timeout else {})
+async def call(replica, method, fields, timeout=None, client_class=GrpcClient, **metadata):
+    metadata |= {"grpc-timeout": timeout} if timeout else {}
+    client = client_class(ETCD_PORT, host=replica.address, metadata=metadata)
     try:
         return await (await client.open(method, METHODS[method].request(**fields))).receive()
     finally:
@@ -30,8 +33,9 @@ async def call(replica, method, fields, timeout=None, client_class=GrpcClient):
 
 
 @contextlib.contextmanager
-def without_log(store):
-    hosts = [(replica.address, BROKER_HOST) for replica in store.replicas]
+def without_log(store, only=None, also_from=()):
+    hosts = [(replica.address, BROKER_HOST) for replica in ([only] if only else store.replicas)]
+    hosts += [(only.address, peer.address) for peer in also_from]
     links = [*hosts, *(link[::-1] for link in hosts)]
     store.world.network.cut(*links)
     yield
@@ -62,3 +66,35 @@ async def test_a_read_ends_at_its_deadline_and_without_one_when_a_write_would(st
                 began_at = now()
                 assert (await refused(call(follower, method, READS[method], timeout)))[0] == code
                 assert now() - began_at == pytest.approx(seconds, abs=1.2)
+
+
+@scenario(replicas=1, etcd_port=ETCD_PORT)
+async def test_a_single_replica_waits_out_an_outage_unless_the_client_requires_a_leader(store):
+    (replica,) = await find_roles(store)
+    with without_log(store):
+        await asyncio.sleep(1)
+        read = asyncio.create_task(call(replica, "Range", READS["Range"], "60S"))
+        assert await refused(call(replica, "Range", READS["Range"], "60S", hasleader="true")) == NO_LEADER
+        await asyncio.sleep(5)
+        assert not read.done()
+    await read
+
+
+@scenario(replicas=2, etcd_port=ETCD_PORT)
+async def test_a_replica_that_is_cut_off_sends_its_readers_to_the_others(store):
+    for role, has_peer in itertools.product((0, 1), (True, False)):
+        replicas = await find_roles(store)
+        cut_off, other = replicas[role], replicas[1 - role]
+        with without_log(store, cut_off, also_from=() if has_peer else [other]):
+            await asyncio.sleep(3)
+            await call(other, "Put", {"key": b"a"})
+            async with asyncio.timeout(7):  # as in etcd
+                reads = [call(cut_off, "Range", READS["Range"], "60S", each) for each in (GrpcClient, GatewayClient)]
+                assert await asyncio.gather(*map(refused, reads)) == [NO_LEADER] * 2
+            async with asyncio.timeout(1.5):
+                assert await refused(call(cut_off, "LeaseLeases", {}, "60S")) == NO_LEADER
+            if not has_peer:
+                assert await refused(call(cut_off, "LeaseTimeToLive", {"ID": 1}, "60S")) == NO_LEADER
+            assert (await call(other, "Range", READS["Range"], "60S")).count == 1
+        await find_roles(store)
+        assert (await call(cut_off, "Range", READS["Range"], "60S")).count == 1

@@ -78,6 +78,7 @@ class ElectionDriver:
         leader_changes: number of times that this replica saw a new term.
         is_eligible: whether this replica may become the leader.
         claim_failure: the cause of this replica's last failed claim; None once a term has begun after it.
+        peer_heard_at: time of the last report of any peer.
         reachability: decides when the leader counts as unreachable, and when it hands over.
     """
 
@@ -127,6 +128,7 @@ class ElectionDriver:
         self.leader_changes = 0
         self.is_eligible = False
         self.claim_failure: str | None = None
+        self.peer_heard_at = -math.inf
         self._is_stopping = False
         self._peers: dict[str, tuple[PeerReport, float]] = {}  # by name, with the time of the report
         self._timer: asyncio.TimerHandle | None = None
@@ -179,7 +181,8 @@ class ElectionDriver:
 
     def note_peer(self, name: str, report: PeerReport) -> None:
         """Store the report of a peer."""
-        self._peers[name] = report, clock.monotonic()
+        self.peer_heard_at = clock.monotonic()
+        self._peers[name] = report, self.peer_heard_at
 
     def transfer(self, successor: str) -> "asyncio.Future[None]":
         """Transfer the leadership to `successor`; an empty name means the best standby.
@@ -434,16 +437,16 @@ class ElectionDriver:
         """Find out whether the leader is gone. If the map can't catch up, assume that there is a leader."""
         if not address:
             return await self._catch_up(PATIENT_LOG_TIMEOUT_SECONDS)
-        leads = await self._leads(term, address)
+        leads = await self.ask_whether_leads(term, address)
         if leads is False:  # It is alive without a lease. Once the log answers, it gets time for a heartbeat.
             if not await self._catch_up(LOG_TIMEOUT_SECONDS):
                 return False
             await asyncio.sleep(HEARTBEAT_WAIT_SECONDS)
-            leads = await self._leads(term, address)  # our reader may still wait for a failed broker
+            leads = await self.ask_whether_leads(term, address)  # our reader may still wait for a failed broker
         return not leads and await self._catch_up(LOG_TIMEOUT_SECONDS)
 
-    async def _leads(self, term: Term, address: str) -> bool | None:
-        """Return the answer of the replica at `address`; None if there is none."""
+    async def ask_whether_leads(self, term: Term, address: str) -> bool | None:
+        """Return whether the replica at `address` holds its claim to `term`; None if it does not answer."""
         try:
             async with asyncio.timeout(LEADER_TIMEOUT_SECONDS):
                 return await self._ask(address, term)

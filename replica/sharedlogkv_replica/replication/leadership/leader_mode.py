@@ -24,6 +24,7 @@ from sharedlogkv_replica.errors import PeerFault, PeerRefused
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
+from sharedlogkv_replica.replication.leadership.cut_off import CutOffDetector
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
 from sharedlogkv_replica.replication.leadership.lease_expiry import expire_leases
@@ -65,6 +66,7 @@ class LeaderMode:
     Attributes:
         committer: appends this replica's claims, and its batches as the leader.
         election_driver: runs the election.
+        cut_off_detector: tells whether other replicas reach the log while this one does not.
         write_router: sends writes to the leader.
         local_leader: this replica as a leader, for the peer server.
     """
@@ -108,6 +110,7 @@ class LeaderMode:
             send_report=barrier_committer.send_report,
             on_view=self._on_view,
         )
+        self.cut_off_detector = CutOffDetector(self.election_driver, self._state.staleness_ms, settings.lease_seconds)
         self._expire_leases = functools.partial(expire_leases, self._state.store.leases, committer)
         self.local_leader = LocalLeader(committer, self.election_driver, self._state)
         limits = WriteRouterLimits(settings.write_timeout_seconds, waiting_bytes=committer.queue.limits.size_bytes)
@@ -144,6 +147,7 @@ class LeaderMode:
             async with asyncio.TaskGroup() as tasks:
                 tasks.create_task(self.election_driver.run(), name="election")
                 tasks.create_task(self._expire_leases(), name="lease-expiry")
+                tasks.create_task(self.cut_off_detector.run(), name="cut-off-detector")
         finally:
             self.write_router.close()
 
