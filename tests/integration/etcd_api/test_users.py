@@ -352,6 +352,20 @@ async def test_a_lease_gives_no_power_over_keys_that_its_user_may_not_write(stor
     assert len(store.replica.store) == 0
 
 
+async def test_a_user_may_use_the_lease_of_another_only_if_it_has_keys_and_may_write_them_all(store, root):
+    await root.call("UserGrantRole", user="shop", role="blog")
+    shop, blog = await log_in(store, "shop"), await log_in(store, "blog")
+    without_keys = (await shop.call("LeaseGrant", TTL=600)).ID
+    shared, mixed = await hold_key(shop, b"blog/a"), await hold_key(shop, b"blog/b")
+    await shop.call("Put", key=b"shop/b", lease=mixed)
+    for lease in (without_keys, mixed):
+        assert await refused(blog.call("Put", key=b"blog/c", lease=lease)) == NO_LEASE
+        assert await refused(blog.call("LeaseRevoke", ID=lease)) == NO_LEASE
+    assert await keep_alive(blog, shared)
+    await blog.call("LeaseRevoke", ID=shared)
+    assert len(store.replica.store) == 2
+
+
 async def test_a_client_keeps_its_lease_across_auth_enable_and_auth_disable(store):
     root, anonymous = await connect(store), await connect(store)
     for name in ("shop", "blog"):

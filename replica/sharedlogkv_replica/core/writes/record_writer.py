@@ -2,8 +2,11 @@
 
 **Who may use a lease.** Its user, and admins. Users from etcd's API (`core/access/accounts.py`) also have etcd's rule:
 they keep a lease alive, or revoke it, only while they may write all its keys. So neither a revoked right nor the name
-of a deleted user gives power over a key. By the same rule they may use the leases from before `AuthEnable`, which have
-no user. After `AuthDisable`, anybody may use their leases. So neither call costs a client its locks.
+of a deleted user gives power over a key. By the same rule they may use another user's lease, but unlike in etcd only
+once it has a key, so that no tenant ends the new lease of another.
+
+Leases from before `AuthEnable` have no user, and need no key. After `AuthDisable`, anybody may use the leases of users
+from etcd's API. So neither call costs a client its locks.
 """
 
 from typing import Final, final
@@ -92,7 +95,8 @@ class RecordWriter:
             return True
         if transaction.auth_revision == ANONYMOUS_REVISION:
             return lease.user in self._accounts.users
-        return transaction.auth_revision > 0 and not lease.user and self._may_write_keys(lease_id, transaction)
+        is_shared = not lease.user or self._draft.deletion_bytes(lease_id) > 0
+        return is_shared and transaction.auth_revision > 0 and self._may_write_keys(lease_id, transaction)
 
     def _may_write_keys(self, lease_id: LeaseId, transaction: Transaction) -> bool:
         return self._accounts.may_write(transaction.user, self._draft.keys_of_lease(lease_id))
