@@ -98,3 +98,12 @@ async def test_a_replica_that_is_cut_off_sends_its_readers_to_the_others(store):
             assert (await call(other, "Range", READS["Range"], "60S")).count == 1
         await find_roles(store)
         assert (await call(cut_off, "Range", READS["Range"], "60S")).count == 1
+
+
+@scenario(replicas=2, etcd_port=ETCD_PORT, lease_seconds=0.5)
+async def test_a_slow_log_and_a_short_lease_do_not_make_a_replica_cut_off(store):
+    leader, follower = await find_roles(store)
+    store.world.network.slow[BROKER_HOST, follower.address] = 0.4
+    for version in range(1, 11):
+        await call(leader, "Put", {"key": b"a"})
+        assert (await call(follower, "Range", READS["Range"], "60S")).kvs[0].version == version

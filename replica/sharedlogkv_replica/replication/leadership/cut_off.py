@@ -20,10 +20,13 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.leadership.leader_view import Role
+from sharedlogkv_replica.replication.follow.follower import POLL_SECONDS
 from sharedlogkv_replica.replication.leadership.election_driver import PEER_REPORT_SECONDS, ElectionDriver
 
 STALE_LEASES: Final = 2
 """In an outage, the leader has lost its term by then. With the default lease, etcd gives up after about as long."""
+
+_MIN_STALE_SECONDS: Final = 4 * POLL_SECONDS  # only a poll shows that the map is current
 
 
 class CutOffDetector:
@@ -40,7 +43,7 @@ class CutOffDetector:
     ) -> None:
         self._driver = driver
         self._find_staleness_ms = find_staleness_ms
-        self._limit_seconds = STALE_LEASES * lease_seconds
+        self._limit_seconds = max(_MIN_STALE_SECONDS, STALE_LEASES * lease_seconds)
         self._is_wanted = asyncio.Event()
         self._cut_off_at = -math.inf  # time of the last verdict, if it was "cut off"
 
