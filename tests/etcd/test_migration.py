@@ -309,6 +309,88 @@ def test_mistakes_get_a_clear_error(move):
         assert (done.returncode, text in done.stderr) == (status, True), done.stderr
 
 
+def add_user(cluster, name, role, *permissions):
+    """Add a user with a new role. Each permission has a type, a key and an end."""
+    call(cluster, "auth/role/add", name=role)
+    for kind, key, end in permissions:
+        call(
+            cluster, "auth/role/grant", name=role, perm={"permType": kind, "key": encode(key), "range_end": encode(end)}
+        )
+    call(cluster, "auth/user/add", name=name, options={"no_password": True})
+    call(cluster, "auth/user/grant", user=name, role=role)
+
+
+def read_accounts(cluster):
+    users, roles = (call(cluster, f"auth/{kind}/list").get(f"{kind}s", []) for kind in ("user", "role"))
+    return (
+        {name: call(cluster, "auth/user/get", name=name).get("roles") for name in users},
+        {name: call(cluster, "auth/role/get", role=name).get("perm") for name in roles},
+    )
+
+
+def test_users_and_roles_are_copied_and_a_part_of_them_is_completed(move):
+    permissions = ("READ", b"a", b""), ("WRITE", b"b\xff", b"c"), ("READWRITE", b"d", b"\0")
+    add_user(move.source, "root", "root")
+    add_user(move.source, "shop", "orders", *permissions)
+    add_user(move.source, "blog", "posts", *permissions)
+    add_user(move.target, "blog", "posts", permissions[0])  # as by an interrupted run
+    summary = move.run()
+    assert read_accounts(move.target) == read_accounts(move.source)
+    assert (summary["users"], summary["roles"]) == (["blog", "root", "shop"], ["orders", "posts", "root"])
+    (warning,) = summary["warnings"]
+    assert "the users 'blog', 'root', 'shop' can log in only with a certificate" in warning
+    call(move.target, "auth/user/changepw", name="shop", password="new")
+    call(move.target, "auth/enable")
+    assert call(move.target, "auth/authenticate", name="shop", password="new")["token"]
+
+
+def test_accounts_that_the_store_uses_otherwise_are_named_and_not_changed(tmp_path):
+    with (
+        running_cluster(tmp_path / "a", Server.ETCD) as etcd,
+        running_cluster(tmp_path / "b", Server.REPLICA, users={"bob": "t" * 32}) as store,
+    ):
+        add_user(etcd, "bob", "free")
+        add_user(etcd, "shop", "taken", ("READ", b"a", b""))
+        store.etcdctl("role", "add", "taken")
+        store.etcdctl("role", "grant-permission", "taken", "readwrite", "secret")
+        done = slkv(*Move("import-etcd", etcd, store).words, SLKV_TOKEN="t" * 32)
+        assert json.loads(done.stdout)["warnings"][:3] == [
+            "could not copy the role 'taken': the store has this name already, with other permissions",
+            "could not copy the user 'bob': spec.access or the access file has this name",
+            "could not copy the user 'shop': the role 'taken' of the store is another one",
+        ]
+        assert "taken" not in store.etcdctl("user", "get", "shop")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("user", "is_managed", "warning"),
+    [
+        ("root", "false", "the copy has no users and roles: the store answers: user management is off"),
+        ("reader", "true", "the copy has no users and roles: etcd lets only an admin, or a user with the role root"),
+        ("root", "true", "etcd needs a login, but the store is open to all"),
+    ],
+    ids=["user management is off", "the importer is no admin", "the store stays open"],
+)
+def test_an_import_warns_of_what_it_leaves_out(tmp_path, user, is_managed, warning):
+    variables = {"SLKV_REPLICA_ETCD_USER_MANAGEMENT": is_managed}
+    (tmp_path / "password").write_text("secret")
+    with (
+        running_cluster(tmp_path / "a", Server.ETCD, flags=["--bcrypt-cost=4"]) as etcd,
+        running_cluster(tmp_path / "b", Server.REPLICA, variables=variables) as store,
+    ):
+        put(etcd, b"key")
+        call(etcd, "auth/role/add", name="reader")
+        call(etcd, "auth/role/grant", name="reader", perm={"key": encode(b"\0"), "range_end": encode(b"\0")})
+        for name in ("root", "reader"):
+            call(etcd, "auth/user/add", name=name, password="secret")
+            call(etcd, "auth/user/grant", user=name, role=name)
+        call(etcd, "auth/enable")
+        login = f"--etcd-user={user}", f"--etcd-password-file={tmp_path}/password"
+        done = slkv(*Move("import-etcd", etcd, store).words, *login)
+        assert (done.returncode, f"warning: {warning}" in done.stderr, len(content(store))) == (0, True, 1), done.stderr
+
+
 def test_a_store_is_imported_into_another_store(tmp_path):
     with running_cluster(tmp_path / "a", Server.REPLICA) as old, running_cluster(tmp_path / "b", Server.REPLICA) as new:
         fill(old, 100)

@@ -8,6 +8,8 @@ import urllib.request
 
 import pytest
 
+from sharedlogkv.cli.backup.file_format import BackupWriter
+from sharedlogkv.cli.backup.header import AccountSummary, Header
 from sharedlogkv.cli.backup.restore import _Run
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.client import Unavailable
@@ -112,6 +114,18 @@ def test_only_a_store_with_accounts_gets_the_second_format_and_refuses_an_earlie
     call(source, "role/delete", role="shop")
     assert slkv(source.url, "backup", tmp_path / "without").status == 0
     assert (header_of(tmp_path / "without")["version"], find_status(source, "/v1/backup")) == (1, 200)
+
+
+def test_users_that_fit_no_single_step_are_restored_and_saved(start, slkv, tmp_path):
+    target, names = start(), [f"{number:0200}" for number in range(1500)]
+    with (tmp_path / "many").open("wb") as file:
+        writer = BackupWriter(file.write, Header(1, "", 0, accounts=AccountSummary(len(names), len(names), False)))
+        writer.add_page("roles", [{"name": name, "permissions": []} for name in names])
+        writer.add_page("users", [{"name": name, "roles": [name]} for name in names])
+        writer.finish()
+    assert slkv(target.url, "restore", tmp_path / "many").status == 0
+    assert names_of(target) == (names, names)
+    assert "1,500 users and 1,500 roles" in slkv(target.url, "backup", tmp_path / "again").output
 
 
 def test_the_backup_of_a_reader_says_what_it_lacks_and_replaces_no_whole_one(start, slkv, tmp_path):

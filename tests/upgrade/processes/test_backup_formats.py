@@ -36,7 +36,7 @@ def test_the_release_handles_backups_without_users_and_refuses_all_others(releas
     def slkv(environ, url, *words):
         return run("slkv", *words, f"--url={url}", "--timeout=60s", environ=environ)
 
-    with serving(release) as old, leading(f"--etcd-port={etcd_port}", "--etcd-user-management") as replica:
+    with serving(release) as old, leading(f"--etcd-port={etcd_port}", "--etcd-user-management=true") as replica:
         new = f"http://127.0.0.1:{replica.http_port}"
         fill(new, 3)
         slkv(today, new, "backup", without_users)

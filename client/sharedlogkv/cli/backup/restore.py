@@ -232,10 +232,9 @@ class _Run:
         return True
 
     async def finish(self, keys: int) -> None:
+        enable = {"authEnabled": True} if self._enables_auth else {}  # earlier releases refuse the member
         try:
-            await self._send(
-                "finish", self._encode({"keys": keys, **({"authEnabled": True} if self._enables_auth else {})})
-            )
+            await self._send("finish", self._encode({"keys": keys, **enable}))
         except Unauthenticated as error:
             if not self._enables_auth:
                 raise
