@@ -73,13 +73,13 @@ KAMAJI: Final = Suite("kamaji", "./kamaji", 1)
 """Our own tests with the calls of these two programs. They connect by `go/login`."""
 RESOLVER: Final = Suite("resolver", "./resolver", 1)
 """Our own test of clientv3's source of endpoints for gRPC."""
-COMMON: Final = Suite("common", f"{ETCD_TESTS}/common", 19, tags="e2e")
+COMMON: Final = Suite("common", f"{ETCD_TESTS}/common", 63, tags="e2e")
 INTEGRATION: Final = (
-    Suite("clientv3", f"{ETCD_TESTS}/integration/clientv3", 62),
+    Suite("clientv3", f"{ETCD_TESTS}/integration/clientv3", 67),
     Suite("clientv3-concurrency", f"{ETCD_TESTS}/integration/clientv3/concurrency", 10),
     Suite("clientv3-connectivity", f"{ETCD_TESTS}/integration/clientv3/connectivity", 20),
     Suite("clientv3-lease", f"{ETCD_TESTS}/integration/clientv3/lease", 63),
     Suite("clientv3-naming", f"{ETCD_TESTS}/integration/clientv3/naming", 6),
     Suite("clientv3-recipes", f"{ETCD_TESTS}/integration/clientv3/experimental/recipes", 20),
-    Suite("server", f"{ETCD_TESTS}/integration", 88),
+    Suite("server", f"{ETCD_TESTS}/integration", 99),
 )
