@@ -212,6 +212,10 @@ class LogUnavailable(ReplicaError):
     """The log is unreachable or overloaded. Nothing was written, so a retry is safe."""
 
 
+class ShareUsedUp(LogUnavailable):
+    """A write is refused because of its own user's other writes (`core/shares.py`). Nothing was written."""
+
+
 class NoLeader(ReplicaError):
     """There is no leader, or it is unreachable. Nothing was written, so a retry is safe."""
 

@@ -249,14 +249,14 @@ def _read_writes(replica: Replica) -> dict[str, Value]:
         "failed_writes": _select(
             counters, "unavailable", "unknown", "refused", "too_large", "invalid", "store_full", "over_quota"
         ),
-        "quota_delayed_writes": counters.quota_delayed,
-        "quota_refused_writes": counters.quota_refused,
+        "quota_delayed_writes": counters.throttle_delayed,
+        "quota_refused_writes": counters.throttle_refused,
         "barriers": barrier_committer.barriers,
     }
 
 
 def _read_quotas(quotas: Quotas) -> dict[str, Value]:
-    """Return the metrics of the quotas of bytes."""
+    """Return the metrics of the quotas of prefixes. `quota_delayed_writes` and the like are about Kafka's quotas."""
     by_label = {label_of(quota): quota for quota in quotas.all}
     return {
         "quota_used_bytes": {label: quota.used_bytes for label, quota in by_label.items()},

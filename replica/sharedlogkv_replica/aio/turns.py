@@ -39,6 +39,10 @@ class Turns(Generic[T]):
         self._lines[tenant].move_to_end(item, last=False)
         self._lines.move_to_end(tenant, last=False)
 
+    def end_turn(self) -> None:
+        """Let the other tenants go before the one whose turn it is. The queue must not be empty."""
+        self._lines.move_to_end(next(iter(self._lines)))
+
     def first(self) -> T:
         """Return the item whose turn it is. The queue must not be empty."""
         return next(iter(next(iter(self._lines.values()))))

@@ -90,6 +90,10 @@ class Pool:
             self._largest = max([0, *[held for tenant, held in self._held.items() if tenant]])
         return used - max(0, min(self._largest, used) - common)
 
+    def holds_much(self, tenant: str) -> bool:
+        """Return whether a refusal is the tenant's own doing. Otherwise others have filled the pool."""
+        return self.held_by(tenant) >= max(1, _count_reserve(self.find_capacity()))
+
     def explain_refusal(self, tenant: str) -> str:
         """Return the message for a tenant whose share has no room."""
         return f"the user {tenant!r} has used up its share of this replica's {self.name}; use less, or retry later"

@@ -75,6 +75,7 @@ STATUSES: Final[Mapping[type[BaseException], Status]] = {
     errors.NoLeader: _NO_LEADER,
     errors.Fenced: _NO_LEADER,
     errors.LogUnavailable: _NO_LEADER,
+    errors.ShareUsedUp: _TOO_MANY_REQUESTS,
     errors.LogRefused: (status.UNAVAILABLE, "etcdserver: unhealthy cluster"),
     errors.OutcomeUnknown: _TIMED_OUT,
     errors.WaitTimeout: _TIMED_OUT,

@@ -98,6 +98,7 @@ _SLUGS: Final[dict[type[BaseException], str]] = {
     errors.ReservedKey: "key-reserved",
     errors.RestoreRefused: "restore-refused",
     errors.RightsChanged: "not-ready",
+    errors.ShareUsedUp: "too-many-requests",
     errors.StoreFull: "store-full",
     errors.TakeOverRefused: "take-over-refused",
     errors.TokenOfAnotherLog: "token-of-another-log",

@@ -100,12 +100,14 @@ class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=Fals
     """A write has failed; `kind` is one of the names in `responses.py`.
 
     With `quota_keys`, the error is `QuotaExceeded`. A replica of an earlier release takes it for `StoreFull`.
+    With `is_share_used_up`, it is `ShareUsedUp`, which such a replica takes for `LogUnavailable`.
     """
 
     number: int
     kind: str
     text: str
     quota_keys: tuple[bytes, bytes | None] | None = None
+    is_share_used_up: bool = False
 
 
 class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):

@@ -28,6 +28,7 @@ from sharedlogkv_replica.errors import (
     RootRequired,
     RootRoleMissing,
     RootUserMissing,
+    ShareUsedUp,
     StoreFull,
     TransactionTooLarge,
     UserExists,
@@ -93,6 +94,8 @@ def response_of(number: int, result: WriteResult | BaseException) -> PeerRespons
         return WriteResponse(number, result)
     if isinstance(result, QuotaExceeded):
         return ErrorResponse(number, _KINDS[StoreFull], str(result)[:_TEXT_LIMIT], result.keys)
+    if isinstance(result, ShareUsedUp):
+        return ErrorResponse(number, _KINDS[LogUnavailable], str(result)[:_TEXT_LIMIT], is_share_used_up=True)
     kind = _KINDS.get(type(result), "outcome-unknown")  # type: ignore[arg-type] # any class may be looked up
     return ErrorResponse(number, kind, str(result)[:_TEXT_LIMIT])
 
@@ -107,5 +110,7 @@ def result_of(response: PeerResponse) -> WriteResult | ReplicaError:
     if isinstance(response, ErrorResponse):
         if response.quota_keys is not None:
             return QuotaExceeded(response.text, response.quota_keys)
+        if response.is_share_used_up:
+            return ShareUsedUp(response.text)
         return _ERRORS.get(response.kind, OutcomeUnknown)(response.text)
     return OutcomeUnknown("the leader's response was to another request")

@@ -374,7 +374,7 @@ class Replica:
         The promise's errors:
             ReplicaError: an error of `BatchPlanner.add`; nothing was written.
             NoLeader: there is no leader, or it is too old for the write; nothing was written.
-            LogUnavailable: the log is unreachable, too many writes wait, or a quota is exceeded; nothing was written.
+            LogUnavailable: the log is unreachable, too many writes wait, or Kafka throttles; nothing was written.
             OutcomeUnknown: the write was sent, and there was no answer in time.
             LogRefused: this replica has no permission to write to the log, is read-only, or the log has another owner.
         """
@@ -460,8 +460,8 @@ class Replica:
             warnings[reason] = f"{warnings[reason]}; {message}" if reason in warnings else message
         if self.leader_mode is not None and self.leader_mode.unreachable_warning:
             warnings["LeaderUnreachable"] = self.leader_mode.unreachable_warning
-        if self.committer is not None and self.committer.queue.quota_warning:
-            warnings["WritesThrottled"] = self.committer.queue.quota_warning
+        if self.committer is not None and self.committer.queue.throttle_warning:
+            warnings["WritesThrottled"] = self.committer.queue.throttle_warning
         if self.store.quotas.all and self.state.leader_version < QUOTAS_VERSION and self.has_leader():
             warnings["QuotasNotEnforced"] = (
                 "the leader runs an earlier release, which ignores quotas; complete the rollout, or transfer the "

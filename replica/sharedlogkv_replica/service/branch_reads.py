@@ -20,6 +20,7 @@ from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.reads import Reads
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.tenants import tenant_of
 from sharedlogkv_replica.service.transaction_rights import require_branch_rights
 
 
@@ -119,7 +120,11 @@ class BranchRead:
         if self._reader is None:
             state = self._shared.state
             self._reader = BranchReader(
-                self._branch, self._shared.past_views, revision=state.revision, compact_revision=state.compact_revision
+                self._branch,
+                self._shared.past_views,
+                revision=state.revision,
+                compact_revision=state.compact_revision,
+                tenant=tenant_of(self._call.require_caller()),
             )
         return self._reader.advance()
 

@@ -30,6 +30,7 @@ from sharedlogkv_replica.service.permissions import WRITER
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
 from sharedlogkv_replica.service.sizes import measure_for
 from sharedlogkv_replica.service.state import StoreState
+from sharedlogkv_replica.service.tenants import tenant_of
 
 SHED_REASON: Final = (
     "the map would fall behind the log by more than reads.shedAtLagSeconds; retry later, or on another replica"
@@ -186,7 +187,7 @@ class Reads:
         if revision == self._state.revision:
             return present
         self.require_past(revision)
-        store = self._replica.past_views.at(revision)
+        store = self._replica.past_views.at(revision, tenant_of(call.require_caller()))
         if store is None:
             return None
         found = store.get_visible(key)
@@ -213,7 +214,7 @@ class Reads:
             HistoryGone: the history does not reach back to the revision of the query.
         """
         revision = self._state.revision if query.revision is None else query.revision
-        store = self._replica.past_views.at(revision)
+        store = self._replica.past_views.at(revision, tenant_of(call.require_caller()))
         return query if store is None else scan_keys(store, query, call.require_caller(), revision=revision)
 
     def list_tree(self, call: Call, query: TreeQuery) -> TreePage | TreeQuery:

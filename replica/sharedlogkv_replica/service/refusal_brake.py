@@ -1,4 +1,4 @@
-"""Delays the refusals of a tenant that keeps sending writes above its quota or its `writeBytesPerSecond`.
+"""Delays the refusals of a tenant that keeps sending writes above its quota, its share or its `writeBytesPerSecond`.
 
 A refusal costs about as much as a write, and a client that gets it at once sends the next write at once. So such a
 client alone could fill the processor. Writes that succeed are not delayed.
@@ -12,7 +12,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.aio.completion import CompletionQueue, Promise
 from sharedlogkv_replica.core.access.token_bucket import TokenBucket
 from sharedlogkv_replica.core.writes.transactions import WriteResult
-from sharedlogkv_replica.errors import AccessDenied, StoreFull
+from sharedlogkv_replica.errors import AccessDenied, ShareUsedUp, StoreFull
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 
@@ -30,13 +30,16 @@ class RefusalBrake:
     def __init__(self, room: WriteRoom) -> None:
         self._room = room
         self._completions = CompletionQueue()
-        self._watched: dict[str, tuple[TokenBucket, float]] = {}  # with the time of the last refusal
+        self._watched: dict[str, tuple[TokenBucket, float]] = {}  # with the last refusal's time, the oldest first
 
     def note_refusal(self, tenant: str) -> None:
         """Note that a write of `tenant` was refused."""
         if tenant:
-            known = self._watched.get(tenant)
-            self._watched[tenant] = known[0] if known else TokenBucket(PROMPT_REFUSALS_PER_SECOND), clock.monotonic()
+            known, now = self._watched.pop(tenant, None), clock.monotonic()
+            self._watched[tenant] = known[0] if known else TokenBucket(PROMPT_REFUSALS_PER_SECOND), now
+            oldest = next(iter(self._watched))
+            if now - self._watched[oldest][1] > _WATCHED_SECONDS:  # it may never write again
+                del self._watched[oldest]
 
     def apply(self, attempt: PendingWrite, deadline: float) -> PendingWrite:
         """Return the promise for the client in place of `attempt`. `deadline` is the call's."""
@@ -51,7 +54,7 @@ class RefusalBrake:
         return write
 
     def _finish(self, write: PendingWrite, prompt: TokenBucket, attempt: Promise[WriteResult]) -> None:
-        now, is_refused = clock.monotonic(), isinstance(attempt.exception(), (AccessDenied, StoreFull))
+        now, is_refused = clock.monotonic(), isinstance(attempt.exception(), (AccessDenied, ShareUsedUp, StoreFull))
         if is_refused and not prompt.take(now) and self._room.fits(write):
             self._room.add(write)
             delay_seconds = min(DELAY_SECONDS, (write.deadline - now) / 2)

@@ -5,8 +5,8 @@ owe no more than one second. So a write of any size is possible, and the followi
 
 | write | above the limit |
 |---|---|
-| has a put | waits; it is refused at once if that would take more than `WAIT_SHARE` of its time |
-| only deletes | counts, but never waits: it frees room, and its values have counted when they were written |
+| has a put | waits behind the earlier puts; it is refused at once if that takes more than `WAIT_SHARE` of its time |
+| only deletes | counts, but never waits: it frees room, so it may pass a waiting put |
 | changes no key | is free |
 
 Waiting comes first, because etcd's clients do not repeat a refused write. A write that changes nothing gets its cost
@@ -15,6 +15,8 @@ back. One that exceeds a quota does not, so that the limit also slows a flood of
 
 import asyncio
 import functools
+import math
+from collections import deque
 from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
@@ -31,19 +33,39 @@ WAIT_SHARE: Final = 0.5
 """Part of a write's timeout, or of the time until its call's deadline, for which it may wait. A failover needs the
 rest."""
 
+_SWEEP_SECONDS: Final = 60.0
+
+
+@final
+class _SlowedWrite:
+    """A write that waits. The times are in monotonic seconds."""
+
+    def __init__(self, write: PendingWrite, cost_bytes: int, arrived_at: float, due_at: float) -> None:
+        self.write = write
+        self.cost_bytes = cost_bytes
+        self.arrived_at = arrived_at
+        self.due_at = due_at
+
 
 @final
 class _Debt:
-    """The bytes that one caller has written ahead of its limit."""
+    """The bytes that one caller has written ahead of its limit, and the writes that wait because of them."""
 
     def __init__(self, now: float) -> None:
         self.size_bytes = 0.0
         self.bytes_per_second = 0
+        self.line: deque[_SlowedWrite] = deque()
+        self.timer: asyncio.TimerHandle | None = None  # for the first write of `line`
         self._updated_at = now
 
     def pay(self, now: float) -> None:
         self.size_bytes = max(0.0, self.size_bytes - (now - self._updated_at) * self.bytes_per_second)
         self._updated_at = now
+
+    def find_wait_seconds(self, now: float) -> float:
+        """Return the wait of a new put. After a refund, it still must not pass the line."""
+        line_seconds = self.line[-1].due_at - now if self.line else 0.0
+        return max(0.0, self.size_bytes / self.bytes_per_second - 1, line_seconds)
 
 
 @final
@@ -55,14 +77,13 @@ class WriteLimiter:
         self._counters = counters
         self._debts: dict[str, _Debt] = {}  # by user; a new connection or policy does not reset them
         self._completions = CompletionQueue()
-        self._waiting = room
+        self._room = room
+        self._next_sweep_at = 0.0
 
-    def forget_paid(self) -> None:
-        """Drop the callers without a debt. Some of them may no longer exist."""
-        now = clock.monotonic()
+    def follow_policy(self) -> None:
+        """Start all waiting writes, because the later writes of their callers may have no limit any more."""
         for debt in self._debts.values():
-            debt.pay(now)
-        self._debts = {user: debt for user, debt in self._debts.items() if debt.size_bytes}
+            self._start_waiting(debt, math.inf)
 
     def send(self, transaction: Transaction, *, bytes_per_second: int, deadline: float) -> PendingWrite:
         """Like `Replica.write`. The promise may also end with `AccessDenied`. `deadline` is the call's."""
@@ -73,35 +94,66 @@ class WriteLimiter:
             return replica.write(transaction)
         now = clock.monotonic()
         debt = self._find_debt(transaction.user, bytes_per_second, now)
-        wait_seconds = max(0.0, debt.size_bytes / bytes_per_second - 1) if cost.has_put else 0.0
+        wait_seconds = debt.find_wait_seconds(now)
         write = PendingWrite(transaction, min(deadline, now + replica.write_timeout_seconds), self._completions)
-        if wait_seconds and (wait_seconds > WAIT_SHARE * (write.deadline - now) or not self._waiting.fits(write)):
+        if not (cost.has_put and (wait_seconds or debt.line)):
+            debt.size_bytes += cost.size_bytes
+            self._start(write, debt, cost.size_bytes, 0.0)
+        elif wait_seconds <= WAIT_SHARE * (write.deadline - now) and self._room.fits(write):
+            debt.size_bytes += cost.size_bytes
+            self._hold(_SlowedWrite(write, cost.size_bytes, now, now + wait_seconds), debt)
+        else:
             detail = (
                 f"this caller may write {bytes_per_second} bytes a second through a replica, and is "
                 f"{wait_seconds:.1f} s ahead; nothing was written; write less, or raise writeBytesPerSecond"
             )
             write.set_exception(AccessDenied(DenialReason.WRITE_LIMIT, detail, user=transaction.user))
-            return write
-        debt.size_bytes += cost.size_bytes
-        if wait_seconds:
-            self._counters.slowed_writes += 1
-            self._waiting.add(write)
-            asyncio.get_running_loop().call_later(wait_seconds, self._start, write, debt, cost.size_bytes, wait_seconds)
-        else:
-            self._start(write, debt, cost.size_bytes, 0.0)
         return write
 
     def _find_debt(self, user: str, bytes_per_second: int, now: float) -> _Debt:
         debt = self._debts.get(user)
         if debt is None:
+            if now >= self._next_sweep_at:
+                self._forget_paid(now)
             debt = self._debts[user] = _Debt(now)
         debt.pay(now)
         debt.bytes_per_second = bytes_per_second
         return debt
 
+    def _forget_paid(self, now: float) -> None:
+        """Drop the callers without a debt. Some of them may no longer exist."""
+        for debt in self._debts.values():
+            debt.pay(now)
+        self._debts = {user: debt for user, debt in self._debts.items() if debt.size_bytes or debt.line}
+        self._next_sweep_at = now + _SWEEP_SECONDS
+
+    def _hold(self, slowed: _SlowedWrite, debt: _Debt) -> None:
+        self._counters.slowed_writes += 1
+        self._room.add(slowed.write)
+        debt.line.append(slowed)
+        if debt.timer is None:
+            self._set_timer(debt)
+
+    def _set_timer(self, debt: _Debt) -> None:
+        due_at = debt.line[0].due_at
+        debt.timer = asyncio.get_running_loop().call_later(
+            due_at - clock.monotonic(), self._start_waiting, debt, due_at
+        )
+
+    def _start_waiting(self, debt: _Debt, due_at: float) -> None:
+        """Start the writes that are due by now or by `due_at`, in their order."""
+        if debt.timer is not None:
+            debt.timer.cancel()
+            debt.timer = None
+        now = clock.monotonic()
+        while debt.line and debt.line[0].due_at <= max(now, due_at):
+            slowed = debt.line.popleft()
+            self._room.remove(slowed.write)
+            self._start(slowed.write, debt, slowed.cost_bytes, now - slowed.arrived_at)
+        if debt.line:
+            self._set_timer(debt)
+
     def _start(self, write: PendingWrite, debt: _Debt, cost_bytes: int, waited_seconds: float) -> None:
-        if waited_seconds:
-            self._waiting.remove(write)
         attempt = self._replica.write(write.transaction, waited_seconds)
         attempt.add_done_callback(functools.partial(_finish, write, debt, cost_bytes))
 

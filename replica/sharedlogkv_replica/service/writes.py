@@ -25,7 +25,7 @@ from sharedlogkv_replica.core.writes.transactions import (
     check_transaction,
     is_read_only,
 )
-from sharedlogkv_replica.errors import AccessDenied, ReplicaError, RequestIdReused, StoreFull
+from sharedlogkv_replica.errors import AccessDenied, DenialReason, ReplicaError, RequestIdReused, ShareUsedUp, StoreFull
 from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
@@ -73,7 +73,7 @@ class Writes:
         room = WriteRoom(replica.queue_limits.writes, replica.queue_limits.size_bytes)
         self._limiter = WriteLimiter(replica, counters, room)
         self._brake = RefusalBrake(room)
-        guard.policy_listeners.append(self._limiter.forget_paid)
+        guard.policy_listeners.append(self._limiter.follow_policy)
 
     def check(self, call: Call, transaction: Transaction, *, idempotency_key: str | None = None) -> CheckedWrite:
         """Check `transaction` for the caller of an admitted call.
@@ -163,13 +163,15 @@ class Writes:
         try:
             result: WriteResult = future.result()
         except AccessDenied as denial:
-            self._guard.audit.record_refusal(call, denial, key=b"")
-            self._brake.note_refusal(tenant_of(call.require_caller()))
+            self._note_denial(call, denial)
             raise
+        except ShareUsedUp as share:
+            self._note_denial(call, AccessDenied(DenialReason.SHARE_LIMIT, str(share), user=call.require_caller().name))
+            raise
+        except StoreFull as full:
+            self._brake.note_refusal(tenant_of(call.require_caller()))
+            raise hide_sizes(call.require_caller(), full) from None
         except ReplicaError as error:
-            if isinstance(error, StoreFull):
-                self._brake.note_refusal(tenant_of(call.require_caller()))
-                raise hide_sizes(call.require_caller(), error) from None
             raise self._replica.explain(error) from None
         if not isinstance(result, TransactionResult):
             raise RequestIdReused(
@@ -179,6 +181,10 @@ class Writes:
         if write is None:
             return result if result.results == (None,) else msgspec.structs.replace(result, results=())
         return hide_unreadable(call.require_caller(), write.transaction, result)
+
+    def _note_denial(self, call: Call, denial: AccessDenied) -> None:
+        self._guard.audit.record_refusal(call, denial, key=b"")
+        self._brake.note_refusal(tenant_of(call.require_caller()))
 
 
 def _is_plain(transaction: Transaction) -> bool:

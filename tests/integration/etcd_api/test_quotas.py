@@ -137,7 +137,7 @@ async def test_a_tenant_leaves_leases_and_idempotency_keys_to_the_others(store):
     await blog.call("LeaseGrant", TTL=60)
     store.replica.window.max_requests = 4
     replies = [await write(store, "shop", "t/shop/a", 0, idempotency_key=key) for key in "abca"]
-    assert [reply.status for reply in replies] == [204, 204, 503, 204]
+    assert [reply.status for reply in replies] == [204, 204, 429, 204]
     assert (await write(store, "blog", "t/blog/a", 0, idempotency_key="a")).status == 204
 
 

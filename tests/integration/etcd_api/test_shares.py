@@ -5,8 +5,9 @@ import asyncio
 import pytest
 import pytest_asyncio
 
-from sharedlogkv_replica.errors import DenialReason
+from sharedlogkv_replica.errors import DenialReason, ShareUsedUp
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
+from sharedlogkv_replica.etcd_api.errors import describe_error
 from sharedlogkv_replica.ports.limits import Limits
 from tests.support.eventually import eventually
 from tests.support.replica.access import bearer, build_policy, build_user, token_of
@@ -99,6 +100,20 @@ async def test_a_user_who_scans_the_past_leaves_a_scan_to_another_user_and_one_t
         await eventually(lambda count=count: scans.total == count)
         if count == 2:
             assert (await store.ask("GET", "/v1/past?at=1&prefix=flood/", authorization=bearer("flood"))).status == 429
+
+
+async def test_a_user_above_its_share_of_writes_is_told_so_and_not_that_the_store_fails(store):
+    async def put(user, number):
+        headers = {"authorization": bearer(user), "idempotency_key": str(number)}
+        return await store.ask("PUT", f"/v1/kv/{user}/a", body=b"", **headers)
+
+    store.replica.window.max_requests = 24
+    replies = [await put("flood", number) for number in range(22)]
+    assert [reply.status for reply in replies] == [204] * 21 + [429]
+    assert f"{USED_UP} remembered Idempotency-Keys" in replies[-1].json["detail"]
+    assert store.rules.guard.audit.refusals[DenialReason.SHARE_LIMIT] == 1
+    assert (await put("quiet", 0)).status == 204
+    assert describe_error(ShareUsedUp("words")) == TOO_MANY
 
 
 async def test_both_apis_share_the_limit_of_written_bytes(store):

@@ -157,3 +157,15 @@ def test_views_far_in_the_past_are_built_in_steps_and_one_after_the_other() -> N
                 finished[revision] = view.get_visible(b"a")[1]
     assert steps > 4
     assert finished == {1: b"1", 2: b"2"}
+
+
+def test_a_tenant_that_keeps_asking_for_distant_views_takes_turns_with_the_others() -> None:
+    made = RecordedStore()
+    for _ in range(10):
+        made.commit({b"a": b""})
+    made.commit({b"k%d" % number: b"" for number in range(2 * STEP_EVENTS)})
+    views, found = PastViews(made.store, made.history), None
+    for revision in range(2, 6):
+        views.at(Revision(revision), "flood")
+        found = views.at(Revision(1), "quiet")
+    assert found is not None

@@ -4,19 +4,19 @@ import pytest
 from google.protobuf.message import DecodeError
 
 from sharedlogkv_replica import errors
-from sharedlogkv_replica.etcd_api.errors import STATUSES, describe_error
+from sharedlogkv_replica.etcd_api.errors import CODES, STATUSES, describe_error
 
 OF_OTHER_PARTS = {
     *("ConfigError", "PeerRefused", "NoStandby", "TakeOverRefused"),  # settings, peers and the admin port
     *("InvalidToken", "TokenOfAnotherLog", "ConsistencyUnavailable", "RequestIdReused"),  # only in the HTTP API
     *("PastOutOfReach", "RestoreRefused"),  # the same
-    *("ReplicaError", "StateConflict", "AccessDenied"),  # their subclasses and reasons have a status
+    *("ReplicaError", "StateConflict", "AccountConflict", "AccessDenied"),  # their subclasses and reasons have a status
 }
 
 
 def test_each_error_has_a_status_or_belongs_to_another_part():
     kinds = [each for each in vars(errors).values() if isinstance(each, type) and issubclass(each, errors.ReplicaError)]
-    assert {kind.__name__ for kind in kinds if not issubclass(kind, tuple(STATUSES))} == OF_OTHER_PARTS
+    assert {kind.__name__ for kind in kinds if not issubclass(kind, (*STATUSES, *CODES))} == OF_OTHER_PARTS
 
 
 @pytest.mark.parametrize("reason", errors.DenialReason)

@@ -70,6 +70,7 @@ from sharedlogkv_replica.errors import (
     RecordTooLarge,
     ReplicaError,
     RevisionCompacted,
+    ShareUsedUp,
     StoreFull,
     TransactionTooLarge,
 )
@@ -249,6 +250,7 @@ def test_the_largest_result_fits_its_bound_and_a_frame(
         FutureRevision,
         RevisionCompacted,
         StoreFull,
+        ShareUsedUp,
         OutcomeUnknown,
     ],
 )
@@ -258,7 +260,7 @@ def test_an_error_keeps_its_type_and_text(kind: type[ReplicaError]) -> None:
     assert str(error) == "words"
 
 
-def test_an_exceeded_quota_keeps_its_range_and_is_a_full_store_to_an_earlier_release() -> None:
+def test_an_exceeded_quota_keeps_its_range_and_an_earlier_release_gets_errors_that_it_knows() -> None:
     class EarlierResponse(msgspec.Struct, array_like=True, tag=2):
         number: int
         kind: str
@@ -268,6 +270,8 @@ def test_an_exceeded_quota_keeps_its_range_and_is_a_full_store_to_an_earlier_rel
     error = result_of(decode_responses(memoryview(payload))[0])
     assert (type(error), str(error), error.keys) == (QuotaExceeded, "words", (b"a/", None))
     assert msgspec.msgpack.decode(payload, type=list[EarlierResponse]) == [EarlierResponse(7, "store-full", "words")]
+    payload = msgspec.msgpack.encode(response_of(7, ShareUsedUp("words")))
+    assert msgspec.msgpack.decode(payload, type=EarlierResponse).kind == "log-unavailable"
 
 
 @pytest.mark.parametrize("error", [Fenced("x"), ZeroDivisionError("x")], ids=repr)

@@ -39,8 +39,8 @@ class Store:
         self.set_policy()
         self.replica.store.quotas.set_limits({(b"full/", b"full0"): 1})
 
-    def set_policy(self) -> None:
-        self.service.guard.set_policy(build_policy(*USERS, limits={"writeBytesPerSecond": RATE}))
+    def set_policy(self, rate=RATE) -> None:
+        self.service.guard.set_policy(build_policy(*USERS, limits={"writeBytesPerSecond": rate}))
 
     async def write(self, user, operation, *conditions, timeout_seconds=math.inf) -> float:
         """Write on a new connection, and return the time that this took."""
@@ -154,3 +154,16 @@ async def test_a_flood_of_refused_writes_is_slowed_and_other_writes_are_not(stor
     assert await store.write(user, Delete(b"large")) < 0.1
     await floods
     assert 200 <= refusals <= 400
+
+
+@pytest.mark.parametrize("event", ["refund", "higher limit", "no limit"])
+async def test_a_put_never_overtakes_one_that_waits(store, event):
+    never = Condition(b"large", value=b"other")
+    large = store.write("shop", Put(b"large", bytes(3 * RATE)), *([never] if event == "refund" else []))
+    earlier = asyncio.gather(large, store.write("shop", Put(b"k", b"first")))
+    await asyncio.sleep(0.5)
+    if event != "refund":
+        store.set_policy(1000 * RATE if event == "higher limit" else 0)
+    await store.write("shop", Put(b"k", b"second"))
+    await earlier
+    assert store.replica.store.get(b"k")[1] == b"second"

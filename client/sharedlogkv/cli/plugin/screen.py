@@ -177,7 +177,7 @@ def _format_quotas(quotas: Sequence[Quota], count: int) -> list[str]:
     ]
     lines = format_table([("PREFIX", "USED", "LIMIT", "USE"), *rows])
     if count > len(quotas):
-        lines.append(f"and {count - len(quotas):,} more that are no fuller; /v1/status and the metrics have all")
+        lines.append(f"and {count - len(quotas):,} more that are no fuller; the metrics have all")
     return lines
 
 

@@ -4,7 +4,7 @@ A view only stores the old values of the keys that have changed. The pages of a 
 only processes the events since the previous page.
 
 A view far in the past is built in steps, so that other work runs in between. Only one view is built at a time.
-Otherwise the views of many requests could push each other out of the cache before any is complete.
+Otherwise the views of many requests could push each other out of the cache before any is complete. Tenants take turns.
 """
 
 import heapq
@@ -14,6 +14,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.shares import NO_TENANT
 from sharedlogkv_replica.core.storage.key_index import KeyIndex
 from sharedlogkv_replica.core.storage.store import Store, Versioned
 
@@ -106,6 +107,7 @@ class PastViews:
         self.history: Final = history
         self._views: dict[Revision, PastView] = {}  # the least recently used one first
         self._building: PastView | None = None
+        self._wanted: dict[str, Revision] = {}  # the next view to build for each tenant, in the order of their turns
 
     @property
     def max_keys(self) -> int:
@@ -116,10 +118,10 @@ class PastViews:
         """Return the number of events that a new view of `revision` must undo."""
         return self.history.events.end - self.history.events.number_after(revision)
 
-    def at(self, revision: Revision) -> Store | PastView | None:
+    def at(self, revision: Revision, tenant: str = NO_TENANT) -> Store | PastView | None:
         """Return the store at `revision`, which the map must have reached. Use it before the map changes.
 
-        Return None if the view needs further steps. Each call makes one.
+        Return None if the view needs further steps. Each call makes one, perhaps for another tenant's view.
 
         Raises:
             HistoryGone: the history does not reach back to this revision.
@@ -127,17 +129,27 @@ class PastViews:
         if revision == self.history.revision:
             return self.store
         self.history.require_events(revision, with_previous=True)
-        view = self._views.get(revision)
-        if view is None:
-            view = PastView(self.store, self.history, revision)
+        view = self._find_view(revision)
         if view.count_new_events() > STEP_EVENTS:
-            view = self._building = view if self._building is None else self._building
+            view = self._choose_building(revision, tenant)
         view.update()
         is_complete = view.count_new_events() == 0
         if view is self._building and view.count_new_events() <= STEP_EVENTS:
             self._building = None
         self._remember(view)
         return view if is_complete and view.revision == revision else None
+
+    def _find_view(self, revision: Revision) -> PastView:
+        view = self._views.get(revision)
+        return PastView(self.store, self.history, revision) if view is None else view
+
+    def _choose_building(self, revision: Revision, tenant: str) -> PastView:
+        """Note that `tenant` waits for the view of `revision`, and return the view whose turn it is."""
+        if self._building is None or self._building.revision != revision:
+            self._wanted.setdefault(tenant, revision)
+        if self._building is None:
+            self._building = self._find_view(self._wanted.pop(next(iter(self._wanted))))
+        return self._building
 
     def _remember(self, view: PastView) -> None:
         views, max_keys = self._views, self.max_keys
@@ -150,10 +162,12 @@ class PastViews:
         """Drop the views that the history no longer reaches, because they keep old values in memory."""
         oldest = self.history.oldest_revision
         self._views = {revision: view for revision, view in self._views.items() if revision >= oldest}
+        self._wanted = {tenant: revision for tenant, revision in self._wanted.items() if revision >= oldest}
         if self._building is not None and self._building.revision < oldest:
             self._building = None
 
     def clear(self) -> None:
         """Drop all views."""
         self._views.clear()
+        self._wanted.clear()
         self._building = None

@@ -11,6 +11,7 @@ from sharedlogkv_replica.core.changes.past_view import PastView, PastViews
 from sharedlogkv_replica.core.reads.compares import SelectedSteps
 from sharedlogkv_replica.core.reads.ranges import STEP_KEYS, RangeScan, check_revision
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.shares import NO_TENANT
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.branches import Branch, Range, RangeResult, StepResult
 from sharedlogkv_replica.core.writes.transactions import BranchResult
@@ -32,17 +33,21 @@ class RangeReader:
         views: the states of the map.
         revision: the present revision of the map.
         compact_revision: revision of the last `Compact`.
+        tenant: the tenant that waits for the views.
 
     Raises:
         FutureRevision, RevisionCompacted: see `check_revision`.
     """
 
-    def __init__(self, query: Range, views: PastViews, *, revision: Revision, compact_revision: Revision) -> None:
+    def __init__(
+        self, query: Range, views: PastViews, *, revision: Revision, compact_revision: Revision, tenant: str = NO_TENANT
+    ) -> None:
         self._is_past = query.revision > 0
         if self._is_past:
             check_revision(query.revision, revision=revision, compact_revision=compact_revision)
         self.scan: Final = RangeScan(query, revision)
         self._views = views
+        self._tenant = tenant
         self._restarts = views.history.restarts
         self._revision = Revision(query.revision) if self._is_past else revision
 
@@ -71,7 +76,7 @@ class RangeReader:
         try:
             if views.history.restarts != self._restarts:  # the revision may stand for another state now
                 raise HistoryGone(self._revision, views.history.oldest_revision)
-            return views.at(self._revision)
+            return views.at(self._revision, self._tenant)
         except HistoryGone as error:
             if self._is_past:
                 raise RevisionCompacted(str(error)) from error
@@ -87,7 +92,15 @@ class BranchReader:
         TransactionTooLarge: the compares visit too many keys.
     """
 
-    def __init__(self, branch: Branch, views: PastViews, *, revision: Revision, compact_revision: Revision) -> None:
+    def __init__(
+        self,
+        branch: Branch,
+        views: PastViews,
+        *,
+        revision: Revision,
+        compact_revision: Revision,
+        tenant: str = NO_TENANT,
+    ) -> None:
         self._selection = SelectedSteps(branch, views.store)
         self._revision = revision
         self._limit_items = len(views.store) + SPARE_ITEMS
@@ -98,7 +111,9 @@ class BranchReader:
             assert isinstance(step, Range), "the branch only reads"
             if step.revision < 0:  # etcd accepts this only outside of a transaction
                 check_revision(step.revision, revision=revision, compact_revision=compact_revision)
-            self._readers.append(RangeReader(step, views, revision=revision, compact_revision=compact_revision))
+            self._readers.append(
+                RangeReader(step, views, revision=revision, compact_revision=compact_revision, tenant=tenant)
+            )
 
     @property
     def held_bytes(self) -> int:

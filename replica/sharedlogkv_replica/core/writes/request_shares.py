@@ -7,7 +7,7 @@ itself. After a failover, the shares begin again in the room that is left.
 from sharedlogkv_replica.core.shares import Pool
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
-from sharedlogkv_replica.errors import LogUnavailable
+from sharedlogkv_replica.errors import LogUnavailable, ShareUsedUp
 
 
 class RequestShares:
@@ -20,7 +20,7 @@ class RequestShares:
         self._counts: dict[str, int] = {}  # of the current period, by user
 
     def require_room(self, transaction: Transaction, *, now: float) -> None:
-        """Raise `LogUnavailable` unless the user's share has room for a request. `now` is in monotonic seconds."""
+        """Raise `ShareUsedUp` or `LogUnavailable` unless the user may add a request. `now` is in monotonic seconds."""
         period = now * 1000 // max(1.0, self._window.window_ms)
         if period != self._period:
             self._pool.clear()
@@ -28,10 +28,15 @@ class RequestShares:
                 for user, count in self._counts.items():
                     self._pool.add(user, count)
             self._counts, self._period = {}, period
-        if not transaction.is_admin and not self._pool.allows(transaction.user, 1, len(self._window)):
-            raise LogUnavailable(self._pool.explain_refusal(transaction.user))
+        if transaction.is_admin or self._pool.allows(transaction.user, 1, len(self._window)):
+            return
+        if self._pool.holds_much(transaction.user):
+            raise ShareUsedUp(self._pool.explain_refusal(transaction.user))
+        raise LogUnavailable(
+            f"{len(self._window)} Idempotency-Keys are remembered, which is near the limit; retry later"
+        )
 
     def add(self, user: str) -> None:
-        """Count a request that `require_room` has just admitted."""
+        """Count a request that `require_room` has just admitted, and that the window will remember."""
         self._pool.add(user, 1)
         self._counts[user] = self._counts.get(user, 0) + 1

@@ -14,10 +14,11 @@ The planner knows the result of a write before the batch is appended, but the an
 
 Without the leader's lease, another leader may have changed the map. The acknowledgement of the batch rules this out.
 
-**Kafka quotas.** If the log demands a pause after a batch with writes (`log/throttle.py`), the next writes are held
-until it ends. A write is refused at once if it can't wait so long, or if too many are held. Reads, keepalives, and the
-expiries and checkpoints of leases pass, and so do heartbeats: a quota must end neither a client's lease nor the
-leader's term. A pause that Kafka names in the answer to these batches is ignored.
+**Throttling.** A Kafka quota makes the log demand a pause after a batch with writes (`log/throttle.py`). The next
+writes are held until it ends. A write is refused at once if it can't wait so long, or if too many are held. Reads,
+keepalives, and the expiries and checkpoints of leases pass, and so do heartbeats: a pause must end neither a client's
+lease nor the leader's term. A pause that Kafka names in the answer to these batches is ignored. The quotas of prefixes
+are another matter: the planner checks them (`core/writes/quota_ledger.py`).
 
 This module handles single writes. `committer.py`, `batch_builder.py` and `in_flight.py` handle batches.
 """
@@ -71,7 +72,7 @@ BATCH_HEADER_BYTES: Final = 1024
 
 HELD_BYTES: Final = 2 << 20
 HELD_WRITES: Final = 5000
-"""Limits of the writes that a quota holds. They leave room for keepalives in the queue, and on a peer's connection."""
+"""Limits of the writes that a pause holds. They leave room for keepalives in the queue, and on a peer's connection."""
 
 SINGLE_RECORD_OVERHEAD_BYTES: Final = BATCH_OVERHEAD_BYTES + BATCH_HEADER_BYTES + REQUEST_LIMIT_BYTES
 """Maximum size of a batch of one record, without this record."""
@@ -81,11 +82,11 @@ BATCH_RECORDS: Final = 500
 processed. A single transaction may have more records."""
 
 HOLD_SHARE: Final = 0.8
-"""A write waits for the end of a quota's pause if that takes at most this share of its time. The append needs the
+"""A write waits for the end of Kafka's pause if that takes at most this share of its time. The append needs the
 rest."""
 
-QUOTA_WARNING_SECONDS: Final = 60.0
-"""Time after the end of a quota's pause for which the replica warns."""
+THROTTLE_WARNING_SECONDS: Final = 60.0
+"""Time after the end of Kafka's pause for which the replica warns."""
 
 _Answer: TypeAlias = WriteResult | StateConflict | StoreFull
 """These errors state a fact about the store, as a read does. They may depend on earlier writes of their batch."""
@@ -108,11 +109,11 @@ class WriteCounters:
         too_large: failed with `RecordTooLarge` or `TransactionTooLarge`.
         invalid: failed with `InvalidTransaction` or `StateConflict`.
         store_full: failed with `StoreFull`, because of the size limit.
-        over_quota: failed with `QuotaExceeded`.
+        over_quota: failed with `QuotaExceeded`, because of the quota of a prefix.
         refused: failed with `LogRefused`.
         unknown: failed with `OutcomeUnknown`.
-        quota_delayed: were held until the end of a quota's pause.
-        quota_refused: could not wait for the end of a quota's pause; they also count as `unavailable`.
+        throttle_delayed: were held until the end of Kafka's pause.
+        throttle_refused: could not wait for the end of Kafka's pause; they also count as `unavailable`.
     """
 
     batches: int = 0
@@ -128,8 +129,8 @@ class WriteCounters:
     over_quota: int = 0
     refused: int = 0
     unknown: int = 0
-    quota_delayed: int = 0
-    quota_refused: int = 0
+    throttle_delayed: int = 0
+    throttle_refused: int = 0
 
     def count_failure(self, error: ReplicaError) -> None:
         """Count a write that failed with `error`.
@@ -216,13 +217,16 @@ class WriteQueue:
 
     @property
     def held_writes(self) -> int:
-        """Number of writes that wait for the end of a quota's pause."""
+        """Number of writes that wait for the end of Kafka's pause."""
         return len(self._held)
 
     @property
-    def quota_warning(self) -> str:
-        """The problem and its remedy if a quota has paused the writes recently; otherwise empty."""
-        if self._pause_end == -math.inf or asyncio.get_running_loop().time() > self._pause_end + QUOTA_WARNING_SECONDS:
+    def throttle_warning(self) -> str:
+        """The problem and its remedy if Kafka has paused the writes recently; otherwise empty."""
+        if (
+            self._pause_end == -math.inf
+            or asyncio.get_running_loop().time() > self._pause_end + THROTTLE_WARNING_SECONDS
+        ):
             return ""
         return (
             "a Kafka quota has paused the writes within the last minute; write less, raise producer_byte_rate "
@@ -244,7 +248,7 @@ class WriteQueue:
         pending.is_in_batch = False
         self._unanswered.add(pending)
         self._room.add(pending)
-        if self._is_paused and not _passes_quota(pending.transaction):
+        if self._is_paused and not _passes_throttle(pending.transaction):
             self._hold(pending)
             return
         self._waiting.add(pending, pending.tenant)
@@ -264,7 +268,7 @@ class WriteQueue:
         if not room.fits(pending):
             cause = ", whose Kafka quota is exceeded" if self._is_paused else ""
             text = f"{room.writes} writes ({room.size_bytes} bytes) already wait for the log{cause}"
-            return LogUnavailable(room.explain_share(pending) or text)
+            return LogUnavailable(text) if self._is_paused else room.build_refusal(pending, text)
         return None
 
     def take_batch(self, planner: BatchPlanner, *, leader_lease_holds: Callable[[], bool]) -> list[PlannedWrite]:
@@ -272,13 +276,15 @@ class WriteQueue:
         if self._has_sent_writes and self.throttle.until > -math.inf:
             self._pause()
         planned: list[PlannedWrite] = []
-        for _ in range(self.batch_records):
+        for taken in range(self.batch_records):
             if not self._waiting or len(planner.entries) >= self.batch_records:
                 break
             pending = self._waiting.first()
             if pending.done():  # the caller has cancelled it
                 self._unanswered.discard(pending)
             elif not self._plan(pending, planner, planned, leader_lease_holds):
+                if not taken:  # it waits for a past view, which may take many batches
+                    self._waiting.end_turn()
                 break
             self._waiting.discard(pending)
             self._room.remove(pending)
@@ -300,7 +306,7 @@ class WriteQueue:
         self._is_paused, self._pause_end = True, self.throttle.until
         loop.call_at(self._pause_end, self._resume)
         for pending in self._waiting.take_all():
-            if _passes_quota(pending.transaction):
+            if _passes_throttle(pending.transaction):
                 self._waiting.add(pending, pending.tenant)
             else:
                 self._hold(pending)
@@ -312,10 +318,10 @@ class WriteQueue:
         has_room = self._held_room.fits(pending)
         if (has_room or not self._held) and pause_seconds <= HOLD_SHARE * (pending.deadline - now):
             self._held_room.add(pending)
-            self.counters.quota_delayed += 1
+            self.counters.throttle_delayed += 1
             self._held[pending] = None
             return
-        self.counters.quota_refused += 1
+        self.counters.throttle_refused += 1
         self._room.remove(pending)
         text = f"the store has exceeded its Kafka quota, and must pause its writes for {pause_seconds:.1f} s more"
         self._fail(pending, LogUnavailable(f"{text}; nothing was written; retry then, or have the quota raised"))
@@ -335,7 +341,7 @@ class WriteQueue:
         planned: list[PlannedWrite],
         leader_lease_holds: Callable[[], bool],
     ) -> bool:
-        """Plan a write, and answer it or add it to `planned`. Return False if the batch has no room for it."""
+        """Plan a write, and answer it or add it to `planned`. Return False if it must wait for a later batch."""
         request = pending.transaction.request
         earlier = None if request is None else self._window.find(request)
         if earlier is not None:
@@ -353,7 +359,7 @@ class WriteQueue:
             result = error
         if result is None:
             return False
-        if request is not None:
+        if request is not None and isinstance(result, TransactionResult) and not result.repeated:
             self._request_shares.add(pending.transaction.user)
         if planner.is_empty and leader_lease_holds():
             self._answer(pending, result)
@@ -439,8 +445,8 @@ class WriteQueue:
             pending.fail_attempt(error)
 
 
-def _passes_quota(transaction: Transaction) -> bool:
-    """Return whether `transaction` is carried out during a quota's pause."""
+def _passes_throttle(transaction: Transaction) -> bool:
+    """Return whether `transaction` is carried out during Kafka's pause."""
     return is_read_only(transaction) or any(
         isinstance(each, (ExpireLease, CheckpointLease)) for each in transaction.then
     )

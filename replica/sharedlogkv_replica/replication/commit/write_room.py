@@ -3,6 +3,7 @@
 from typing import final
 
 from sharedlogkv_replica.core.shares import Pool
+from sharedlogkv_replica.errors import LogUnavailable, ShareUsedUp
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 
 
@@ -65,7 +66,8 @@ class WriteRoom:
         used_bytes = sizes.discount(self.size_bytes)
         return used_bytes < self._max_bytes and sizes.allows(tenant, 1, used_bytes)
 
-    def explain_share(self, pending: PendingWrite) -> str:
-        """Return a message if a write does not fit because of its tenant's other writes; otherwise empty."""
-        writes = self._tenant_writes
-        return writes.explain_refusal(pending.tenant) if writes.held_by(pending.tenant) else ""
+    def build_refusal(self, pending: PendingWrite, queue_full_text: str) -> LogUnavailable:
+        """Return the error for a write that does not fit: `ShareUsedUp` if its own tenant is the cause."""
+        if self._tenant_writes.holds_much(pending.tenant) or self._tenant_bytes.holds_much(pending.tenant):
+            return ShareUsedUp(self._tenant_writes.explain_refusal(pending.tenant))
+        return LogUnavailable(queue_full_text)

@@ -41,7 +41,7 @@ from sharedlogkv_replica.aio.turns import Turns
 from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView, Role
 from sharedlogkv_replica.core.writes.transactions import Transaction
-from sharedlogkv_replica.errors import LogUnavailable, NoLeader, OutcomeUnknown, ReplicaError
+from sharedlogkv_replica.errors import NoLeader, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, Leader
@@ -185,6 +185,7 @@ class WriteRouter:
         The promise's errors:
             NoLeader: there was no leader before the deadline, or too many writes wait for one; nothing was written.
             LogUnavailable: the leader can't write now, or too many writes wait for it; nothing was written.
+            ShareUsedUp: too many writes of the same tenant wait; nothing was written.
             ReplicaError: an error of `BatchPlanner.add`; nothing was written.
             LogRefused: the leader has no permission to write to the log; nothing was written.
             OutcomeUnknown: the write may be in the log, or may still be written.
@@ -245,7 +246,7 @@ class WriteRouter:
         if self.leader is None:
             return NoLeader(f"there is no leader at the moment, and {waiting} writes already wait for one; retry later")
         text = f"{waiting} writes ({room.size_bytes} bytes) wait for the leader already; retry later"
-        return LogUnavailable(room.explain_share(pending) or text)
+        return room.build_refusal(pending, text)
 
     def _wait(self, pending: PendingWrite) -> None:
         self._waiting.add(pending, pending.tenant)

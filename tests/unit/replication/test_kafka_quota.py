@@ -13,7 +13,7 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
 from sharedlogkv_replica.log.throttle import MAX_PAUSE_SECONDS
 from sharedlogkv_replica.peers.responses import response_of, result_of
-from sharedlogkv_replica.replication.commit.write_queue import QUOTA_WARNING_SECONDS, QueueLimits
+from sharedlogkv_replica.replication.commit.write_queue import THROTTLE_WARNING_SECONDS, QueueLimits
 from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 from sharedlogkv_replica.replication.replica import Replica
 from tests.support.log.memory import MemoryBroker
@@ -65,11 +65,11 @@ async def test_writes_wait_for_the_end_of_a_short_pause(write_mode: WriteMode) -
         assert not early.done()
         assert is_written(await early)
         assert is_written(await late)
-        assert replica.committer.queue.counters.quota_delayed == 2
+        assert replica.committer.queue.counters.throttle_delayed == 2
         await asyncio.sleep(0.1)
         assert replica.store.get(b"key")[1] == b"late"
         assert list(replica.warnings()) == ["WritesThrottled"]
-        await asyncio.sleep(QUOTA_WARNING_SECONDS + 10)
+        await asyncio.sleep(THROTTLE_WARNING_SECONDS + 10)
         assert replica.warnings() == {}
 
 
@@ -81,7 +81,7 @@ async def test_a_write_that_cannot_wait_is_refused_and_a_long_pause_ends_early(w
             with pytest.raises(LogUnavailable, match=r"Kafka quota.* 30\.0 s more; nothing was written") as refusal:
                 await replica.write(put(b"refused", b""))
         assert repr(result_of(response_of(0, refusal.value))) == repr(refusal.value)  # as a follower gets it
-        assert replica.committer.queue.counters.quota_refused == 2
+        assert replica.committer.queue.counters.throttle_refused == 2
         await asyncio.sleep(MAX_PAUSE_SECONDS)
         assert is_written(await replica.write(put(b"key", b"")))
         assert (replica.leader_view.term, replica.store.get(b"refused")) == (term, None)
