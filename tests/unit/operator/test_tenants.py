@@ -102,7 +102,7 @@ async def test_an_earlier_image_serves_a_store_that_needs_no_newer_one():
     assert (await judge(spec)).reason == "NotStalled"
 
 
-async def test_the_example_makes_kamaji_an_admin_and_keeps_the_key_of_its_ca_from_the_replicas():
+async def test_the_example_makes_kamaji_an_admin_and_trusts_its_ca_while_the_secret_exists():
     world, authority = World(), create_authority()
     for name, certificate in (("tenants-ca", authority), ("tenants-server", issue(authority))):
         world.change_secret(name, {entry: text.encode() for entry, text in certificate.entries.items()})
@@ -115,3 +115,8 @@ async def test_the_example_makes_kamaji_an_admin_and_keeps_the_key_of_its_ca_fro
     assert read_access(world)["users"][-1]["rules"] == [{"prefix": "", "actions": ["admin"]}]
     (volume,) = (each for each in read_template(world)["spec"]["volumes"] if each["name"] == "client-ca")
     assert volume["secret"]["items"] == [{"key": "tls.crt", "path": "ca.crt"}]
+    assert policy.accepts_certificates
+
+    del world.kube.secrets["demo", "tenants-ca"]
+    await world.reconcile()
+    assert not parse_access_policy(world.read_secret("store-replica")["access.json"]).accepts_certificates

@@ -107,6 +107,8 @@ def build_access_file(
         "users": [{"name": name, **user, **credentials[name]} for name, user in users.items()],
         "limits": _cap_numbers(access.limits),
         **_build_quotas(access),
+        # Removing the common names is not enough, because the users from etcd's API are not in this file.
+        **({"clientCertificates": False} if ca_problem and resource.spec.etcd.user_management else {}),
         "corsOrigins": access.cors_origins,
         **({"serviceAccountIssuer": issuer} if issuer and access.has_service_accounts else {}),
     }

@@ -51,6 +51,7 @@ class _Issuer(msgspec.Struct):
 
 class _AccessFile(msgspec.Struct, rename="camel"):
     open: bool = False
+    client_certificates: bool = True
     users: tuple[_User, ...] = ()
     limits: _Limits = _Limits()
     quotas: tuple[_Quota, ...] = ()
@@ -84,6 +85,7 @@ class AccessPolicy:
         anonymous: the caller of all requests if the port is open; None if requests need credentials.
         by_token_hash: callers by the SHA-256 digest of a token.
         by_common_name: callers by the common name of a client certificate.
+        accepts_certificates: False if no client certificate counts, not even for a user from the accounts.
         by_subject: callers by the `sub` claim of a service-account token.
         issuer: the `iss` claim of service-account tokens.
         issuer_keys: the issuer's public keys, by key id.
@@ -98,6 +100,7 @@ class AccessPolicy:
     anonymous: Caller | None = None
     by_token_hash: Mapping[bytes, Caller] = field(default_factory=dict, repr=False)
     by_common_name: Mapping[str, Caller] = field(default_factory=dict)
+    accepts_certificates: bool = True
     by_subject: Mapping[str, Caller] = field(default_factory=dict)
     issuer: str = ""
     issuer_keys: Mapping[str | None, jwt.PyJWK] = field(default_factory=dict)
@@ -161,6 +164,7 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
         anonymous=Caller(ANONYMOUS.name, _ANONYMOUS_RULES, auth_revision=ANONYMOUS_REVISION) if file.open else None,
         by_token_hash={bytes.fromhex(digest): caller for user, caller in users for digest in user.token_hashes},
         by_common_name={name: caller for user, caller in users for name in user.common_names},
+        accepts_certificates=file.client_certificates,
         by_subject={
             "system:serviceaccount:" + account.replace("/", ":"): caller
             for user, caller in users

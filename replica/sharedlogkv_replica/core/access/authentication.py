@@ -63,6 +63,8 @@ def authenticate(policy: AccessPolicy, credentials: Credentials, *, now: float) 
     if credentials is None:
         raise AccessDenied(DenialReason.NO_CREDENTIALS, "send a token in the Authorization header")
     if isinstance(credentials, ClientCertificate):
+        if not policy.accepts_certificates:  # The reason is final, so the accounts are not asked.
+            raise AccessDenied(DenialReason.EXPIRED_CREDENTIALS, "the CA of client certificates was withdrawn")
         name, expires_at = credentials
         caller = policy.by_common_name.get(name)
     else:
