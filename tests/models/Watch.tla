@@ -38,7 +38,7 @@ The code of each action, below replica/sharedlogkv_replica/:
 | OpenFeed, CloseFeed | core/changes/feeds.py `open` and `close`, also for other watches of the same range |
 | Connect, Disconnect | replication/state/watches.py `open` and `close` |
 | ReadFeed, ReadWindow, SendHistoryGone | core/changes/feeds.py `read` |
-| SkipQuiet, SendLastWrite | core/changes/quiet_check.py |
+| SkipQuiet, SendLastWrite | core/changes/quiet_ranges.py |
 | SendProgress        | http_api/watch.py `WatchStream.read` |
 | ChangeReplica       | the client |
 

@@ -1,6 +1,7 @@
 """Check the TLA+ models in this folder with the model checker TLC.
 
     python -m tests.models          check all models
+    python -m tests.models long     check the configurations `NAME-long.cfg`, which have higher limits
     python -m tests.models fetch    only download TLC
 
 Each model `NAME.tla` is checked in at least two configurations. In `NAME.cfg` and `NAME-CASE.cfg` all rules hold, and
@@ -86,11 +87,15 @@ def main() -> int:
         return 1
     if sys.argv[1:] == ["fetch"]:
         return 0
+    long = sorted(FOLDER.glob("*-long.cfg"))
+    if sys.argv[1:] == ["long"]:
+        results = [check(FOLDER / each.name.replace("-long.cfg", ".tla"), each, expected=NO_FAULT) for each in long]
+        return 0 if all(results) else 1
     results = []
     for model in sorted(FOLDER.glob("*.tla")):
         without_rule = sorted(FOLDER.glob(f"{model.stem}-without-*.cfg"))
         assert without_rule, f"{model.stem} needs a configuration in which TLC finds a fault"
-        cases = sorted(set(FOLDER.glob(f"{model.stem}-*.cfg")) - set(without_rule))
+        cases = sorted(set(FOLDER.glob(f"{model.stem}-*.cfg")) - {*without_rule, *long})
         with_all_rules = [model.with_suffix(".cfg"), *cases]
         results += [check(model, configuration, expected=NO_FAULT) for configuration in with_all_rules]
         results += [check(model, configuration, expected=FAULT) for configuration in without_rule]

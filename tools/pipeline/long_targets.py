@@ -5,7 +5,7 @@ from typing import Final
 
 from tools.pipeline import builds, suites
 from tools.pipeline.long_run import LongStage
-from tools.pipeline.stages import Options, SideBySide, Stage, make
+from tools.pipeline.stages import Options, SideBySide, Stage, make, python
 
 _LOCAL_SUITES: Final = ("tests/unit", "tests/property", "tests/integration")
 _HALF_AN_HOUR: Final = ("ARGS=", "SECONDS=1800")  # the run's ARGS are for pytest
@@ -41,6 +41,7 @@ def list_long_stages(options: Options) -> list[LongStage]:
         ),
         LongStage("chaos-checks", chaos, options.testbed("checks", brokers=3, hosts=4).around(chaos_checks)),
         LongStage("chaos", chaos, suites.list_chaos_stages(options, suites.run_all_nemeses(()))),
+        LongStage("models", (builds.VENV,), [python("long models", 900, "tests.models", "long")]),
         LongStage("fuzz", (), [make("fuzz", 2000, *_HALF_AN_HOUR)]),
         LongStage("simulation", (), [make("simulate-replicas", 2100, *_HALF_AN_HOUR)]),
     ]
