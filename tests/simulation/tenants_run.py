@@ -1,9 +1,10 @@
 """A run with tenants: users come and go through etcd's API, while other clients keep the quotas full."""
 
 import asyncio
+import functools
 import json
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from tests.chaos.http_client import ADMIN_PORT
 from tests.chaos.log_watch import check_fence
@@ -28,6 +29,18 @@ _TENANTS: Final = ("a/", "b/", "c/")
 _QUOTAS: Final = _FILE_QUOTAS | dict.fromkeys(_TENANTS, _DEFAULT_QUOTA_BYTES)
 _FILLERS: Final = 4
 _KINDS: Final = ("revoked users", "allowed requests", "forbidden requests", "watches of users")
+
+
+class _View(NamedTuple):
+    """The tenants as one replica reports them.
+
+    Attributes:
+        accounts: the roles of each user, and the permissions of each role.
+        use: the used bytes of each quota.
+    """
+
+    accounts: dict[str, Any]
+    use: dict[str, int]
 
 
 def prepare_tenants(folder: Path) -> dict[str, object]:
@@ -65,16 +78,16 @@ async def run_with_tenants(nemesis: Nemesis, settings: Settings, report: Report)
     store.broker.compact_below(store.broker.end)
     store.add_replica()
     await store.start()
-    views = {replica.name: await _read_tenants(replica) for replica in store.replicas}
+    views = {replica.name: await _read_view(replica) for replica in store.replicas}
     _, keys = list_states(log.history)[-1]
     true_use = {prefix: count_use(keys, prefix) for prefix in _QUOTAS}
-    accounts, _ = views[store.replicas[0].name]
+    first = views[store.replicas[0].name]
     refusals = [refusal for filler in fillers for refusal in filler.refusals]
-    values = [change.item for commit in log.history.commits for change in commit.changes if change.item]
+    written = [change.item for commit in log.history.commits for change in commit.changes if change.item]
     report.breaches += [
-        *(f"{name} has other users or roles" for name, (each, _) in views.items() if each != accounts),
-        *(f"{name} counts {use}, not {true_use}" for name, (_, use) in views.items() if use != true_use),
-        *(f"the log has {item}" for item in values if item.value == FORBIDDEN_VALUE.decode()),
+        *(f"{name} has other users or roles" for name, view in views.items() if view.accounts != first.accounts),
+        *(f"{name} counts {view.use}, not {true_use}" for name, view in views.items() if view.use != true_use),
+        *(f"the log has {item}" for item in written if item.value == FORBIDDEN_VALUE.decode()),
         *check_quotas(log.history, _QUOTAS, refusals),
         *check_fence(log.seen),
         *log.history.breaches,
@@ -84,20 +97,19 @@ async def run_with_tenants(nemesis: Nemesis, settings: Settings, report: Report)
 
 async def _add_lasting_role(store: Store) -> None:
     """Let a role write each tenant's prefix, so that the default quota holds during the whole run."""
-    admin = store.world.chance("admin"), [replica.address for replica in store.replicas], token_of("admin")
-    await call_until_answered(*admin, "RoleAdd", name="lasting")
+    hosts = [replica.address for replica in store.replicas]
+    call_as_admin = functools.partial(call_until_answered, store.world.chance("admin"), hosts, token_of("admin"))
+    await call_as_admin("RoleAdd", name="lasting")
     for prefix in _TENANTS:
         permission = {"permType": "WRITE", **build_range(prefix)}
-        await call_until_answered(*admin, "RoleGrantPermission", name="lasting", perm=permission)
+        await call_as_admin("RoleGrantPermission", name="lasting", perm=permission)
 
 
-async def _read_tenants(replica: Replica) -> tuple[dict[str, Any], dict[str, int]]:
-    """Return the roles of each user and the permissions of each role, and the used bytes of each quota."""
-
+async def _read_view(replica: Replica) -> _View:
     async def call(method: str, **fields: str) -> Any:
         return await call_once(replica.address, token_of("admin"), method, **fields)
 
     users = {f"user {name}": list((await call("UserGet", name=name)).roles) for name in (await call("UserList")).users}
     roles = {f"role {name}": list((await call("RoleGet", role=name)).perm) for name in (await call("RoleList")).roles}
     status = (await replica.ask("GET", "/status", port=ADMIN_PORT, authorization=bearer("admin"))).json
-    return users | roles, {quota["prefix"]: quota["usedBytes"] for quota in status["quotas"]}
+    return _View(users | roles, {quota["prefix"]: quota["usedBytes"] for quota in status["quotas"]})

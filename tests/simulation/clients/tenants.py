@@ -103,15 +103,15 @@ class Tenant:
 
     async def _use_and_revoke(self, name: str) -> None:
         token = (await self._call("", "Authenticate", name=name, password=name)).token
-        secret = f"{self._prefix}after-{name}".encode()
-        async with in_background(lambda: self._watch(token, secret)):
+        later_key = f"{self._prefix}after-{name}".encode()
+        async with in_background(lambda: self._watch(token, later_key)):
             await self._try_everywhere(token, self._prefix, is_allowed=True)
             await self._try_everywhere(token, self._foreign_prefix, is_allowed=False)
             await self._revoke(name)
             await self._try_everywhere(token, self._prefix, is_allowed=False)
             self._context.counts["revoked users"] += 1
             await self._call(token_of("admin"), "DeleteRange", **build_range(self._prefix))  # frees the quota
-            await call_once(self._chance.choice(self._context.hosts), token_of("admin"), "Put", key=secret)
+            await call_once(self._chance.choice(self._context.hosts), token_of("admin"), "Put", key=later_key)
             await asyncio.sleep(0.2)
 
     async def _revoke(self, name: str) -> None:
@@ -133,15 +133,15 @@ class Tenant:
     async def _call(self, token: str, method: str, **fields: Any) -> Any:
         return await call_until_answered(self._chance, self._context.hosts, token, method, **fields)
 
-    async def _watch(self, token: str, secret: bytes) -> None:
+    async def _watch(self, token: str, later_key: bytes) -> None:
         """Watch the key that is written only after the revocation."""
-        host, request = self._chance.choice(self._context.hosts), pb.WatchRequest(create_request={"key": secret})
+        host, request = self._chance.choice(self._context.hosts), pb.WatchRequest(create_request={"key": later_key})
         with suppress(Unavailable, StatusError):
             async with aclosing(watch(host, request, silence_seconds=60, token=token)) as responses:
                 async for response in responses:
                     self._context.counts["watches of users"] += response.created and not response.canceled
                     if response.events:
-                        self._context.breaches.append(f"{host} has sent {secret!r} to a watch of a revoked user")
+                        self._context.breaches.append(f"{host} has sent {later_key!r} to a watch of a revoked user")
         await asyncio.Event().wait()  # until `in_background` cancels it
 
     async def _try_everywhere(self, token: str, prefix: str, *, is_allowed: bool) -> None:

@@ -75,12 +75,14 @@ def await_warnings(replica, reasons):
 @each_release_without_tenants
 def test_users_and_quotas_hold_under_a_new_leader_and_survive_a_rollback(release, store):
     old, new, _ = store.replicas
+
+    # Today's leader enforces the quota for both replicas. The release does not know the user.
     transfer_leadership(store, to=new)
     ada = add_tenant(new)
     assert [put(new, ada, "a/1"), put(new, ada, "b/1"), put(old, ada, "a/1")] == [204, 403, 401]
     assert [put(new, ada, "a/2", QUOTA_BYTES), put(old, ADMIN, "a/2", QUOTA_BYTES)] == [507, 507]
 
-    # The rollback: the release replays the topic, and leads.
+    # The rollback: the release replays the topic, and leads. It ignores the quota, but the user's rights hold.
     old.kill()
     start(old)
     transfer_leadership(store, to=old)
@@ -90,6 +92,7 @@ def test_users_and_quotas_hold_under_a_new_leader_and_survive_a_rollback(release
     assert [put(new, ada, "a/2", QUOTA_BYTES), put(new, ada, "b/1")] == [204, 403]
     assert old.logged("refused a peer") == []
 
+    # The second upgrade: the user is still there, and the prefix is above its quota until `a/2` shrinks.
     new.kill()
     start(new)
     transfer_leadership(store, to=new)
