@@ -15,7 +15,7 @@ from sharedlogkv_replica.core.control_records import (
     Term,
     encode_control_record,
 )
-from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS
+from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS, derive_store_id
 from sharedlogkv_replica.core.records import Entry, Offset, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.core.storage.store import Versioned
@@ -104,7 +104,7 @@ class WrittenLog:
     def name_owner(self, *, takes_over: bool) -> None:
         """Append the record about the owner."""
         self.revision += TAKE_OVER_REVISIONS if takes_over and self.is_led else 0
-        previous, self._store_id = self._store_id, f"store-{self._broker.end}"
+        previous, self._store_id = self._store_id, derive_store_id(self._store_id, "", self._broker.log_id)
         self._append([], Ownership("", self._broker.log_id, self._store_id, previous))
         if takes_over:
             self.discontinuities.append(self.revision)

@@ -36,7 +36,7 @@ class QuietStore(RecordedStore):
 
     def finish(self, watch: Watch) -> int | None:
         """Return the revision to which the watch may skip; None if it may not."""
-        while (result := self.quiet.advance(watch)) == ([], START):
+        while (result := self.quiet.advance(watch)) == ([], watch.revision):
             pass
         return None if result is None else result[1]
 
@@ -68,3 +68,23 @@ def test_a_watch_is_gone_if_the_history_drops_a_change_of_its_range_during_the_c
     store.change(key, b"new")
     store.drop_history()
     assert store.finish(watch) is None
+
+
+def test_a_watch_is_gone_if_the_history_drops_the_previous_version_of_a_key_ahead_of_the_scan() -> None:
+    store = QuietStore({KEYS[-1]: b"missed"})
+    store.change(KEYS[-1], b"new")
+    watch = store.watch()
+    store.quiet.advance(watch)
+    store.drop_history()
+    assert store.finish(watch) is None
+
+
+def test_a_check_that_was_given_up_does_not_end_a_later_watch() -> None:
+    store = QuietStore()
+    store.quiet.advance(store.watch())
+    store.change(KEYS[0], b"new")
+    later = store.watch()
+    later.revision = seen = store.history.revision
+    store.change(b"b", b"")
+    store.drop_history()
+    assert store.finish(later) == seen + 1

@@ -17,7 +17,8 @@ etcd's Go client resumes a watch that has had no event *at* the revision of its 
 before its start. If this is a write of one key, and nothing else has changed, the map still has the whole event. A
 watch with `takes_last_write` gets it.
 
-A check takes short steps, and the watches of a feed share it. The map may change between two steps.
+A check takes short steps, and the watches of a feed share it. The map may change between two steps. The check is
+*overtaken* once the history has dropped a change of the ranges after the point. Then it proves nothing.
 """
 
 from collections.abc import Iterator
@@ -53,17 +54,15 @@ class QuietRanges:
         """
         feed, history = watch.feed, self._history
         check = self._checks.get(feed)
-        if check is not None and check.is_overtaken(feed):
-            del self._checks[feed]
-            if not check.is_finished:  # another check could be overtaken in the same way
-                return None
-            check = None
-        if check is None:
+        if check is None or (check.is_finished and check.is_overtaken(feed)):
             check = self._checks[feed] = _Check(self._store, history, self._index, feed.ranges)
         after = max(watch.revision, watch.quiet_through)
         last_write_limit = after + 1 if watch.takes_last_write and not watch.with_previous else after
         if check.allows(after, last_write_limit):
             check.step()
+        if check.is_overtaken(feed):  # the history may have dropped a previous version that the check needs
+            del self._checks[feed]
+            return ([], watch.revision) if after > check.quiet_through else None  # a later watch gets a new check
         if not check.allows(after, last_write_limit):
             return None
         if not check.is_finished:

@@ -44,8 +44,14 @@ def first_revision_after_take_over(revision: Revision, *, now_us: int) -> Revisi
     return Revision(max(revision + TAKE_OVER_REVISIONS, now_us))
 
 
-def _derive_store_id(previous_store_id: str, owner: str, log_id: str) -> str:
+def derive_store_id(previous_store_id: str, owner: str, log_id: str) -> str:
+    """Return the id of a store. All releases compute it like this."""
     return hashlib.sha256(f"{previous_store_id}\n{owner}\n{log_id}".encode()).hexdigest()[:16]
+
+
+def is_take_over(record: Ownership) -> bool:
+    """Return whether the log had an owner before `record`. Earlier releases leave `previous_store_id` empty."""
+    return record.store_id != derive_store_id("", record.owner, record.log_id)
 
 
 class OwnershipTracker:
@@ -102,7 +108,7 @@ class OwnershipTracker:
         if not self._is_checked or not (self._is_take_over_requested or (self.current is None and self._owner)):
             return None
         previous = "" if self.current is None else self.current.store_id
-        return Ownership(self._owner, self._log_id, _derive_store_id(previous, self._owner, self._log_id), previous)
+        return Ownership(self._owner, self._log_id, derive_store_id(previous, self._owner, self._log_id), previous)
 
     def identify(self, copy_id: str) -> Ownership:
         """Return the store as its backups name it (docs/adr/0022). `copy_id` comes from `LogDescription`.
@@ -112,7 +118,7 @@ class OwnershipTracker:
         record = self.current or self.missing_record() or Ownership("", "", "")
         if record.log_id == self._log_id and not copy_id:
             return record
-        store_id = _derive_store_id(record.store_id, record.owner, self._log_id + copy_id)
+        store_id = derive_store_id(record.store_id, record.owner, self._log_id + copy_id)
         return Ownership(record.owner, self._log_id, store_id)
 
     @property

@@ -27,6 +27,7 @@ from sharedlogkv_replica.core.control_records import (
     RevisionSkip,
 )
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
+from sharedlogkv_replica.core.leadership.ownership import is_take_over
 from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
@@ -96,7 +97,7 @@ class HistoryRecorder:
             self.restart(revisions.revision)
             history.deletions.restart(revisions.revision)
             self.watches.map_lost()
-            events = []
+            before_restart, events = before_restart + events, []
         history.add(events, revisions.revision)
         if self._may_lack_records and revisions.is_numbered_by_leader:
             history.verify_previous(events)
@@ -147,7 +148,7 @@ class HistoryRecorder:
                     new_oldest_revision = header_revision if is_numbered_by_leader else Revision(offset + 1)
                     if not self._may_lack_records:
                         deletions.begin_at(new_oldest_revision)
-                    elif self._store_id is not None or record.previous_store_id:
+                    elif self._store_id is not None or is_take_over(record):
                         deletions.note_take_over()
                 self._store_id = record.store_id
             elif isinstance(record, LeaderNumbering):
