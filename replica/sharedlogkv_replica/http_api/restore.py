@@ -33,7 +33,7 @@ def find_body_limit_bytes(value_limit_bytes: int) -> int:
 
 
 class AccountsJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):
-    """What `begin` must know about the users of a backup."""
+    """The facts about the users of a backup that `begin` checks."""
 
     auth_enabled: bool
     has_root: bool

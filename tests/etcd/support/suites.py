@@ -73,7 +73,7 @@ KAMAJI: Final = Suite("kamaji", "./kamaji", 1)
 """Our own tests with the calls of these two programs. They connect by `go/login`."""
 RESOLVER: Final = Suite("resolver", "./resolver", 1)
 """Our own test of clientv3's source of endpoints for gRPC."""
-COMMON: Final = Suite("common", f"{ETCD_TESTS}/common", 63, tags="e2e")
+COMMON: Final = Suite("common", f"{ETCD_TESTS}/common", 62, tags="e2e")
 INTEGRATION: Final = (
     Suite("clientv3", f"{ETCD_TESTS}/integration/clientv3", 67),
     Suite("clientv3-concurrency", f"{ETCD_TESTS}/integration/clientv3/concurrency", 10),
