@@ -3,10 +3,11 @@
 import json
 import re
 import time
+import urllib.error
 import urllib.request
 import uuid
 
-from tests.bench.programs import Program, free_port, require_program
+from tests.bench.programs import Program, free_port
 from tests.control_plane import programs
 from tests.support.waiting import wait_until
 from tools.commands import run
@@ -14,21 +15,25 @@ from tools.testbed import api, layout
 
 
 class ApiServer(Program):
-    """One API server with the testbed's certificates. Secrets have no watch cache, so their lists go to the storage."""
+    """One API server with the testbed's certificates. Secrets have no watch cache, so their lists go to the storage.
 
-    def __init__(self, folder, storage):
+    `etcd_options` replace the plain connection to `storage`, and `launcher` has words to put before the command.
+    """
+
+    def __init__(self, folder, storage, *, etcd_options=(), launcher=()):
         self.storage = storage
         port, pki = free_port(), layout.PKI
-        self._url, self._kubeconfig = f"https://127.0.0.1:{port}", folder / f"{port}.kubeconfig"
+        self._url, self.kubeconfig = f"https://127.0.0.1:{port}", folder / f"{port}.kubeconfig"
         kubeconfig = json.loads(api.kubeconfig("admin"))
         kubeconfig["clusters"][0]["cluster"]["server"] = self._url
         # The load uses a token, because verifying a certificate for each request would slow down the API server.
         token, tokens = uuid.uuid4().hex, folder / f"{port}.tokens"
         tokens.write_text(f"{token},admin,admin,system:masters\n")
         kubeconfig["users"][0]["user"] = {"token": token}
-        self._kubeconfig.write_text(json.dumps(kubeconfig))
+        self.kubeconfig.write_text(json.dumps(kubeconfig))
+        plain_urls = ",".join(f"http://127.0.0.1:{each}" for each in storage.etcd_ports)
         options = [
-            f"--etcd-servers={','.join(f'http://127.0.0.1:{each}' for each in storage.etcd_ports)}",
+            *(etcd_options or [f"--etcd-servers={plain_urls}"]),
             "--watch-cache-sizes=secrets#0",
             "--bind-address=127.0.0.1",
             "--advertise-address=127.0.0.1",
@@ -44,7 +49,7 @@ class ApiServer(Program):
             f"--service-account-key-file={pki}/sa.pub",
             f"--service-account-signing-key-file={pki}/sa.key",
         ]
-        super().__init__("kube-apiserver", [require_program("kube-apiserver"), *options], log=folder / f"{port}.log")
+        super().__init__("kube-apiserver", [*launcher, str(layout.API_SERVER), *options], log=folder / f"{port}.log")
 
     def terminate(self):
         """Kill it, because a graceful stop takes up to a minute."""
@@ -69,8 +74,17 @@ class ApiServer(Program):
 
     def drive(self, load, *flags, namespace=None):
         """Run a load of tests/control_plane/go/load in a new namespace, and return its result."""
-        where = (f"-kubeconfig={self._kubeconfig}", f"-namespace={namespace or uuid.uuid4().hex[:8]}")
-        return json.loads(run(str(programs.LOAD), *where, *flags, load, timeout_seconds=3600))
+        return json.loads(
+            run(str(programs.LOAD), *self.build_load_flags(namespace), *flags, load, timeout_seconds=3600)
+        )
+
+    def build_load_flags(self, namespace=None):
+        """Return the flags that direct a load to a new namespace of this API server."""
+        return f"-kubeconfig={self.kubeconfig}", f"-namespace={namespace or uuid.uuid4().hex[:8]}"
+
+    def kubectl(self, *words):
+        """Run kubectl as an administrator, and return its output."""
+        return run(str(layout.APPLETS / "kubectl"), f"--kubeconfig={self.kubeconfig}", *words)
 
     def count_fetched_secrets(self):
         """Return the number of Secrets that lists have read from the storage."""
@@ -79,5 +93,9 @@ class ApiServer(Program):
 
     def _get(self, path):
         handlers = urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=api.tls_context())
-        with urllib.request.build_opener(*handlers).open(self._url + path, timeout=60) as response:
-            return response.read().decode()
+        try:
+            with urllib.request.build_opener(*handlers).open(self._url + path, timeout=60) as response:
+                return response.read().decode()
+        except urllib.error.HTTPError as error:
+            error.close()
+            raise

@@ -3,6 +3,7 @@
 import secrets
 from collections.abc import Sequence
 from contextlib import ExitStack
+from pathlib import Path
 from types import TracebackType
 from typing import Final, Self
 
@@ -27,6 +28,8 @@ class Group:
         core: The processor that they must stay on; None for any.
         program: The command that starts a replica; by default the site's.
         has_etcd_port: The replicas also serve etcd's API.
+        access_file: It must have the user `admin` of the tests. By default, the store is open.
+        options: Further options of the replicas.
 
     Attributes:
         replicas: The processes.
@@ -43,10 +46,13 @@ class Group:
         core: int | None = None,
         program: Sequence[str] | None = None,
         has_etcd_port: bool = False,
+        access_file: Path | None = None,
+        options: Sequence[str] = (),
     ) -> None:
         secret_file = site.folder / f"{name}.secret"
         secret_file.write_text(secrets.token_urlsafe(32))
-        access = ["--access-file", str(write_open_access_file(site.folder / f"{name}.access.json"))]
+        access_file = access_file or write_open_access_file(site.folder / f"{name}.access.json")
+        common = ["--access-file", str(access_file), *options]
         self.etcd_ports = [free_port() for _ in range(size)] if has_etcd_port else []
         etcd = [[f"--etcd-port={port}"] for port in self.etcd_ports] or [[]] * size
         self.replicas = [
@@ -54,7 +60,7 @@ class Group:
                 site,
                 topic,
                 name=f"{name}-{number}",
-                options=access + _peer_options(str(secret_file)) + etcd[number - 1],
+                options=common + _peer_options(str(secret_file)) + etcd[number - 1],
                 core=core,
                 program=program,
             )

@@ -73,9 +73,11 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         *options.testbed("tenant", nodes=1, brokers=3).around(tests("tenant life", 600)),
     ]
     faults = options.testbed("faults", nodes=1, storage="store").around(tests("faults", 1500, "--capture=no"))
+    tenants_needs = (builds.VENV, builds.COMPILED, builds.TESTBED, builds.API_SERVER_LOAD)
     return [
         LongStage("control-plane", needs, recovery),
         LongStage("conformance", (*builds.list_cluster_builds(options), builds.CONFORMANCE), [SideBySide(conformance)]),
+        LongStage("tenants", tenants_needs, [suites.with_broker(tests("tenants", 300))]),
         LongStage("control-plane-faults", needs, faults),
         e2e("e2e-on-store", "onstore", "not slow"),
         e2e("e2e-slow-on-store", "slowonstore", "slow or last"),

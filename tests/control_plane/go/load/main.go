@@ -2,6 +2,7 @@
 //
 //	load [flags] churn     change ConfigMaps until standard input ends, and check that no change was lost
 //	load [flags] create    create objects as fast as possible
+//	load [flags] flood     fill the quota of the API server's store, and flood the store until standard input ends
 //	load [flags] inform    print the ConfigMaps that an informer has, until standard input ends
 //	load [flags] steady    update ConfigMaps at a fixed rate, beside watches and lists
 package main
@@ -33,10 +34,12 @@ var (
 
 func main() {
 	flag.Parse()
-	loads := map[string]func(core.CoreV1Interface) any{"churn": churn, "create": create, "inform": inform, "steady": steady}
+	loads := map[string]func(core.CoreV1Interface) any{
+		"churn": churn, "create": create, "flood": flood, "inform": inform, "steady": steady,
+	}
 	run, known := loads[flag.Arg(0)]
 	if !known {
-		log.Fatal("name a load: churn, create, inform or steady")
+		log.Fatal("name a load: churn, create, flood, inform or steady")
 	}
 	client := connect()
 	must(client.Namespaces().Create(ctx, &corev1.Namespace{ObjectMeta: named(*namespace)}, metav1.CreateOptions{}))

@@ -1,0 +1,42 @@
+"""The latency of one API server's writes, while another tenant of its store is full and floods the store.
+
+The flood and its API server run with a low priority, because they stand for programs on another machine.
+"""
+
+import statistics
+from typing import Final
+
+from tests.bench.figures import Figure, Target, paired_ratio
+from tests.control_plane.tenants import run_shared_store
+
+PAIRS: Final = 3
+RATE: Final = 100
+SECONDS: Final = 10
+TARGET: Final = Target("ratio", "at most", 2.0)
+
+
+def measure(site):
+    """Yield the p99 of the quiet tenant's writes during a flood, against the same without it."""
+    calm_ms, flooded_ms = [], []
+    with run_shared_store(site, copies=3, noisy_launcher=("nice", "-n", "10")) as store:
+
+        def measure_p99_ms():
+            return store.quiet.api_server.drive("steady", f"-rate={RATE}", f"-count={RATE * SECONDS}")["p99Ms"]
+
+        site.say(f"one run to warm up, then {PAIRS} pairs, {SECONDS} s each")
+        measure_p99_ms()
+        for _ in range(PAIRS):
+            calm_ms.append(measure_p99_ms())
+            with store.noisy.flooding() as calls:
+                flooded_ms.append(measure_p99_ms())
+    yield Figure(
+        name="kubernetes-tenants-write",
+        title=f"p99 of {RATE} writes a second, while another tenant floods the store",
+        unit="ms",
+        ours=statistics.median(flooded_ms),
+        peer="without the flood",
+        peers=statistics.median(calm_ms),
+        ratio=paired_ratio(flooded_ms, calm_ms),
+        target=TARGET,
+        details={"calm_ms": calm_ms, "flooded_ms": flooded_ms, **calls},
+    )

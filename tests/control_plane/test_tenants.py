@@ -1,0 +1,66 @@
+"""Two API servers share a store. One tenant fills its quota and floods the store, and the other one is unharmed."""
+
+import os
+import sys
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from tests.bench.site import Site
+from tests.control_plane.churn import churning
+from tests.control_plane.tenants import QUOTA_BYTES, run_shared_store
+from tests.support.waiting import wait_until
+from tools.environment import parse_kafka
+from tools.replica_program import replica_program
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+DENIED = "etcdserver: permission denied"
+
+
+@pytest.fixture(scope="module")
+def store(tmp_path_factory):
+    """The history is so small that the flood soon replaces all of it."""
+    folder, python = tmp_path_factory.mktemp("tenants"), Path(sys.executable)
+    site = Site(
+        parse_kafka(os.environ), python=python, program=replica_program(), baseline=None, folder=folder, say=print
+    )
+    with closing(site), run_shared_store(site, copies=1, options=["--history-bytes=32Mi"]) as store:
+        yield store
+
+
+def test_a_tenant_neither_reads_nor_changes_the_keys_of_the_other(store):
+    for tenant, other in ((store.quiet, store.noisy), (store.noisy, store.quiet)):
+        assert tenant.call_on_folder("kv/range", f"{tenant.prefix}/namespaces")["kvs"]
+        for folder in (other.prefix, ""):
+            assert tenant.call_on_folder("kv/range", folder)["message"] == DENIED
+            assert tenant.call_on_folder("kv/deleterange", folder)["message"] == DENIED
+        assert DENIED in tenant.call_on_folder("watch", other.prefix)["result"]["cancel_reason"]
+
+
+def test_a_full_tenant_that_floods_the_store_costs_the_other_no_write_and_no_watch(store, monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", str(store.quiet.api_server.kubeconfig))
+    replicas = store.group.replicas
+    with churning(store.quiet.api_server, writes_per_second=50) as churn, store.noisy.flooding() as flood:
+        revision = replicas[0].status()["store"]["revision"]
+        wait_until(
+            lambda: all(replica.status()["store"]["oldestRevision"] > revision for replica in replicas),
+            what="the flood to replace the history",
+            timeout_seconds=300,
+            every_seconds=1,
+        )
+        churn.await_writes()
+        assert churn.count_failed_writes() == 0
+        for replica in replicas:  # a watch needs the history only when it resumes
+            replica.terminate()
+            replica.await_end()
+            replica.start()
+            store.group.await_ready()
+            churn.await_writes()
+        for status in (replica.status() for replica in replicas):
+            noisy, quiet = status["quotas"]
+            assert 0.99 * QUOTA_BYTES["noisy"] < noisy["usedBytes"] <= QUOTA_BYTES["noisy"]
+            assert (quiet["prefix"], status["warnings"]) == ("/quiet/", [])
+    print(flood)
+    assert flood.keys() >= {"create full", "put full", "small rewrite ok", "large rewrite ok", "list ok", "watch ok"}
