@@ -1276,7 +1276,7 @@ components:
         noPassword: {description: The user never gets a password., type: boolean}
         password:
           description: The SHA-256 digest of the key that scrypt (N 8192, r 8, p `iterations`) derives from the password.
-          type: object
+          type: [object, "null"]
           required: [iterations, salt, storedKey]
           properties:
             iterations: {type: integer, minimum: 1, maximum: 100}
