@@ -11,7 +11,7 @@ from sharedlogkv_replica.errors import LogUnavailable, ShareUsedUp
 
 
 class RequestShares:
-    """Counts requests in periods as long as the window. A tenant holds those of the last two periods."""
+    """Counts requests in periods as long as the window. A request counts for two periods."""
 
     def __init__(self, window: IdempotencyWindow) -> None:
         self._window = window
