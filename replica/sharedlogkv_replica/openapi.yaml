@@ -610,8 +610,8 @@ paths:
         - name: accounts
           in: query
           description: |
-            With `all`, an admin also gets the users and roles from etcd's API. A store that has some requires this
-            parameter, so that no program leaves them out unawares.
+            With `all`, an admin also gets the users and roles from etcd's API; otherwise only their numbers.
+            Without this parameter, a store that has some logs a warning that the backup lacks them.
           schema: {type: string, enum: [all, count]}
         - $ref: "#/components/parameters/consistency"
         - $ref: "#/components/parameters/maxLag"

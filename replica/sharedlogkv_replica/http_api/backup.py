@@ -1,6 +1,7 @@
 """The reads below `/v1/backup`. `slkv backup` makes its file from them. docs/backup.md explains them."""
 
 import functools
+import logging
 from collections.abc import Callable, Mapping
 from datetime import UTC, datetime
 
@@ -15,10 +16,12 @@ from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
-from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields
+from sharedlogkv_replica.http_server.problems import refuse_fields
 from sharedlogkv_replica.http_server.urls import parse_choice, parse_query
 from sharedlogkv_replica.service.pages import KeyPageQuery, LeasePageQuery
 from sharedlogkv_replica.service.service import Service
+
+logger = logging.getLogger(__name__)
 
 
 class BackupEndpoints:
@@ -67,11 +70,7 @@ class BackupEndpoints:
     def _describe_accounts(self, request: Request, accounts: Accounts, wanted: str | None) -> JsonObject:
         """Return the accounts in one piece, so that they belong to the summary's revision. Their size is limited."""
         if wanted is None:
-            raise RequestRefused(
-                "bad-request",
-                "the store has users or roles from etcd's API, which an earlier release of slkv would leave out of "
-                "the backup; use slkv of the store's release, or send the parameter accounts",
-            )
+            logger.warning("a backup lacks the store's users and roles; take it with slkv of the store's release")
         counts = {"userCount": len(accounts.users), "roleCount": len(accounts.roles)}
         document: JsonObject = {**counts, "authEnabled": accounts.is_enabled}
         if wanted == "all" and self._service.backups.may_save_accounts(request):

@@ -107,13 +107,13 @@ def test_a_restored_store_is_closed_and_has_the_passwords_and_rights(start, slkv
     assert password_of("shop").encode() not in gzip.decompress(closed_backup.read_bytes())
 
 
-def test_only_a_store_with_accounts_gets_the_second_format_and_refuses_an_earlier_command(source, slkv, tmp_path):
+def test_only_a_store_with_accounts_gets_the_second_format(source, slkv, tmp_path):
     assert "1 user and 1 role" in slkv(source.url, "backup", tmp_path / "with").output
-    assert (header_of(tmp_path / "with")["version"], find_status(source, "/v1/backup")) == (2, 400)
+    assert header_of(tmp_path / "with")["version"] == 2
     call(source, "user/delete", name="shop")
     call(source, "role/delete", role="shop")
     assert slkv(source.url, "backup", tmp_path / "without").status == 0
-    assert (header_of(tmp_path / "without")["version"], find_status(source, "/v1/backup")) == (1, 200)
+    assert header_of(tmp_path / "without")["version"] == 1
 
 
 def test_users_that_fit_no_single_step_are_restored_and_saved(start, slkv, tmp_path):

@@ -1,4 +1,4 @@
-"""Backups pass between today and the last release without users from etcd's API, and lose no user on the way."""
+"""Backups pass between today and the last release without users from etcd's API."""
 
 import subprocess
 from contextlib import contextmanager
@@ -29,7 +29,7 @@ def serving(release):
 
 
 @for_each([RELEASE], slow=[RELEASE])
-def test_the_release_handles_backups_without_users_and_refuses_all_others(release, tmp_path):
+def test_the_release_saves_the_keys_of_any_store_and_restores_no_backup_with_users(release, tmp_path):
     etcd_port, without_users, with_users = free_port(), str(tmp_path / "without"), str(tmp_path / "with")
     today, earlier = build_environ(), build_environ(PYTHONPATH=str(release.unpack() / "client"))
 
@@ -44,8 +44,7 @@ def test_the_release_handles_backups_without_users_and_refuses_all_others(releas
 
         with ReplicaClient("127.0.0.1", etcd_port) as client:
             assert client.request("POST", "/v3/auth/role/add", body=b'{"name":"shop"}').status == 200
-        with pytest.raises(CommandFailed, match="use slkv of the store's release"):
-            slkv(earlier, new, "backup", with_users)
+        assert "saved 3 keys" in slkv(earlier, new, "backup", str(tmp_path / "keys"))
         slkv(today, new, "backup", with_users)
         with pytest.raises(CommandFailed, match="has the format version 2"):
             slkv(earlier, old, "restore", with_users)
