@@ -77,8 +77,8 @@ COMPILED = (
     "core/writes/idempotency",
     "core/writes/quota_ledger",
     "core/writes/record_writer",
-    "core/writes/write_cost",
     "core/writes/request_shares",
+    "core/writes/write_cost",
     #
     "etcd_api/api",
     "etcd_api/encoding",

@@ -113,7 +113,9 @@ class FolderMachine(RuleBasedStateMachine):
     def back_up(self, store, clock_error, arguments):
         folder = read_folder(self.location)
         yield
-        header = save._build_header(Present(store.summarize(self.now), "linearizable"), now=self.now + clock_error)
+        header = save._build_header(
+            Present(store.summarize(self.now), "linearizable"), now=self.now + clock_error, is_past=False
+        )
         header = virtual_time.run(save._place_in_folder(None, folder, header, is_latest=True))
         began = self.now
         yield
