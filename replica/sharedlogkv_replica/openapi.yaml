@@ -1276,12 +1276,14 @@ components:
         noPassword: {description: The user never gets a password., type: boolean}
         password:
           description: The SHA-256 digest of the key that scrypt (N 8192, r 8, p `iterations`) derives from the password.
-          type: [object, "null"]
-          required: [iterations, salt, storedKey]
-          properties:
-            iterations: {type: integer, minimum: 1, maximum: 100}
-            salt: {type: string, contentEncoding: base64}
-            storedKey: {type: string, contentEncoding: base64}
+          anyOf:
+            - type: "null"
+            - type: object
+              required: [iterations, salt, storedKey]
+              properties:
+                iterations: {type: integer, minimum: 1, maximum: 100}
+                salt: {type: string, contentEncoding: base64}
+                storedKey: {type: string, contentEncoding: base64}
     BackupItem:
       description: An `Item`. If the key was written more than once, it also has `created` and `writes`.
       type: object
