@@ -164,7 +164,7 @@ def print_next_steps(*, own_cluster: bool) -> None:
 
 
 def remove() -> None:
-    """Remove what the demos left. On a user's cluster, the operator and the first store's topic stay."""
+    """Remove what the demos left. On a user's cluster, the operator, the topics and the tenant's keys stay."""
     for saved in (f"{STORE}.curlrc", f"{STORE}.ca.crt", control_plane_story.KUBECONFIG):
         Path(saved).unlink(missing_ok=True)
     if not has_own_cluster(os.environ):
@@ -175,9 +175,9 @@ def remove() -> None:
         terminal.run(f"kubectl delete namespace {OWN_NAMESPACE} --ignore-not-found")
         if terminal.run_quietly(f"kubectl get namespace {control_plane_story.NAMESPACE} --ignore-not-found"):
             terminal.run(control_plane_story.REMOVE)
-            terminal.run(f"kubectl delete namespace {control_plane_story.NAMESPACE}")
     print(
-        f"The topic {OWN_NAMESPACE}.{STORE} and the operator are still there.\n"
+        f"The topic {OWN_NAMESPACE}.{STORE} and the operator are still there. After `make demo-kubernetes`, so are its "
+        f"topic and the namespace {control_plane_story.NAMESPACE}, which has the key that decrypts this topic.\n"
         f"To remove the operator and every store of this cluster: kubectl delete --filename {cluster_story.MANIFEST}"
     )
 

@@ -14,7 +14,7 @@ NAMESPACE = "sharedlogkv-demo-tenant"
 KUBECONFIG = f"{NAMESPACE}.kubeconfig"
 STORE = "tenant-store"
 KUBECTL = f"kubectl --namespace {NAMESPACE}"
-REMOVE = f"{EXAMPLE}/remove-tenant {NAMESPACE}"
+REMOVE = f"{KUBECTL} delete --filename {EXAMPLE} --ignore-not-found"
 PORT_FORWARD = f"{KUBECTL} port-forward service/tenant-apiserver 16443:443"
 TENANT_KUBECTL = f"kubectl --kubeconfig {KUBECONFIG} --server https://localhost:16443"
 
@@ -47,7 +47,9 @@ class ControlPlaneStory:
         if self._environment.testbed:
             terminal.run(f"{KUBECTL} apply --filename {EXAMPLE}/store.yaml")
         else:
-            replace = f"sed 's/{EXAMPLE_KAFKA}/{self._environment.kafka}/' {EXAMPLE}/store.yaml"
+            # `make demo-down` keeps the tenant's topic and keys, so the next demo recovers this tenant.
+            changes = f"s/{EXAMPLE_KAFKA}/{self._environment.kafka}/; s/Policy: Never/Policy: IfCompatible/"
+            replace = f"sed '{changes}' {EXAMPLE}/store.yaml"
             terminal.run(f"{replace} | {KUBECTL} apply --filename -")
         terminal.run(f"{KUBECTL} wait --for=condition=Ready slkv/{STORE} --timeout=10m")
         terminal.run(f"{KUBECTL} apply --filename {EXAMPLE}/api-server.yaml")

@@ -54,7 +54,7 @@ spec:
             periodSeconds: 5
             timeoutSeconds: 5
             failureThreshold: 6
-          # A restart would not help while Kafka is down. It is needed after the store's event CAAdded.
+          # A restart would not help while Kafka is down. Restart the pod after the store's event CAAdded.
           livenessProbe:
             httpGet: {path: "/livez?exclude=etcd", port: https, scheme: HTTPS}
             timeoutSeconds: 15

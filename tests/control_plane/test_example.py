@@ -5,7 +5,7 @@ import json
 import pytest
 from confluent_kafka.admin import AdminClient
 
-from demo.control_plane_story import EXAMPLE, KUBECONFIG, NAMESPACE, REMOVE, STORE, ControlPlaneStory
+from demo.control_plane_story import EXAMPLE, KUBECONFIG, NAMESPACE, STORE, ControlPlaneStory
 from demo.terminal import Terminal
 from tests.etcd.support.cluster import Server, running_cluster
 from tests.support.replica.cli import build_environ
@@ -58,7 +58,7 @@ def check_the_plugin_exports_the_store(workplace):
 def check_a_removal_leaves_no_data_and_no_key(cluster):
     kafka, topic = AdminClient({"bootstrap.servers": cluster.environment.kafka}), f"{NAMESPACE}.{STORE}"
     assert topic in kafka.list_topics(timeout=30).topics
-    assert f"Deleted the topic {topic}." in run(*REMOVE.split(), timeout_seconds=300)
+    assert f"Deleted the topic {topic}." in run(f"{EXAMPLE}/remove-tenant", NAMESPACE, timeout_seconds=300)
     wait_until(lambda: topic not in kafka.list_topics(timeout=30).topics, what="the topic is gone", timeout_seconds=60)
     left = ("get", "slkv,deployments,services,secrets", "--output=name")
     wait_until(lambda: not cluster.kubectl(*left, namespace=NAMESPACE), what="nothing is left", timeout_seconds=120)

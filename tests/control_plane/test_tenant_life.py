@@ -88,8 +88,9 @@ def test_a_tenant_outlasts_a_new_ca_and_returns_only_on_purpose(environment, clu
 
     tenant.create(keys, adoptionPolicy="IfCompatible")
     assert tenant.kubectl(*PASSWORD, kubeconfig=former_kubeconfig) == "swordfish"
-    with pytest.raises(CommandFailed, match=r"Delete the topic acme\.tenant-store with Kafka's tools.*adopted"):
+    with pytest.raises(CommandFailed, match=r"has kept the topic acme\.tenant-store.*adopted"):
         run(f"{EXAMPLE}/remove-tenant", NAMESPACE, timeout_seconds=600)
+    assert cluster.exists("secret", "tenant-keys", namespace=NAMESPACE)
 
 
 def check_the_controllers_work(tenant):
@@ -132,5 +133,7 @@ def check_the_same_commands_do_not_get_the_former_topic(tenant):
     tenant.host("wait", "--for=condition=Stalled", "slkv/tenant-store", "--timeout=2m")
     assert condition_of(tenant.store.get(), "Ready")["reason"] == "TopicNotAdopted"
     assert tenant.store.pods() == []
-    assert "no topic was deleted" in run(f"{EXAMPLE}/remove-tenant", NAMESPACE)
+    with pytest.raises(CommandFailed, match="no topic was deleted"):
+        run(f"{EXAMPLE}/remove-tenant", NAMESPACE)
+    assert tenant.cluster.exists("secret", "tenant-keys", namespace=NAMESPACE)
     tenant.delete_namespace()
