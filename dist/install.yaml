@@ -142,8 +142,8 @@ spec:
                     maxItems: 64
                     type: array
                   defaultQuotaBytes:
-                    description: Quota of each other prefix that a role from etcd's
-                      API may write, such as 100Mi.
+                    description: Quota of each prefix that a role from etcd's API
+                      may write and that quotas does not list, such as 100Mi.
                     maxLength: 32
                     minimum: 1
                     pattern: ^([0-9]{1,15}[Bb]?|[0-9]{1,6}([.][0-9]{1,6})? ?([KkMGgTt]|[KkMmGgTt]([Ii][Bb]?|[Bb])))$
@@ -942,8 +942,8 @@ spec:
                       the pods.
                     type: boolean
                   maxTxnOps:
-                    description: Maximum length of each list of a transaction; 128
-                      if unset. A change replaces the pods.
+                    description: Maximum comparisons of a transaction, and operations
+                      in each branch; 128 if unset. A change replaces the pods.
                     maximum: 1000000000
                     minimum: 1
                     type: integer

@@ -275,10 +275,10 @@ def test_the_ten_fullest_quotas_are_shown_and_a_nearly_full_one_needs_a_step() -
     report = report_on_quotas(*quotas, count=1000)
     lines = show(report).partition("\nQuotas\n")[2].partition("\n\n")[0].splitlines()
     assert [line.split() for line in lines[:2]] == [
-        ["PREFIX", "USED", "LIMIT", "USE"],
+        ["PREFIX", "USED", "LIMIT", "USED%"],
         ["t99/", "99Mi", "100Mi", "99%"],
     ]
-    assert (len(lines), lines[-1].split()[:3]) == (12, ["and", "990", "more"])
+    assert (len(lines), lines[-1].split()[:3]) == (12, ["and", "990", "more;"])
     (section,) = list_runbook_sections(report)
     assert section in list_anchors("docs/operations.md")
     document = build_document(report, [])

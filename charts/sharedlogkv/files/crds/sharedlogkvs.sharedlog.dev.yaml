@@ -1196,7 +1196,8 @@ spec:
                     maxTxnOps:
                       type: integer
                       description: >-
-                        Maximum length of each list of a transaction; 128 if unset. A change replaces the pods.
+                        Maximum comparisons of a transaction, and operations in each branch; 128 if unset. A change
+                        replaces the pods.
                       minimum: 1
                       maximum: 1000000000
                 networkPolicy:
@@ -1278,7 +1279,9 @@ spec:
                               - pattern: "[1-9]"
                     defaultQuotaBytes:
                       x-kubernetes-int-or-string: true
-                      description: Quota of each other prefix that a role from etcd's API may write, such as 100Mi.
+                      description: >-
+                        Quota of each prefix that a role from etcd's API may write and that quotas does not list, such
+                        as 100Mi.
                       minimum: 1
                       maxLength: 32
                       pattern: *size

@@ -161,7 +161,7 @@ _CREATION_STEPS: Final = {
 
 _NEARLY_FULL_RATIO: Final = 0.8
 _QUOTA: Final = Step(
-    f"A quota has reached {_NEARLY_FULL_RATIO:.0%}, and refuses writes that would exceed it. Delete keys of its "
+    f"A quota has reached {_NEARLY_FULL_RATIO:.0%}. At 100%, writes fail. Delete keys of its "
     "prefix, or raise it in spec.access.quotas. No replica restarts.",
     _EDIT,
     f"{RUNBOOK}#sharedlogkvquotanearlyfull",

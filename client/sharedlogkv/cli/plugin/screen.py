@@ -175,9 +175,9 @@ def _format_quotas(quotas: Sequence[Quota], count: int) -> list[str]:
         (_name_quota(each), format_size(each.used_bytes), format_size(each.max_bytes), f"{int(100 * each.used_ratio)}%")
         for each in quotas
     ]
-    lines = format_table([("PREFIX", "USED", "LIMIT", "USE"), *rows])
+    lines = format_table([("PREFIX", "USED", "LIMIT", "USED%"), *rows])
     if count > len(quotas):
-        lines.append(f"and {count - len(quotas):,} more that are no fuller; the metrics have all")
+        lines.append(f"and {count - len(quotas):,} more; the metrics have all")
     return lines
 
 
