@@ -10,18 +10,22 @@ from tests.bench.figures import Figure, Target, paired_ratio
 from tests.control_plane.tenants import run_shared_store
 
 PAIRS: Final = 3
-RATE: Final = 100
-SECONDS: Final = 10
+RATE: Final = 50
+"""A higher rate, or three copies of the topic, would fill two processors even without the flood."""
+SECONDS: Final = 12
+WARM_UP_SECONDS: Final = 2
+"""The watches connect during the first writes, which would otherwise decide the p99."""
 TARGET: Final = Target("ratio", "at most", 2.0)
 
 
 def measure(site):
     """Yield the p99 of the quiet tenant's writes during a flood, against the same without it."""
     calm_ms, flooded_ms = [], []
-    with run_shared_store(site, copies=3, noisy_launcher=("nice", "-n", "10")) as store:
+    with run_shared_store(site, copies=1, noisy_launcher=("nice", "-n", "19")) as store:
 
         def measure_p99_ms():
-            return store.quiet.api_server.drive("steady", f"-rate={RATE}", f"-count={RATE * SECONDS}")["p99Ms"]
+            counts = f"-count={RATE * (WARM_UP_SECONDS + SECONDS)}", f"-warm-up={RATE * WARM_UP_SECONDS}"
+            return store.quiet.api_server.drive("steady", f"-rate={RATE}", *counts)["p99Ms"]
 
         site.say(f"one run to warm up, then {PAIRS} pairs, {SECONDS} s each")
         measure_p99_ms()

@@ -89,7 +89,7 @@ func steady(client core.CoreV1Interface) any {
 	}
 	writes.Wait()
 	unseenEvents.Wait()
-	result := summarize(latencies, begin)
+	result := summarize(latencies[*warmUp:], begin.Add(time.Duration(*warmUp)*time.Second/time.Duration(*rate)))
 	result.Lists = lists.Load()
 	return result
 }

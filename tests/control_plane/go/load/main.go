@@ -29,6 +29,7 @@ var (
 	kubeconfig = flag.String("kubeconfig", os.Getenv("KUBECONFIG"), "the kubeconfig file")
 	namespace  = flag.String("namespace", "", "a new namespace for the objects")
 	rate       = flag.Int("rate", 100, "churn, steady: writes a second")
+	warmUp     = flag.Int("warm-up", 0, "steady: the first writes, which are not measured")
 	ctx        = context.Background()
 )
 
