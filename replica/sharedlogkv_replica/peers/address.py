@@ -56,8 +56,8 @@ def is_wildcard(host: str | None) -> bool:
 def own_address(host: str | None, port: int) -> str:
     """Return the address by which other machines reach a server that listens at `host` and `port`.
 
-    For a wildcard, the machine's host name is resolved, as it works in a pod. If the name does not resolve, the address
-    is that of loopback, and only this machine can use it.
+    For a wildcard, the machine's host name is resolved, as it works in a pod. If the name does not resolve, the result
+    is the loopback address.
     """
     if host is None or is_wildcard(host):
         family = _FAMILIES_OF_WILDCARDS[host]

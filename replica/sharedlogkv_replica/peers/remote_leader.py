@@ -277,7 +277,7 @@ class RemoteLeader:
 
 
 def _is_refusal(failure: PeerRefused) -> bool:
-    """Return whether an attempt has found nobody who listens: it was refused, or was closed during the handshake.
+    """Return whether the peer is not listening: the connection was refused, or closed during the handshake.
 
     A proxy in front of the peer, such as the sidecar of a service mesh, accepts the connection before it tries its
     target. A replica that is alive tells its reason before it closes.

@@ -19,6 +19,7 @@ from tests.support.replica.contents import fill, read_values
 from tests.support.replica.http import LOOPBACK
 
 ADMIN = token_of("admin")
+ROOT_PASSWORD = password_of("root")
 SHOP_KEY = "/v1/kv/shop/0000000?consistency=linearizable"
 
 
@@ -64,7 +65,7 @@ def add_tenant(store, name, *, prefix=None):
     call(store, "user/grant", user=name, role=name)
 
 
-def enable_auth(store, password=password_of("root")):  # noqa: B008 # it returns a text
+def enable_auth(store, password=ROOT_PASSWORD):
     """Close an open store, and return the token of `root`."""
     call(store, "user/add", name="root", password=password)
     call(store, "user/grant", user="root", role="root")

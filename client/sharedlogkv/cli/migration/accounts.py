@@ -122,7 +122,7 @@ class AccountCopier:
 
     async def _copy_user(self, name: str, wanted: frozenset[str], present: frozenset[str] | None) -> None:
         if present is None:
-            # A user that is added without a password could never get one. Nobody learns this password.
+            # A user that is added without a password could never get one. So it gets a random password.
             await self._change("user", name, "add", name=name, password=secrets.token_hex(32))
         elif not present <= wanted:
             self._refusals["user", name] = f"{self._target.name} has this name already, with other roles"

@@ -1,6 +1,6 @@
 """Passwords and tokens of accounts.
 
-The keys are those of SCRAM (RFC 5802), in a simpler form:
+The keys follow SCRAM (RFC 5802), in a simpler form:
 
     password -- scrypt with a salt --> client key -- SHA-256 --> stored key
 

@@ -14,8 +14,8 @@ leaves only a gap, like any replaced record. So the leader passes its knowledge 
 | a gap behind an older summary, or no summary | the gap |
 | a foreign record, which may have replaced any change, and has no revision | this record |
 
-Only the second row relies on clocks and settings. It goes by the shorter of two retentions: the one that the summary
-names, and the present one.
+Only the second row relies on clocks and settings. It uses the retention in the summary or the topic's present
+retention, whichever is shorter.
 
 Nothing is known from before a restore, a take-over, a skip, a change to numbering by offsets, or records that the
 replica could not read.

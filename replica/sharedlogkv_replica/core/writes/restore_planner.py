@@ -14,9 +14,9 @@ A command may die just after its last step. So if the store has not changed sinc
 over the finished restore, and its steps do nothing.
 
 A restore adds only the users and roles whose names the store lacks. So it takes no right from its own caller, and a
-cancelled restore leaves the store's users as they were. Nobody else changes them meanwhile, so those above
-`Restore.auth_revision` are the loaded ones. `AuthEnable` comes with the last step: the store is never open with the
-data, and its anonymous caller is not shut out before.
+cancelled restore leaves the store's users as they were. Other changes of accounts are refused meanwhile. So the
+restore has loaded each account above `Restore.auth_revision`. `AuthEnable` comes with the last step: the store is
+never open with the data, and its anonymous caller is not shut out before.
 
 Keys keep their versions, which are below the store's revision. So the history begins after the restore, and etcd's API
 reports all earlier revisions as compacted.

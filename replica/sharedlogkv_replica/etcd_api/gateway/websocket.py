@@ -162,7 +162,7 @@ class WebSocket:
         return frames
 
     def end(self) -> None:
-        """See `Stream`. A call that has not got its request would wait for ever."""
+        """See `Stream`. Cancel a call that still waits for input, because no more will arrive."""
         if self._carrier.takes_input:
             self._carrier.call.cancel(NotReady("the replica stops; use another one"))
         self._carrier.end()

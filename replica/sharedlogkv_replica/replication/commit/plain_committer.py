@@ -81,7 +81,7 @@ class PlainCommitter(Committer):
             self.barrier().cancel()
 
     def append_records(self, records: Sequence[ControlRecord]) -> "asyncio.Future[Offset]":
-        """Append `records` before the next batch, even without a map. The future is like that of a barrier."""
+        """Append `records` before the next batch, even without a map. The future ends as for a barrier."""
         appended: asyncio.Future[Offset] = asyncio.get_running_loop().create_future()
         self._append_first(lambda: self._send_records(records, appended))
         return appended

@@ -27,7 +27,7 @@ LOG_END_SECONDS: Final = 0.5
 
 
 class UrlAnnouncer:
-    """Announces the URLs of one replica, and lists those of all. Only a replica with peers runs it.
+    """Announces this replica's URLs, and lists all replicas' URLs. Only a replica with peers runs it.
 
     Attributes:
         is_running: True once `run` has begun.

@@ -162,7 +162,7 @@ class QueueLimits:
 
 
 class WriteQueue:
-    """The accepted writes of one committer. Those of one tenant keep their order.
+    """The accepted writes of one committer. Each tenant's writes keep their order.
 
     Attributes:
         limits: limits of the queue.

@@ -1,4 +1,4 @@
-"""Tells a replica that is cut off from the log from one that shares an outage of the log with all others.
+"""Decides whether only this replica is cut off from the log, or the log has an outage.
 
 A read waits out an outage, because no replica could answer it. At a replica that is cut off it fails, as at a member of
 etcd without a leader. Only then do etcd's clients try their other endpoints.
