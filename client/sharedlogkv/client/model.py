@@ -6,7 +6,8 @@ Arguments accept both types.
 
 import base64
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Any, Final, Literal, TypeAlias
 
 Consistency: TypeAlias = Literal["eventual", "bounded", "linearizable"]
@@ -35,12 +36,16 @@ class Item:
     """A key with its value.
 
     `version` is the revision that last wrote the key, or `NO_VERSION`. `lease` is the id of the key's lease.
+    `time` and `user` tell when and by whom the key was last written. They are None if the store does not know or does
+    not send them, and take no part in `==`.
     """
 
     key: str
     value: bytes
     version: int
     lease: str | None = None
+    time: datetime | None = field(default=None, compare=False)
+    user: str | None = field(default=None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,10 +91,15 @@ class Event:
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """The events of one transaction in the watched range. A progress notification has no events."""
+    """The events of one transaction in the watched range. A progress notification has no events.
+
+    `time` and `user` tell when and by whom the transaction was written, as in `Item`.
+    """
 
     revision: int
     events: tuple[Event, ...]
+    time: datetime | None = field(default=None, compare=False)
+    user: str | None = field(default=None, compare=False)
 
 
 def to_bytes(data: str | bytes) -> bytes:
@@ -121,20 +131,34 @@ def parse_key(document: Json) -> str:
     return to_key(parse_member(document, "key"))
 
 
+def parse_time(document: Json) -> datetime | None:
+    """Return the member `time` of an item or a change; None if it has none."""
+    return datetime.fromisoformat(document["time"]) if "time" in document else None
+
+
 def parse_item(document: Json) -> Item:
-    """Parse an item of a list or a transaction, or the event of a put."""
-    version = document["version"] or NO_VERSION
-    return Item(parse_key(document), parse_member(document, "value"), version, document.get("lease"))
+    """Parse an item of a list or a transaction."""
+    return _parse_item(document, parse_key(document), parse_time(document), document.get("user"))
 
 
-def parse_event(document: Json) -> Event:
-    """Parse an event of a watch."""
+def parse_change(line: Json) -> Change:
+    """Parse a line of a watch that has events. Its new items get its time and user."""
+    time, user = parse_time(line), line.get("user")
+    return Change(line["revision"], tuple(_parse_event(event, time, user) for event in line["events"]), time, user)
+
+
+def _parse_event(document: Json, time: datetime | None, user: str | None) -> Event:
     key, previous = parse_key(document), document.get("previous")
     return Event(
         key,
-        parse_item(document) if document["type"] == "put" else None,
-        Item(key, parse_member(previous, "value"), previous["version"] or NO_VERSION) if previous else None,
+        _parse_item(document, key, time, user) if document["type"] == "put" else None,
+        _parse_item(previous, key, parse_time(previous), previous.get("user")) if previous else None,
     )
+
+
+def _parse_item(document: Json, key: str, time: datetime | None, user: str | None) -> Item:
+    version = document["version"] or NO_VERSION
+    return Item(key, parse_member(document, "value"), version, document.get("lease"), time, user)
 
 
 def parse_token(token: str) -> tuple[str, int]:

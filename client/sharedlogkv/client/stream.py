@@ -10,7 +10,7 @@ from typing import Final
 
 from sharedlogkv.client.errors import Forbidden, OutcomeUnknown, StoreError, Unauthenticated, Unavailable
 from sharedlogkv.client.inbox import ENTRY_BYTES, Budget, Inbox, Payload
-from sharedlogkv.client.model import Change, Event, Json, parse_event, to_bytes
+from sharedlogkv.client.model import Change, Event, Json, parse_change, to_bytes
 from sharedlogkv.client.retries import backoff_seconds, logger
 from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch_connection import Selection, WatchConnection
@@ -159,9 +159,10 @@ class Stream:
             self.is_blocked = False
 
     def _deliver_events(self, line: Json, size_bytes: int) -> None:
-        revision = line["revision"]
+        change = parse_change(line)
+        revision = change.revision
         selected: dict[Inbox, list[Event]] = {}
-        for event in map(parse_event, line["events"]):
+        for event in change.events:
             key = to_bytes(event.key)
             for length in self._prefix_lengths:
                 for inbox in self._by_prefix.get(key[:length], ()) if length <= len(key) else ():
@@ -170,7 +171,7 @@ class Stream:
         payload = Payload(size_bytes + ENTRY_BYTES * len(line["events"]))
         for inbox, events in selected.items():
             if inbox.has_room.is_set():
-                inbox.add_change(Change(revision, tuple(events)), payload)
+                inbox.add_change(Change(revision, tuple(events), change.time, change.user), payload)
             else:
                 self.remove(inbox)  # `self.revision` is still before this line.
 
