@@ -2,23 +2,15 @@
 
 import argparse
 import contextlib
+import importlib
 from collections.abc import Mapping
+from typing import Any
 
-from sharedlogkv.cli.arguments import MIGRATION_COMMANDS
-from sharedlogkv.cli.backup.listing import list_backups
-from sharedlogkv.cli.backup.restore import verify_backup
-from sharedlogkv.cli.commands import COMMANDS
+from sharedlogkv.cli.arguments import COMMANDS
 from sharedlogkv.cli.connection import parse_connection, translate_error
-from sharedlogkv.cli.endpoint_status import show_endpoints
-from sharedlogkv.cli.migration.command import migrate
-from sharedlogkv.cli.plugin.backup import request_backup
-from sharedlogkv.cli.plugin.console import serve_console
-from sharedlogkv.cli.plugin.discovery import connect
-from sharedlogkv.cli.plugin.status import show_store
-from sharedlogkv.cli.plugin.store_list import show_stores
+from sharedlogkv.cli.options.backups import MIGRATION_COMMANDS
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.event_loop import run_until_signalled
-from sharedlogkv.cli.transaction_input import parse_transaction
 from sharedlogkv.client import StoreError
 
 
@@ -29,13 +21,13 @@ def run_command(arguments: argparse.Namespace, environ: Mapping[str, str], *, is
         CommandFailed: the exit status is not 0.
     """
     if arguments.command == "backups":
-        list_backups(arguments)
+        load("backup.listing:list_backups")(arguments)
         return
     if is_plugin and arguments.store is None:
-        run_until_signalled(show_stores(arguments))
+        run_until_signalled(load("plugin.store_list:show_stores")(arguments))
         return
     if getattr(arguments, "verify", False):
-        verify_backup(arguments)
+        load("backup.restore:verify_backup")(arguments)
         return
     _read_input(arguments)
     try:
@@ -44,29 +36,44 @@ def run_command(arguments: argparse.Namespace, environ: Mapping[str, str], *, is
         raise translate_error(error) from error
 
 
+def load(name: str) -> Any:
+    """Import and return the function `MODULE:FUNCTION` of this package. So a command waits only for its own modules."""
+    module, _, function = name.partition(":")
+    return getattr(importlib.import_module(f"sharedlogkv.cli.{module}"), function)
+
+
 def _read_input(arguments: argparse.Namespace) -> None:
     if arguments.command == "put" and arguments.value is None:
         arguments.value = streams.read_input(None, what="the value")
     elif arguments.command == "put" and arguments.value == b"-" and streams.has_redirected_input():
         streams.note("the value is the character '-'; to store standard input, leave out VALUE")
     elif arguments.command == "txn":
-        arguments.transaction = parse_transaction(streams.read_input(arguments.file, what="the transaction"))
+        arguments.transaction = load("transaction_input:parse_transaction")(
+            streams.read_input(arguments.file, what="the transaction")
+        )
 
 
 async def _run(arguments: argparse.Namespace, environ: Mapping[str, str], *, is_plugin: bool) -> None:
+    if arguments.command == "status" and is_plugin:
+        await load("plugin.status:show_store")(arguments)
+        return
     if arguments.command == "status":
-        await (show_store(arguments) if is_plugin else show_endpoints(parse_connection(arguments, environ), arguments))
+        await load("endpoint_status:show_endpoints")(parse_connection(arguments, environ), arguments)
         return
     if arguments.command == "console":
-        await serve_console(arguments)
+        await load("plugin.console:serve_console")(arguments)
         return
     if arguments.command == "backup" and arguments.location is None:
-        await request_backup(arguments)
+        await load("plugin.backup:request_backup")(arguments)
         return
-    connecting = connect(arguments) if is_plugin else contextlib.nullcontext(parse_connection(arguments, environ))
+    connecting = (
+        load("plugin.discovery:connect")(arguments)
+        if is_plugin
+        else contextlib.nullcontext(parse_connection(arguments, environ))
+    )
     async with connecting as connection:
         if arguments.command in MIGRATION_COMMANDS:
-            await migrate(connection, arguments)
+            await load("migration.command:migrate")(connection, arguments)
         else:
             async with connection.build_store() as store:
-                await COMMANDS[arguments.command](store, arguments)
+                await load(COMMANDS[arguments.command].function or "")(store, arguments)

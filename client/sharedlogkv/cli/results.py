@@ -1,16 +1,26 @@
 """Formats the results of commands: `format_*` returns text for people, and `build_*` returns the HTTP API's JSON."""
 
 import collections
-from collections.abc import Iterator, Sequence
+from argparse import Namespace
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from sharedlogkv.cli.excerpts import format_values, format_visibly
+from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, escape_text, format_count, format_size, format_table, shorten
 from sharedlogkv.client import Change, Event, Get, Item, LeaseStatus, Operation, OperationResult, Put
 from sharedlogkv.client.model import build_member, to_bytes
 
 VALUE_CHARACTERS: Final = 60
 """A table shows this much of a value."""
+
+
+def show(arguments: Namespace, lines: Iterable[str], document: object) -> None:
+    """Print a result as lines, or as a document with `--output json`."""
+    if arguments.output == "json":
+        streams.write_json(document)
+    else:
+        streams.write_lines(lines)
 
 
 def format_key(key: str | bytes) -> str:

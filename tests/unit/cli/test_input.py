@@ -7,8 +7,7 @@ import sys
 import pytest
 
 from sharedlogkv.cli.__main__ import run
-from sharedlogkv.cli.arguments import parse_arguments
-from sharedlogkv.cli.commands import COMMANDS
+from sharedlogkv.cli.arguments import COMMANDS, parse_arguments
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.terminal.text import escape_bytes
 from sharedlogkv.cli.transaction_input import Transaction, parse_transaction
@@ -103,7 +102,7 @@ def test_the_plugin_refuses_another_kind_or_a_namespace_before_the_name(capsys) 
     assert "pass a namespace with -n" in capsys.readouterr().err
 
 
-@pytest.mark.parametrize("command", ["", "status", *COMMANDS])
+@pytest.mark.parametrize("command", ["", "status", *(name for name in COMMANDS if name != "backups")])
 def test_each_command_of_the_plugin_can_lack_the_name(command: str) -> None:
     arguments = parse_arguments([*command.split(), "-n", "shop"], {}, is_plugin=True)
     assert (arguments.command, arguments.store, arguments.namespace) == (command, None, "shop")
@@ -126,7 +125,7 @@ def test_a_key_that_is_printed_can_be_passed_with_escaped(key: bytes) -> None:
     for command in ("get", "put", "del", "watch", "history"):
         assert parse_arguments([command, "--escaped", printed], URL, is_plugin=False).key == key
     listing = parse_arguments(["ls", printed, "--start", printed, "--end", printed, "--escaped"], URL, is_plugin=False)
-    assert listing.prefix == listing.start == listing.end == key
+    assert listing.scope.name == listing.start == listing.end == key
 
 
 @pytest.mark.parametrize("head", ["lock shop a", "lock shop a --wait 5", "-n x lock --ttl 5 shop a -o json"])

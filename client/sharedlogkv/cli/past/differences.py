@@ -111,7 +111,7 @@ async def _read_keys(state: State) -> AsyncGenerator[tuple[bytes, Json], None]:
 async def show_diff(store: Store, arguments: Namespace) -> None:
     """Run `slkv diff`."""
     counts = collections.Counter[Kind]()
-    async with open_states(store.transport, arguments.prefix, [arguments.first, arguments.second]) as states:
+    async with open_states(store.transport, arguments.scope.name, [arguments.first, arguments.second]) as states:
         before, after = map(CountedState, states)
         async for difference in compare_states(before, after):
             counts[difference.kind] += 1
@@ -122,8 +122,8 @@ async def show_diff(store: Store, arguments: Namespace) -> None:
     summary = f"{counts['created']:,} created, {counts['changed']:,} changed, {counts['deleted']:,} deleted"
     if before.revision > after.revision:
         streams.note("--from is later than --to, so the lines show the changes in reverse")
-    if arguments.prefix and not before.keys and not after.keys:
-        streams.note(describe_no_match(arguments.prefix, before.revision, after.revision))
+    if arguments.scope.name and not before.keys and not after.keys:
+        streams.note(describe_no_match(arguments.scope.name, before.revision, after.revision))
     if isinstance(arguments.first, datetime):
         streams.note(f"--from is {describe_point(arguments.first, before.revision, now=datetime.now(UTC))}")
     streams.note(f"from revision {before.revision} to {after.revision}: {summary}")

@@ -55,11 +55,11 @@ async def undo(store: Store, arguments: Namespace) -> None:
 async def _fill(plan: UndoPlan, transport: Transport, arguments: Namespace) -> tuple[CountedState, CountedState]:
     """Fill the plan, and return the wanted and the present state."""
     async with contextlib.AsyncExitStack() as stack:
-        opening = open_states(transport, arguments.prefix, [arguments.to, arguments.until, None])
+        opening = open_states(transport, arguments.scope.name, [arguments.to, arguments.until, None])
         past, until, now = await stack.enter_async_context(opening)
         if arguments.until is not None and past.revision > until.revision:
             raise CommandFailed("--until is before --to", ExitStatus.USAGE)
-        expiries = _Expiries(stack, transport, arguments.prefix, past)
+        expiries = _Expiries(stack, transport, arguments.scope.name, past)
         rules = LeaseRules(transport, expiries.find, with_leases=arguments.with_leases)
         wanted, present = CountedState(past), CountedState(now)
         await plan.fill(rules, wanted=wanted, until=until if arguments.until is not None else now, present=present)
@@ -85,24 +85,24 @@ class _Expiries:
 
 
 def _show_plan(plan: UndoPlan, arguments: Namespace, wanted: CountedState, present: CountedState) -> None:
-    keys = describe_keys(arguments.prefix)
+    keys = describe_keys(arguments.scope.name)
     point = describe_point(arguments.to, wanted.revision, now=datetime.now(UTC))
     lines: Iterable[str]
     if plan or plan.left_out:
         lines = itertools.chain([f"Plan to take {keys} back to {point}:"], plan.format_lines())
         if plan and not wanted.keys:
             lines = itertools.chain(lines, [f"None of these keys existed at {point}."])
-    elif wanted.keys or not arguments.prefix:
+    elif wanted.keys or not arguments.scope.name:
         lines = [f"Nothing to undo for {keys} since {point}."]
     else:
-        lines = [f"Nothing to undo: {describe_no_match(arguments.prefix, wanted.revision, present.revision)}."]
+        lines = [f"Nothing to undo: {describe_no_match(arguments.scope.name, wanted.revision, present.revision)}."]
     output = sys.stderr if arguments.output == "json" else sys.stdout
     output.writelines(f"{line}\n" for line in lines)
     output.flush()
 
 
 def _require_consent(arguments: Namespace, wanted: CountedState) -> None:
-    was_store_empty = not wanted.keys and (not arguments.prefix or wanted.revision <= _FIRST_REVISION)
+    was_store_empty = not wanted.keys and (not arguments.scope.name or wanted.revision <= _FIRST_REVISION)
     if was_store_empty and not arguments.allow_empty:
         hint = "; a number alone is a revision, and 10m means ten minutes ago" if isinstance(arguments.to, int) else ""
         problem = f"nothing was written, because the store had no keys at revision {wanted.revision}{hint}"

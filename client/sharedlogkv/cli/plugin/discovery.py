@@ -10,9 +10,10 @@ from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass, field
 from typing import Final
 
-from sharedlogkv.cli.arguments import KUBECTL_OPTIONS, MIGRATION_COMMANDS
+from sharedlogkv.cli.arguments import KUBECTL_OPTIONS
 from sharedlogkv.cli.connection import Connection, build_token_reader
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.options.backups import MIGRATION_COMMANDS
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
 from sharedlogkv.cli.plugin.report import is_ready
 from sharedlogkv.inputs.saved import to_utf8

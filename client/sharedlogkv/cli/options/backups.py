@@ -1,0 +1,105 @@
+"""The commands that save, load and move a whole store."""
+
+import argparse
+from collections.abc import Sequence
+from functools import partial
+from typing import Any, Final
+
+from sharedlogkv.cli import argument_types as types
+from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
+
+MIGRATION_COMMANDS: Final = ("import-etcd", "export-etcd")
+
+_LOCATIONS: Final = "a file, `-` for a pipe, s3://BUCKET/KEY, or a folder that ends with /"
+_LOCATION_OPTIONS: Final = {
+    "--at": "at",
+    "--keep": "keep_count",
+    "--keep-for": "keep_for",
+    "--replace": "replace",
+    "--store": "of_store",
+    "--before": "before",
+    "--allow-empty": "allow_empty",
+    "--result-file": "result_file",
+    "--verify": "verify",
+}
+
+
+def _add_backup(command: Parser) -> None:
+    add = command.add_argument
+    summary = _LOCATIONS + (" (default: let the operator take a backup as in spec.backup)" if command.is_plugin else "")
+    add("location", metavar="TARGET", nargs="?" if command.is_plugin else None, type=types.parse_location, help=summary)
+    add("--at", **POINT, help=f"save a past state: {POINT_FORMS}")
+    add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the store's N newest backups")
+    summary = "keep the backups of this time, such as 30d; with --keep, those that either option keeps"
+    add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
+    add("--replace", action="store_true", help="replace a backup of another store, or one with far more keys")
+    command.set_defaults(allow_empty=False)
+    _add_backup_results(command)
+
+
+def _add_restore(command: Parser) -> None:
+    add = command.add_mutually_exclusive_group(required=True).add_argument
+    add("location", metavar="SOURCE", nargs="?", type=types.parse_location, help=f"{_LOCATIONS}, for its newest backup")
+    add("--cancel", action="store_true", help="delete an unfinished restore, and let the store serve without keys")
+    summary = "if the folder can be read and has no backup, let the store serve without keys"
+    command.add_argument("--allow-empty", action="store_true", help=summary)
+    summary = "restore only keys and leases, without the users and roles from etcd's API, and without AuthEnable"
+    command.add_argument("--no-users", action="store_true", help=summary)
+    _add_backup_results(command)
+
+
+def _add_backup_results(command: Parser) -> None:
+    command.add_argument("--verify", action="store_true", help="only check an existing backup; needs no store")
+    summary = "in a folder, take a backup of the store with this id or name; `slkv backups` lists them"
+    command.add_argument("--store", dest="of_store", metavar="ID|NAME", type=types.parse_location, help=summary)
+    command.add_argument("--before", **POINT, help=f"in a folder, take the last backup before this: {POINT_FORMS}")
+    command.add_argument("--result-file", metavar="FILE", help="also write the result to this file, as JSON")
+
+
+def _check_backup(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    if arguments.location is None:
+        for option, name in _LOCATION_OPTIONS.items():
+            if getattr(arguments, name, None) not in (None, False):
+                raise UsageError(f"{option} needs the location of a backup")
+    chooses_backup = arguments.of_store is not None or arguments.before is not None
+    if arguments.command == "backup" and chooses_backup and not arguments.verify:
+        raise UsageError("--store and --before choose an existing backup; use them with `restore` or --verify")
+
+
+def _add_folder(command: Parser) -> None:
+    command.add_argument("folder", metavar="FOLDER", type=types.parse_location, help="a path, or s3://BUCKET/FOLDER/")
+
+
+def _add_migration(command: Parser, *, etcd_option: str, store_option: str) -> None:
+    add = command.add_argument
+    urls: dict[str, Any] = {"metavar": "URL", "type": types.parse_urls, "required": True}
+    add(etcd_option, dest="etcd_urls", **urls, help="etcd's client URL, or several with commas")
+    if not command.is_plugin:
+        add(store_option, dest="store_urls", **urls, help="the URL of the store's etcd port; it replaces --url")
+    add("--etcd-ca-file", metavar="FILE", help="PEM file with the CAs that verify etcd")
+    add("--etcd-cert-file", metavar="FILE", help="PEM file with a client certificate for etcd")
+    add("--etcd-key-file", metavar="FILE", help="PEM file with the key of that certificate")
+    add("--etcd-user", metavar="NAME", help="a user of etcd, if its authentication is enabled")
+    add("--etcd-password-file", metavar="FILE", help="file with the password of that user")
+
+
+COMMANDS: Final = (
+    Command(
+        "backup", "save all keys and leases of one revision", "backup.save:save_backup", _add_backup, _check_backup
+    ),
+    Command(
+        "restore", "load a backup into an empty store", "backup.restore:restore_backup", _add_restore, _check_backup
+    ),
+    Command("backups", "list the backups in a folder; needs no store", add_options=_add_folder, takes_store=False),
+    Command(
+        "import-etcd",
+        "copy the keys, leases and users of an etcd into an empty store",
+        add_options=partial(_add_migration, etcd_option="--from", store_option="--to"),
+    ),
+    Command(
+        "export-etcd",
+        "copy the keys, leases and users of a store into an empty etcd",
+        add_options=partial(_add_migration, etcd_option="--to", store_option="--from"),
+    ),
+)

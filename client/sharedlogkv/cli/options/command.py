@@ -1,0 +1,68 @@
+"""The description of a command, and the parser that all commands use."""
+
+import argparse
+from collections.abc import Callable, Sequence
+from typing import Any, NamedTuple, NoReturn
+
+from sharedlogkv.cli.terminal.text import escape_text
+
+
+class UsageError(Exception):
+    """The arguments do not fit together. The command prints its usage and this message, and ends with status 2."""
+
+
+class Parser(argparse.ArgumentParser):
+    """Refuses abbreviated options, because a new option would break the scripts that use them.
+
+    Attributes:
+        is_plugin: True in `kubectl slkv`.
+        trailing_option: an option that takes a value only after `=`. See `scopes.add_scope`.
+    """
+
+    def __init__(self, *, is_plugin: bool = False, **settings: Any) -> None:
+        super().__init__(allow_abbrev=False, **settings)
+        self.is_plugin = is_plugin
+        self.trailing_option: str | None = None
+
+    def error(self, message: str) -> NoReturn:
+        """End with a message that is safe for a terminal. argparse quotes surplus arguments as they are."""
+        super().error(escape_text(message))
+
+    def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
+        """Move `trailing_option` behind the other words, so that it takes none of them as its value."""
+        words = list(args)
+        end = words.index("--") if "--" in words else len(words)
+        words[:end] = sorted(words[:end], key=lambda word: word == self.trailing_option)
+        return super().parse_known_args(words, namespace)
+
+    def _match_arguments_partial(self, actions: Sequence[argparse.Action], arg_strings_pattern: str) -> list[int]:
+        """Let an optional positional argument follow an option, as in `put KEY --ttl 5 VALUE`.
+
+        Before Python 3.12.7, argparse treats it as missing at the first option (CPython issue 59317).
+        """
+        counts = super()._match_arguments_partial(actions, arg_strings_pattern)
+        if arg_strings_pattern[sum(counts) :].startswith("O"):
+            while counts and not counts[-1]:
+                counts.pop()
+        return counts
+
+
+class Command(NamedTuple):
+    """A command of `slkv` and `kubectl slkv`.
+
+    Attributes:
+        name: such as `get` or `lease grant`.
+        summary: one line for `--help`.
+        function: `MODULE:FUNCTION` below `sharedlogkv.cli`, which is imported only if the command runs. It is a
+            coroutine function that takes an open `Store` and the arguments. None if `dispatch.py` has a rule instead.
+        add_options: adds the command's own arguments to its parser.
+        finish: checks and completes the parsed arguments, and may raise `UsageError`. It also gets the typed words.
+        takes_store: False if the command has no argument STORE in `kubectl slkv`.
+    """
+
+    name: str
+    summary: str
+    function: str | None = None
+    add_options: Callable[[Parser], None] | None = None
+    finish: Callable[[argparse.Namespace, Sequence[str]], None] | None = None
+    takes_store: bool = True

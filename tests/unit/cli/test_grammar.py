@@ -1,0 +1,71 @@
+"""All commands take a key or a prefix in the same ways."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from sharedlogkv.cli import dispatch
+from sharedlogkv.cli.arguments import COMMANDS, parse_arguments
+from sharedlogkv.cli.scope import ALL_KEYS, Scope, as_folder
+
+WITH_SCOPE = ["get", "del", "ls", "watch", "history", "diff --from 1", "undo --to 1"]
+PREFIX = Scope(b"p/", is_prefix=True)
+
+
+@pytest.mark.parametrize("command", WITH_SCOPE)
+def test_a_prefix_has_the_same_forms_in_each_command(command):
+    name, *options = command.split()
+    for form in ("--prefix p/", "--prefix=p/", "p/ --prefix", "--prefix -o json p/", "--prefix -- p/"):
+        assert parse_arguments([name, *options, *form.split()], {}, is_plugin=False).scope == PREFIX, form
+        assert parse_arguments([name, "shop", *options, *form.split()], {}, is_plugin=True).scope == PREFIX, form
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "del --prefix shop p/",
+        "watch --prefix shop p/",
+        "history --prefix shop -- p/",
+        "diff --prefix p/ shop --from 1",
+        "undo --prefix p/ shop --to 1",
+    ],
+)
+def test_the_store_may_follow_the_option_as_in_the_releases(line):
+    arguments = parse_arguments(line.split(), {}, is_plugin=True)
+    assert (arguments.store, arguments.scope) == ("shop", PREFIX)
+
+
+@pytest.mark.parametrize("words", [["ls"], ["ls", ""], ["watch", "--prefix"], ["diff", "--from", "1", "--prefix", ""]])
+def test_a_reading_command_takes_all_keys_without_a_name(words):
+    assert parse_arguments(words, {}, is_plugin=False).scope == ALL_KEYS
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["del"],
+        ["del", "--prefix"],
+        ["del", "--prefix="],
+        ["del", "", "--prefix"],
+        ["del", "a", "--prefix", "b"],
+        ["undo", "--to", "1"],
+        ["undo", "--to", "1", "--prefix"],
+        ["undo", "--to", "1", "--prefix", ""],
+        ["get"],
+    ],
+)
+def test_a_missing_name_never_means_all_keys_for_a_change(words):
+    with pytest.raises(SystemExit, match=r"^2$"):
+        parse_arguments(words, {}, is_plugin=False)
+
+
+def test_a_prefix_without_a_separator_does_not_cover_its_neighbours():
+    assert [as_folder(each) for each in (b"app", b"app/", b"app:", b"")] == [b"app/", b"app/", b"app:", b""]
+
+
+def test_each_function_that_is_loaded_by_name_exists():
+    names = re.findall(r'load\("([\w.]+:\w+)"\)', Path(dispatch.__file__).read_text())
+    assert len(names) > 5
+    for name in [*names, *(command.function for command in COMMANDS.values() if command.function)]:
+        assert callable(dispatch.load(name))
