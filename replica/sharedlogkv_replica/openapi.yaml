@@ -754,7 +754,7 @@ paths:
     get:
       operationId: getWhoami
       tags: [description]
-      summary: The caller, its rights, and the store's write mode.
+      summary: The caller, its rights, and the store's write mode and limit of values.
       description: |
         It needs `read` or `monitor` on any prefix. A replica that is not ready answers too.
       responses:
@@ -1388,6 +1388,9 @@ components:
         writeMode:
           type: string
           enum: [Leader, Leaderless, ReadOnly]
+        valueLimitBytes:
+          description: The size of the largest value, and of the largest body of a transaction.
+          type: integer
     KeyRanges:
       description: Ascending ranges from `start` (inclusive) to `end` (exclusive). Without an end, there is no upper bound.
       type: array

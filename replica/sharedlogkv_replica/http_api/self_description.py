@@ -16,7 +16,7 @@ class SelfDescriptionEndpoints:
     """Describes the caller and the replica."""
 
     def __init__(self, service: Service) -> None:
-        self._write_mode = service.state.write_mode
+        self._state = service.state
         self._status = service.status
 
     def route_whoami(self, request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
@@ -37,7 +37,8 @@ class SelfDescriptionEndpoints:
                 "read": _describe_ranges(caller, Action.READ),
                 "write": _describe_ranges(caller, Action.WRITE),
                 "monitor": is_allowed(caller, Action.MONITOR, b"", None),
-                "writeMode": self._write_mode.value,
+                "writeMode": self._state.write_mode.value,
+                "valueLimitBytes": self._state.value_limit_bytes,
             }
         )
 

@@ -31,7 +31,8 @@ async def test_a_replica_that_is_not_ready_describes_the_caller_and_itself() -> 
         caller = await service.ask("GET", "/v1/whoami", authorization=bearer("shop"))
         status = await service.ask("GET", "/v1/status", authorization=bearer("monitor"))
     shop = [{"start": "shop/", "end": "shop0"}]
-    assert caller.json == {"user": "shop", "read": shop, "write": shop, "monitor": False, "writeMode": "Leaderless"}
+    store = {"writeMode": "Leaderless", "valueLimitBytes": 1 << 20}
+    assert caller.json == {"user": "shop", "read": shop, "write": shop, "monitor": False, **store}
     assert (status.json["name"], status.json["ready"]) == ("test-0", False)
 
 
