@@ -1,0 +1,32 @@
+"""The options that name the source of an import, and the formats."""
+
+import os
+from typing import Final
+
+from sharedlogkv.cli import argument_types as types
+from sharedlogkv.cli.options.command import Parser
+from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
+
+EXPORT_FORMATS: Final = ("folder", "json", "env", "consul")
+IMPORT_FORMATS: Final = (*EXPORT_FORMATS, "backup")
+
+
+def add_source(command: Parser) -> None:
+    """Add the arguments that `open_source` reads."""
+    add = command.add_argument
+    summary = (
+        "a folder with a file for each key, a JSON object, a .env file, the output of `consul kv export`, or a backup "
+        "as for `restore`; `-` is standard input"
+    )
+    add("source", metavar="SOURCE", type=types.parse_location, help=summary)
+    add = command.add_argument_group("options of the source").add_argument
+    add("--format", **types.one_of(*IMPORT_FORMATS), help="default: by the source's content and name")
+    summary = "take the source's keys below this prefix, and put them below --prefix; '' takes all"
+    add("--from-prefix", metavar="PREFIX", type=os.fsencode, help=summary)
+    summary = 'JSON: store a nested object as one value; by default, {"db": {"host": "x"}} gives the key db/host'
+    add("--keep-objects", action="store_true", help=summary)
+    summary = "backup: import keys with leases as lasting keys, except for locks; by default they are left out"
+    add("--drop-leases", action="store_true", help=summary)
+    summary = "in a folder of backups, take one of the store with this id or name"
+    add("--store", dest="of_store", metavar="ID|NAME", type=types.parse_location, help=summary)
+    add("--before", **POINT, help=f"in a folder of backups, take the last one before this: {POINT_FORMS}")

@@ -1,0 +1,98 @@
+"""Checks and keeps the keys that the reader of a source finds. The rules here hold for all formats."""
+
+import collections
+import re
+from collections.abc import Callable
+from typing import Final
+
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.excerpts import format_visibly
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count, shorten
+from sharedlogkv.cli.transfer.spool import Spool
+
+KEY_LIMIT_BYTES: Final = 4096
+VALUE_LIMIT_BYTES: Final = 64 << 20
+"""No store can be set to accept a larger value."""
+
+_RESERVED: Final = re.compile(rb"\x00(?:[A-Z](?:[\s!-~]?|[\s!-~]{3,})|P[-+\s0-9]{2})")
+"""The keys of the store's own records (docs/topic-format.md)."""
+_SHOWN_REMARKS: Final = 5
+_SHOWN_CHARACTERS: Final = 100
+
+
+class BadSource(CommandFailed):
+    """A source has a fault. `origin` names the file, and the line if it has lines."""
+
+    def __init__(self, origin: str, problem: str) -> None:
+        super().__init__(f"{origin}: {problem}", ExitStatus.USAGE)
+
+
+def quote(name: bytes) -> str:
+    """Return a key or a name for a message."""
+    return f"'{shorten(format_visibly(name), _SHOWN_CHARACTERS)}'"
+
+
+def check_size(value_bytes: int, origin: str) -> None:
+    """Raise `BadSource` if no store accepts a value of this size."""
+    if value_bytes > VALUE_LIMIT_BYTES:
+        raise BadSource(origin, f"the value is too large: no store accepts more than {VALUE_LIMIT_BYTES >> 20} MiB")
+
+
+class Collector:
+    """Puts names below a prefix.
+
+    Args:
+        prefix: the beginning of each key.
+        keys: gets the keys.
+        left_out: gets the keys that the source has, but does not give.
+        advance: is told of each key.
+    """
+
+    def __init__(self, prefix: bytes, keys: Spool, left_out: Spool, advance: Callable[[], None]) -> None:
+        self.prefix = prefix
+        self._keys = keys
+        self._left_out = left_out
+        self._advance = advance
+        self._remarks = collections.defaultdict[str, list[str]](list)
+        self._remark_counts = collections.Counter[str]()
+
+    def add(self, name: bytes, value: bytes, origin: str) -> None:
+        """Keep a value. Raises `BadSource` if the store would refuse it, or if the name has another value already."""
+        key = self.prefix + name
+        if not key:
+            raise BadSource(origin, "the key is empty; give it a name, or import below a prefix")
+        if len(key) > KEY_LIMIT_BYTES:
+            raise BadSource(origin, f"the key {quote(key)} has {len(key):,} bytes; shorten it to {KEY_LIMIT_BYTES:,}")
+        if _RESERVED.fullmatch(key):
+            raise BadSource(origin, f"the key {quote(key)} is reserved for the store's own records; rename it")
+        check_size(len(value), origin)
+        if not self._keys.add(key, value, origin):
+            first_value, first_origin = self._keys.get(key)
+            if value != first_value:
+                raise BadSource(origin, f"{quote(name)} has another value in {first_origin}; remove one of the two")
+        self._advance()
+
+    def leave_out(self, name: bytes, origin: str, reason: str, *, with_children: bool = False) -> None:
+        """Tell the user that a name is not imported, and keep `--prune` from deleting its key.
+
+        With `with_children`, that also holds for the names below `NAME/`.
+        """
+        self._left_out.add(self.prefix + name)
+        if with_children:
+            self._left_out.add(self.prefix + name + b"/", b"children")
+        self.remark(origin, f"left out, because {reason}")
+
+    def remark(self, origin: str, text: str) -> None:
+        """Keep a note for the user. `text` must be constant, because only its first origins are shown."""
+        self._remark_counts[text] += 1
+        if len(self._remarks[text]) < _SHOWN_REMARKS:
+            self._remarks[text].append(origin)
+
+    def show_remarks(self) -> None:
+        """Write the notes."""
+        for text, origins in self._remarks.items():
+            for origin in origins:
+                streams.note(f"{origin}: {text}")
+            if others := self._remark_counts[text] - len(origins):
+                streams.note(f"and {format_count(others, 'other')}: {text}")

@@ -1,0 +1,57 @@
+"""A sorted map in a temporary file, which keeps the memory constant however many keys a command handles."""
+
+import contextlib
+import sqlite3
+from collections.abc import Iterator
+from typing import Final
+
+from sharedlogkv.cli.errors import CommandFailed
+
+_SCHEMA: Final = """
+    PRAGMA journal_mode = OFF;
+    PRAGMA cache_size = -2048;
+    CREATE TABLE entries (key BLOB PRIMARY KEY, origin BLOB, value BLOB);
+"""
+
+
+class Spool:
+    """Keys with values. An *origin* is a text about the place that a key came from."""
+
+    def __init__(self, database: sqlite3.Connection) -> None:
+        self._database = database
+        self._count = 0
+
+    def __len__(self) -> int:
+        return self._count
+
+    def __contains__(self, key: bytes) -> bool:
+        return self._database.execute("SELECT 1 FROM entries WHERE key = ?", (key,)).fetchone() is not None
+
+    def add(self, key: bytes, value: bytes = b"", origin: str = "") -> bool:
+        """Add a key. Return False, and change nothing, if it exists."""
+        row = key, origin.encode(errors="surrogateescape"), value
+        added = self._database.execute("INSERT OR IGNORE INTO entries VALUES (?, ?, ?)", row).rowcount
+        self._count += added
+        return bool(added)
+
+    def get(self, key: bytes) -> tuple[bytes, str]:
+        """Return the value and the origin of a key. Raises `KeyError` if it is missing."""
+        row = self._database.execute("SELECT value, origin FROM entries WHERE key = ?", (key,)).fetchone()
+        if row is None:
+            raise KeyError(key)
+        return row[0], row[1].decode(errors="surrogateescape")
+
+    def read_items(self, *, descending: bool = False) -> Iterator[tuple[bytes, bytes]]:
+        """Return the keys with their values, in the order of the keys."""
+        return self._database.execute(f"SELECT key, value FROM entries ORDER BY key {'DESC' if descending else 'ASC'}")
+
+
+@contextlib.contextmanager
+def open_spool() -> Iterator[Spool]:
+    """Yield an empty spool. Its file has no name, so not even a killed command leaves values behind."""
+    try:
+        with contextlib.closing(sqlite3.connect("")) as database:
+            database.executescript(_SCHEMA)
+            yield Spool(database)
+    except sqlite3.OperationalError as error:
+        raise CommandFailed(f"can't use a temporary file: {error}; set TMPDIR to a folder with room") from error
