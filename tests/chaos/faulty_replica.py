@@ -47,7 +47,7 @@ class LateLog:
                     records = batch.records[begin : begin + PART_RECORDS]
                     is_last = begin + PART_RECORDS >= len(batch.records)
                     position = batch.position if is_last else Position(records[-1][0] + 1)
-                    yield Batch(records, position, batch.timestamp_ms)
+                    yield batch.part(begin, begin + PART_RECORDS, position)
 
 
 class LateReplica(Replica):

@@ -172,8 +172,11 @@ class ModelConnection(BrokerConnection):
             case _:
                 return 0, self._partition.raise_epoch()
 
-    async def produce(self, topic: str, batch: bytes, *, timeout_ms: int) -> tuple[int, int]:
+    async def produce(self, topic: str, batch: bytes, *, timeout_ms: int) -> tuple[int, int, int]:
         assert timeout_ms > 0
+        return *await self._produce(batch), -1
+
+    async def _produce(self, batch: bytes) -> tuple[int, int]:
         assert self.alive
         partition = self._partition
         happening = partition.happens()

@@ -55,8 +55,8 @@ class TimedLog:
         while not scan.is_complete:
             batch = self.broker.fetch(scan.position)
             if batch.records and (damaged is not None or between is not None):
-                offset, times_ms = batch.records[0][0], batch.timestamps_ms[:1]
-                batch = Batch(batch.records[:1], offset + 1, times_ms[0], times_ms)
+                offset, origins = batch.records[0][0], batch.origins[:1]
+                batch = Batch(batch.records[:1], offset + 1, origins[0].logged_ms, origins)
                 if offset == damaged:
                     batch = Batch([], offset + 1, 0, ends_with_damage=True)
             for key, rev, value in scan.add(batch).changes:

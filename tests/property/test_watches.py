@@ -255,7 +255,7 @@ class World:
             case _:
                 first, entries = log.write()
                 if log.is_led and self.replicas and random.random() < 0.3:
-                    self.replicas[0].follower.state.apply_own_batch(first, entries)
+                    self.replicas[0].follower.state.apply_own_batch(first, entries, 0)
 
     def _change_quiet_keys(self) -> None:
         """Sometimes let other keys become busy, and sometimes append a replica's summary of the deletions."""

@@ -6,7 +6,7 @@ The tests in tests/support/log/contract.py check every rule for every implementa
    raises an error that says why the log can't be used. A handle stays bound to the first id that it opened, and refuses
    a log with another id.
 2. `read(position)` yields all records from this position on, and never ends. Batches come in log order, and each record
-   comes once.
+   comes once, with its user and time.
 3. `end()` returns a position above every record that was acknowledged before the call, whichever process appended it.
    Exception: for a few seconds after a change of the partition's leader, the old leader may report a lower end.
 4. `append(entries)` adds one atomic batch. Make one call at a time: the caller collects writes into batches
@@ -16,7 +16,7 @@ The tests in tests/support/log/contract.py check every rule for every implementa
    writer does notice a shorter log, or lost records, because an acknowledged offset is then not above the previous one
    (log/continuity.py). From then on `identify()` and `end()` raise `LogTruncated`, and `append` writes nothing, until
    `open()` succeeds again.
-6. `scan()` reads the log once more, beside `read`, with the time of each record.
+6. `scan()` reads the log once more, beside `read`.
 7. `close()` ends everything, also a `read` or an `append` in progress.
 
 If only one replica may write, it appends through a `FencedWriter`. A claim of this writer fences all earlier claims.
@@ -31,7 +31,15 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv.kafka.tokens import Outage
-from sharedlogkv_replica.core.records import RECORD_OVERHEAD_BYTES, START, Batch, Entry, Offset, Position
+from sharedlogkv_replica.core.records import (
+    RECORD_OVERHEAD_BYTES,
+    START,
+    Batch,
+    Entry,
+    Offset,
+    Position,
+    origin_bound_bytes,
+)
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
@@ -45,8 +53,11 @@ BATCH_OVERHEAD_BYTES: Final = 61
 REV_HEADER: Final = "slkv-rev"
 """Name of the record header with the revision (`core/revisions.py`)."""
 
+USER_HEADER: Final = "slkv-user"
+TIME_HEADER: Final = "slkv-time"
+
 HEADER_OVERHEAD_BYTES: Final = 10
-"""Size of this header without its value: the name and two lengths."""
+"""Size of the header `slkv-rev` without its value: the name and two lengths."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,7 +87,8 @@ class LogDescription:
 def entry_bound_bytes(entry: Entry) -> int:
     """Return an upper bound of the bytes that `entry` adds to a batch."""
     rev_bytes = 0 if entry.rev is None else HEADER_OVERHEAD_BYTES + len(entry.rev)
-    return RECORD_OVERHEAD_BYTES + len(entry.key) + len(entry.value or b"") + rev_bytes
+    origin_bytes = origin_bound_bytes(entry.user, entry.time_ms)
+    return RECORD_OVERHEAD_BYTES + len(entry.key) + len(entry.value or b"") + rev_bytes + origin_bytes
 
 
 def batch_bound_bytes(entries: Sequence[Entry]) -> int:
@@ -187,7 +199,7 @@ class SharedLog(ABC):
 
     @abstractmethod
     def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
-        """Yield the batches of `read(start)` with their `timestamps_ms`, and raise its errors.
+        """Yield the batches of `read(start)`, and raise its errors.
 
         Any number of scans can run beside `read`. They change no counter. The caller must close the iteration.
         """

@@ -43,9 +43,12 @@ FENCE_EPOCH: Final = 32_767
 """Highest epoch of a producer id. Kafka assigns only lower ones, so a batch with this epoch fences every holder of the
 id."""
 
-AppendBatch: TypeAlias = Callable[[Sequence[Entry], ProducerIdentity, float], Awaitable[Offset]]
-"""Function that appends one batch under a producer identity, until a deadline by the event loop's clock. It returns the
-offset of the first record, and raises the errors of `FencedWriter.append`."""
+Appended: TypeAlias = tuple[Offset, int]
+"""Offset of the first record of a batch, and the timestamp of its records in ms since the epoch."""
+
+AppendBatch: TypeAlias = Callable[[Sequence[Entry], ProducerIdentity, float], Awaitable[Appended]]
+"""Function that appends one batch under a producer identity, until a deadline by the event loop's clock. It raises the
+errors of `FencedWriter.append`."""
 
 
 class ProducerLost(Fenced):
@@ -96,6 +99,9 @@ class FencedWriter:
         close: ends a batch in progress; None if the log does this itself.
         continuity: knows whether the opened log was replaced.
         counters: counters to update.
+
+    Attributes:
+        appended_ms: the timestamp that readers see on the records of the last successful `append`.
     """
 
     def __init__(
@@ -117,6 +123,7 @@ class FencedWriter:
         self._producer: ProducerIdentity | None = None  # identity of the valid claim
         self._generation = 0  # of the log, at the time of the claim
         self._closed = False
+        self.appended_ms = 0
 
     async def claim(
         self,
@@ -166,7 +173,7 @@ class FencedWriter:
         for other in sorted({*open_producer_ids} - {producer.producer_id}):
             await fence(self._append_batch, other, deadline, counters=self._counters)
         entries = build_batch(producer)
-        first = await self._append_batch(entries, producer, deadline)
+        first, _ = await self._append_batch(entries, producer, deadline)
         self._continuity.acknowledge(self, first, records=len(entries))
         await self._test_fence(producer, deadline)
         return AcknowledgedClaim(Offset(first + len(entries) - 1), producer)
@@ -202,7 +209,8 @@ class FencedWriter:
                 raise Fenced("this replica has no valid claim of the log; it must claim the log again before it writes")
             if self._generation != self._continuity.generation:
                 raise Fenced("this replica's claim is no longer valid: the log was replaced or opened again since then")
-            first = await self._append_batch(entries, producer, asyncio.get_running_loop().time() + timeout_seconds)
+            deadline = asyncio.get_running_loop().time() + timeout_seconds
+            first, self.appended_ms = await self._append_batch(entries, producer, deadline)
             self._continuity.acknowledge(self, first, records=len(entries))
         except FAILURES as failure:
             self._counters.failed_appends[outcome_of(failure)] += 1

@@ -7,7 +7,8 @@ It is a text file with one line for the log and one line for each batch:
     <CRC-32 of the JSON> {"first": 0, "end": 2, "timestamp_ms": 1789000000000, "records": [["a2V5", "dg==", null], ...]}
 
 `first` is the offset of the first record, and `end` the position after the batch. Each record has a key, a value and a
-header `slkv-rev`, in base64.
+header `slkv-rev`, in base64. If a record has a header `slkv-user` or `slkv-time`, the batch has a list `origins` with
+both for each record. Releases without these headers ignore the list.
 
 - **Append.** A process takes the file's lock (`flock`), reads the batches that it does not know yet, and writes its
   own. It responds when the disk has confirmed the batch. If a process dies, the kernel releases its lock.
@@ -42,11 +43,11 @@ import msgspec
 from sharedlogkv.inputs import typed
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
+from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, OriginList, Position
 from sharedlogkv_replica.errors import ConfigError, Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.base import LogDescription, SharedLog, check_batch_size
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from sharedlogkv_replica.log.fenced_writer import Appended, FencedWriter
 
 PRODUCER_ID: Final = 1
 """Producer id of all claims. Its epochs do not run out."""
@@ -89,13 +90,22 @@ def parse_path(url: str) -> Path:
 # --- lines of the file -----------------------------------------------------------------------------------------------
 
 
-class StoredBatch(msgspec.Struct, gc=False):
+class StoredBatch(msgspec.Struct, gc=False, omit_defaults=True):
     """One batch, as its line contains it."""
 
     first: int
     end: int
     timestamp_ms: int
     records: list[tuple[bytes, bytes | None, bytes | None]]
+    origins: list[tuple[bytes, int]] | None = None
+
+    @classmethod
+    def of(cls, first: int, entries: Sequence[Entry], timestamp_ms: int) -> "StoredBatch":
+        """Return the batch of `entries` at the offset `first`."""
+        records = [(entry.key, entry.value, entry.rev) for entry in entries]
+        has_origins = any(entry.user or entry.time_ms for entry in entries)
+        origins = [(entry.user, entry.time_ms) for entry in entries] if has_origins else None
+        return cls(first, first + len(entries), timestamp_ms, records, origins)
 
 
 _decoder: Final = msgspec.json.Decoder(StoredBatch)
@@ -295,24 +305,26 @@ class FileLog(SharedLog):
     def _read_next(self, cursor: BatchCursor, start: Position) -> Batch:
         """Return the next records from `start` on. Without new ones, the batch is empty and its position is `start`."""
         records: list[LogRecord] = []
-        position, timestamps_ms = start, list[int]()
+        position, collected = start, OriginList()
         with open_file(self._path, os.O_RDONLY) as file:
             for stored in cursor.read(file, limit_bytes=STEP_BYTES):
                 if START < position < stored.first:
                     raise LogTruncated(f"{self._path} begins at {stored.first}, and no longer has position {position}")
                 if stored.end > position:
-                    numbered = enumerate(stored.records, stored.first)
-                    records += [(Offset(offset), *record) for offset, record in numbered if offset >= position]
-                    timestamps_ms += [stored.timestamp_ms] * (len(records) - len(timestamps_ms))
+                    for index in range(max(0, position - stored.first), len(stored.records)):
+                        records.append((Offset(stored.first + index), *stored.records[index]))
+                        user, time_ms = (b"", 0) if stored.origins is None else stored.origins[index]
+                        collected.add(user, time_ms, stored.timestamp_ms)
                     position = Position(stored.end)
                 if len(records) >= BATCH_RECORDS:
                     break
         if cursor.is_at_end and cursor.end < position:
             raise LogTruncated(f"{self._path} ends at {cursor.end}, and no longer has position {position}")
-        return Batch(records, position, timestamps_ms[-1] if records else 0, timestamps_ms)
+        return Batch(records, position, collected.origins[-1].logged_ms if records else 0, collected.origins)
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
-        return await self._append_batch(_Claimant(), entries, None, deadline)
+        first, _ = await self._append_batch(_Claimant(), entries, None, deadline)
+        return first
 
     def fenced_writer(self) -> FencedWriter:
         """See `SharedLog.fenced_writer`."""
@@ -329,13 +341,14 @@ class FileLog(SharedLog):
 
     async def _append_batch(
         self, claimant: _Claimant, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
-    ) -> Offset:
+    ) -> Appended:
         """Append one batch under a producer identity, or without a claim. See `AppendBatch`."""
         check_batch_size(entries, self._batch_limit_bytes)
         async with self._locked(deadline) as file:
             end = await self._catch_up(file)
             self._admit(file, claimant, producer)
-            first = self._write(file, end, entries)
+            stored = StoredBatch.of(end, entries, clock.unix_ms())
+            self._write(file, stored)
             # The thread has its own descriptor of the locked file. So the lock is held until the disk answers, even if
             # this coroutine is cancelled.
             synced = asyncio.get_running_loop().run_in_executor(None, _sync, os.dup(file.fileno()))
@@ -344,7 +357,7 @@ class FileLog(SharedLog):
                     await asyncio.shield(synced)
             except OSError as error:  # or its subclass TimeoutError
                 raise OutcomeUnknown(f"the disk has not confirmed a batch in {self._path}: {error!r}") from error
-        return first
+        return Offset(stored.first), stored.timestamp_ms
 
     def _admit(self, file: BinaryIO, claimant: _Claimant, producer: ProducerIdentity | None) -> None:
         """Check that `producer` may write to the locked file. For the batch of a claim, raise the file's epoch.
@@ -363,16 +376,14 @@ class FileLog(SharedLog):
         if is_claim:
             os.pwrite(file.fileno(), encode_header(log_id, producer.epoch), 0)
 
-    def _write(self, file: BinaryIO, first: Position, entries: Sequence[Entry]) -> Offset:
-        """Write one batch at the end of the locked file, which is the position `first`; return its first offset."""
-        records = [(entry.key, entry.value, entry.rev) for entry in entries]
-        line = encode_batch(StoredBatch(first, first + len(entries), clock.unix_ms(), records))
+    def _write(self, file: BinaryIO, batch: StoredBatch) -> None:
+        """Write one batch at the end of the locked file."""
+        line = encode_batch(batch)
         os.ftruncate(file.fileno(), self._tail.next_byte)  # removes the incomplete line of a process that died
         if os.pwrite(file.fileno(), line, self._tail.next_byte) < len(line):
             os.ftruncate(file.fileno(), self._tail.next_byte)
             raise LogUnavailable(f"the disk has no room for a batch in {self._path}")
         self.counters.appended_bytes += len(line)
-        return Offset(first)
 
     @asynccontextmanager
     async def _locked(self, deadline: float, flags: int = 0) -> AsyncIterator[BinaryIO]:

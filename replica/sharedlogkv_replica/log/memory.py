@@ -13,11 +13,21 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, records_from
+from sharedlogkv_replica.core.records import (
+    START,
+    Batch,
+    Entry,
+    LogRecord,
+    Offset,
+    Origin,
+    Position,
+    origins_of,
+    records_from,
+)
 from sharedlogkv_replica.errors import Fenced
 from sharedlogkv_replica.log.base import LogDescription, SharedLog, check_batch_size
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.fenced_writer import FencedWriter
+from sharedlogkv_replica.log.fenced_writer import Appended, FencedWriter
 
 BATCH_RECORDS: Final = 500
 COMPACT_FROM_RECORDS: Final = 100_000
@@ -40,6 +50,7 @@ class MemoryPartition:
     Attributes:
         log_id: id of the log.
         end: offset of the next record.
+        appended_ms: timestamp of the last batch.
     """
 
     def __init__(
@@ -55,9 +66,10 @@ class MemoryPartition:
         self.compaction_lag_seconds = compaction_lag_seconds
         self.log_id = f"memory-{secrets.token_hex(8)}"
         self.end = START
+        self.appended_ms = 0
         self._now_ms = now_ms
         self._records: list[LogRecord] = []
-        self._timestamps_ms: list[int] = []
+        self._origins: list[Origin] = []
         self._compact_from = COMPACT_FROM_RECORDS
         self._compaction: Iterator[bool] | None = None  # the steps that remain
         self._newest_producer = ProducerIdentity(producer_id=1, epoch=0)
@@ -83,9 +95,10 @@ class MemoryPartition:
                 raise Fenced(f"the log was claimed with epoch {epoch}, and refuses epoch {producer.epoch}")
             self._epochs[producer.producer_id] = producer.epoch
         first = Offset(self.end)
-        records = records_from(first, entries)
+        batch, self.appended_ms = list(entries), self._now_ms()
+        records = records_from(first, batch)
         self._records += records
-        self._timestamps_ms += [self._now_ms()] * len(records)
+        self._origins += origins_of(batch, self.appended_ms)
         self.end = Position(first + len(records))
         if self._compaction is None and len(self._records) >= self._compact_from:
             self._compaction = self._compact_in_steps()
@@ -110,18 +123,18 @@ class MemoryPartition:
         young_ms = now_ms - self.compaction_lag_seconds * 1000
         later_keys: set[bytes | None] = set()
         records: list[LogRecord] = []  # the kept ones, the newest first
-        timestamps_ms: list[int] = []
+        origins: list[Origin] = []
         for index in reversed(range(count)):
-            record, timestamp_ms = self._records[index], self._timestamps_ms[index]
-            _, key, value, _ = record
+            record, origin = self._records[index], self._origins[index]
+            (_, key, value, _), timestamp_ms = record, origin.logged_ms
             if timestamp_ms > young_ms or (key not in later_keys and (value is not None or timestamp_ms > dead_ms)):
                 records.append(record)
-                timestamps_ms.append(timestamp_ms)
+                origins.append(origin)
             later_keys.add(key)
             if index % COMPACTION_STEP_RECORDS == 0 and index > 0:
                 yield True
         self._records[:count] = reversed(records)
-        self._timestamps_ms[:count] = reversed(timestamps_ms)
+        self._origins[:count] = reversed(origins)
         self._compact_from = max(COMPACT_FROM_RECORDS, 2 * len(self._records))
 
     def fetch(self, position: Position) -> Batch | None:
@@ -131,9 +144,9 @@ class MemoryPartition:
         first = bisect_left(self._records, int(position), key=itemgetter(0))
         records = self._records[first : first + BATCH_RECORDS]
         last = first + len(records)
-        timestamps_ms = self._timestamps_ms[first:last]
+        origins = self._origins[first:last]
         after = self.end if last == len(self._records) else Position(records[-1][0] + 1)
-        return Batch(records, after, timestamps_ms[-1] if records else 0, timestamps_ms)
+        return Batch(records, after, origins[-1].logged_ms if records else 0, origins)
 
     def wake(self) -> None:
         """Wake all callers of `changed`."""
@@ -196,7 +209,8 @@ class MemoryLog(SharedLog):
             await asyncio.sleep(0)  # lets other tasks run during a replay, even if the consumer never awaits
 
     async def _append_unfenced(self, entries: Sequence[Entry], deadline: float) -> Offset:
-        return await self._append_batch(entries, None, deadline)
+        first, _ = await self._append_batch(entries, None, deadline)
+        return first
 
     def fenced_writer(self) -> FencedWriter:
         """See `SharedLog.fenced_writer`."""
@@ -204,11 +218,11 @@ class MemoryLog(SharedLog):
 
     async def _append_batch(
         self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
-    ) -> Offset:
+    ) -> Appended:
         """Append one batch, under a producer identity or without a claim. See `AppendBatch`. It never has to wait."""
         self._check_open()
         self.counters.appended_bytes += check_batch_size(entries, self._partition.batch_limit_bytes)
-        return self._partition.append(entries, producer)
+        return self._partition.append(entries, producer), self._partition.appended_ms
 
     async def _next_epoch(self, deadline: float) -> ProducerIdentity:
         self._check_open()

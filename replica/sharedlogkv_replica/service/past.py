@@ -196,13 +196,13 @@ class PastRead:
 
 def _split(batch: Batch) -> Iterator[Batch]:
     """Yield the parts of a batch, each of one step."""
-    records, times_ms, first, size_bytes = batch.records, batch.timestamps_ms, 0, 0
+    records, first, size_bytes = batch.records, 0, 0
     for end, (offset, _, value, _) in enumerate(records[:-1], start=1):
         size_bytes += len(value or b"")
         if end - first == STEP_RECORDS or size_bytes >= STEP_BYTES:
-            yield Batch(records[first:end], Position(offset + 1), batch.timestamp_ms, times_ms[first:end])
+            yield batch.part(first, end, Position(offset + 1))
             first, size_bytes = end, 0
-    yield Batch(records[first:], batch.position, batch.timestamp_ms, times_ms[first:], batch.ends_with_damage)
+    yield Batch(records[first:], batch.position, batch.timestamp_ms, batch.origins[first:], batch.ends_with_damage)
 
 
 def format_time(time_ms: int) -> str:

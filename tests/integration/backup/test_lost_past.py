@@ -123,9 +123,7 @@ async def test_a_scan_that_skips_a_damaged_record_names_it(monkeypatch):
         async def scan_with_damage():
             async with aclosing(scan()) as batches:
                 batch = await anext(batches)
-            yield replace(
-                batch, records=batch.records[:-1], timestamps_ms=batch.timestamps_ms[:-1], ends_with_damage=True
-            )
+            yield replace(batch, records=batch.records[:-1], origins=batch.origins[:-1], ends_with_damage=True)
 
         monkeypatch.setattr(service.replica.log, "scan", scan_with_damage)
         assert "a record before it is damaged" in await read_past(service, revision)

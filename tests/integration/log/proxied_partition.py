@@ -47,7 +47,7 @@ class ProxiedPartition:
         """Send a batch under any producer identity, without the proxy. Return the broker's error code."""
         batch = build_batch(entries, producer=producer, sequence=sequence, now_ms=NOW_MS)
         connection = await self.direct.connection()
-        code, _ = await connection.produce(self.site.topic, batch, timeout_ms=5000)
+        code, _, _ = await connection.produce(self.site.topic, batch, timeout_ms=5000)
         return code
 
 

@@ -77,7 +77,7 @@ def test_batches_and_other_requests_share_a_connection_until_it_is_closed(
         assert leader is not None
         async with relayed(leader, tls=tls) as (connection, relay):
             for offset in (1, 2):
-                assert await connection.produce(topic, BATCH, timeout_ms=5000) == (0, offset)
+                assert (await connection.produce(topic, BATCH, timeout_ms=5000))[:2] == (0, offset)
                 assert (await connection.find_leader(topic)).leader == leader
             relay.is_silent = True
             unanswered = connection.produce(topic, BATCH, timeout_ms=5000)

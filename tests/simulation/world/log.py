@@ -13,7 +13,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Batch, Entry, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, OutcomeUnknown, ReplicaError
-from sharedlogkv_replica.log.fenced_writer import OutOfSequence
+from sharedlogkv_replica.log.fenced_writer import Appended, OutOfSequence
 from sharedlogkv_replica.log.own_batches import REST_SECONDS
 from tests.simulation.world.network import Network
 from tests.simulation.world.scheduler import Process
@@ -173,10 +173,10 @@ class RemoteLog(FaultyLog):
 
     async def _append_batch(
         self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
-    ) -> Offset:
+    ) -> Appended:
         await self._connect(deadline)
         loop = asyncio.get_running_loop()
-        answer: asyncio.Future[Offset | ReplicaError] = loop.create_future()
+        answer: asyncio.Future[Appended | ReplicaError] = loop.create_future()
         request = self._broker.process.create_task(self._deliver(entries, producer, deadline - loop.time(), answer))
         try:
             async with asyncio.timeout_at(deadline):
@@ -195,7 +195,7 @@ class RemoteLog(FaultyLog):
         entries: Sequence[Entry],
         producer: ProducerIdentity | None,
         timeout_seconds: float,
-        answer: asyncio.Future[Offset | ReplicaError],
+        answer: asyncio.Future[Appended | ReplicaError],
     ) -> None:
         """Take a batch to the broker, and its answer back. This goes on if the sender is paused or killed."""
         has_arrived, deadline = False, asyncio.get_running_loop().time() + timeout_seconds

@@ -13,7 +13,7 @@ from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.reads.token import Token, parse_token
-from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Position, Revision
+from sharedlogkv_replica.core.records import BARRIER, START, Entry, LogRecord, Offset, Origin, Position, Revision
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogReplaced,
@@ -31,6 +31,7 @@ from tests.support.log.site import (
     as_records,
     numbered,
     opened,
+    read_origins,
     read_to,
 )
 
@@ -72,18 +73,28 @@ class LogContract:
         for entries in (numbered(3), numbered(2)):
             await append(log, *entries)
             times_ms.append(time.time_ns() // 1_000_000)
-        scanned: list[tuple[LogRecord, int]] = []
+        scanned: list[tuple[LogRecord, Origin]] = []
         async with aclosing(log.read(START)) as reading, aclosing(log.scan()) as scanning:
             await anext(reading)
             while len(scanned) < 5:
                 batch = await asyncio.wait_for(anext(scanning), DEADLINE_SECONDS)
-                scanned += zip(batch.records, batch.timestamps_ms, strict=True)
+                scanned += zip(batch.records, batch.origins, strict=True)
         assert [record for record, _ in scanned] == await read_to(log, Position(5))
-        assert all(times_ms[0] <= time_ms <= times_ms[1] for _, time_ms in scanned[:3])
-        assert all(times_ms[1] <= time_ms <= times_ms[2] for _, time_ms in scanned[3:])
+        assert all(times_ms[0] <= origin.logged_ms <= times_ms[1] for _, origin in scanned[:3])
+        assert all(times_ms[1] <= origin.logged_ms <= times_ms[2] for _, origin in scanned[3:])
         async with aclosing(log.scan(Position(4))) as scanning:
             batch = await asyncio.wait_for(anext(scanning), DEADLINE_SECONDS)
-        assert list(zip(batch.records, batch.timestamps_ms, strict=True)) == scanned[4:]
+        assert list(zip(batch.records, batch.origins, strict=True)) == scanned[4:]
+
+    @pytest.mark.asyncio
+    async def test_each_record_is_read_with_its_user_and_time(self, site: LogSite) -> None:
+        log, restored = await opened(site), Entry(b"d", b"", b"3", b"ada", 1234)
+        await append(log, Entry(b"a", b"", b"1", b"ada"), Entry(b"b", None, None, "zoë".encode()), Entry(b"c", b""))
+        await append(log, restored)
+        origins = await read_origins(log, Position(1), Position(4))
+        assert [origin.user for origin in origins] == ["zoë", "", "ada"]
+        assert [origin.time_ms for origin in origins] == [origins[0].logged_ms, origins[0].logged_ms, 1234]
+        assert origins[2].logged_ms >= origins[0].logged_ms > 1234
 
     @pytest.mark.asyncio
     async def test_batches_are_read_back_in_the_order_of_their_appends(self, site: LogSite) -> None:

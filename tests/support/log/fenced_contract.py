@@ -14,7 +14,16 @@ from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, LogRecord, Offs
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown, RecordTooLarge
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter
-from tests.support.log.site import DEADLINE_SECONDS, LogSite, append, as_records, numbered, opened, read_to
+from tests.support.log.site import (
+    DEADLINE_SECONDS,
+    LogSite,
+    append,
+    as_records,
+    numbered,
+    opened,
+    read_origins,
+    read_to,
+)
 
 CLAIM_KEY = b"\x00claim"
 
@@ -79,6 +88,16 @@ class Contender:
 
 class FencedContract:
     """The tests. `site` is a fixture of the subclass."""
+
+    @pytest.mark.asyncio
+    async def test_the_writer_learns_the_timestamp_that_readers_see(self, site: LogSite) -> None:
+        log = await opened(site)
+        producer = log.fenced_writer()
+        await claim(producer, "a")
+        for _ in range(5):
+            first = await write(producer, Entry(b"key", b"1"))
+            (origin,) = await read_origins(log, Position(first), Position(first + 1))
+            assert producer.appended_ms == origin.time_ms > 0
 
     @pytest.mark.asyncio
     async def test_a_claim_is_the_last_record_of_the_batch_that_was_built_for_its_producer_identity(

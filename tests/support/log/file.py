@@ -73,8 +73,8 @@ class FileSite:
     def _append(self, entries: Sequence[Entry], *, offsets: int) -> None:
         with self._locked() as file:
             end = max((batch.end for batch in BatchCursor().read(file)), default=0)
-            records = [(entry.key, entry.value, entry.rev) for entry in entries]
-            batch = StoredBatch(end, end + offsets, timestamp_ms=1, records=records)
+            batch = StoredBatch.of(end, entries, timestamp_ms=1)
+            batch.end = end + offsets
             os.pwrite(file.fileno(), encode_batch(batch), self.path.stat().st_size)
 
     @contextmanager

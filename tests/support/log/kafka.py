@@ -33,6 +33,7 @@ from confluent_kafka.admin import (
 from sharedlogkv_replica.core.records import Entry, Position
 from sharedlogkv_replica.log.base import REV_HEADER
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
+from sharedlogkv_replica.log.kafka.produce import build_headers
 from sharedlogkv_replica.log.kafka.topic_settings import format_topic_id
 from tests.support.eventually import eventually
 from tests.support.waiting import wait_until
@@ -258,7 +259,7 @@ class KafkaCluster:
     @staticmethod
     def _send(producer: Producer, topic: str, entries: Sequence[Entry], partition: int = 0) -> None:
         for entry in entries:
-            headers: list[tuple[str, str | bytes | None]] = [] if entry.rev is None else [(REV_HEADER, entry.rev)]
+            headers: list[tuple[str, str | bytes | None]] = [*build_headers(entry)]
             while True:
                 try:
                     producer.produce(topic, value=entry.value, key=entry.key, partition=partition, headers=headers)

@@ -13,7 +13,7 @@ from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogTruncated, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.base import LogDescription, SharedLog, check_batch_size
-from sharedlogkv_replica.log.fenced_writer import NoFence
+from sharedlogkv_replica.log.fenced_writer import Appended, NoFence
 from sharedlogkv_replica.log.memory import MemoryLog, MemoryPartition
 
 SHORT_SECONDS: Final = 0.05
@@ -86,18 +86,18 @@ class MemoryBroker(MemoryPartition):
 
         A record is replaced only by a later record of its key that is itself older than the compaction lag.
         """
-        now_ms, stored = self._now_ms(), list(zip(self._records, self._timestamps_ms, strict=True))
+        now_ms, stored = self._now_ms(), list(zip(self._records, self._origins, strict=True))
         young_ms, dead_ms = now_ms - self.compaction_lag_seconds * 1000, now_ms - self.tombstone_seconds * 1000
-        last = {record[1]: record[0] for record, timestamp_ms in stored if timestamp_ms <= young_ms}
+        last = {record[1]: record[0] for record, origin in stored if origin.logged_ms <= young_ms}
         kept = [
-            (record, timestamp_ms)
-            for record, timestamp_ms in stored
+            (record, origin)
+            for record, origin in stored
             if record[0] >= end
-            or timestamp_ms > young_ms
-            or (last[record[1]] == record[0] and (record[2] is not None or timestamp_ms > dead_ms))
+            or origin.logged_ms > young_ms
+            or (last[record[1]] == record[0] and (record[2] is not None or origin.logged_ms > dead_ms))
         ]
         self._records = [record for record, _ in kept]
-        self._timestamps_ms = [timestamp_ms for _, timestamp_ms in kept]
+        self._origins = [origin for _, origin in kept]
 
     def begin_transaction(self, entries: Sequence[Entry]) -> None:
         """Append the entries in a transaction of another program. Until it ends, readers stop before it."""
@@ -110,7 +110,7 @@ class MemoryBroker(MemoryPartition):
         (start, count), self._transaction = self._transaction, None
         if not commit:
             first = bisect_left(self._records, int(start), key=itemgetter(0))
-            del self._records[first : first + count], self._timestamps_ms[first : first + count]
+            del self._records[first : first + count], self._origins[first : first + count]
         self.skip(1)  # the marker
 
     @property
@@ -121,14 +121,14 @@ class MemoryBroker(MemoryPartition):
     def delete_before(self, begin: Position) -> None:
         """Drop every record below `begin`. The log then begins there."""
         kept = bisect_left(self._records, int(begin), key=itemgetter(0))
-        del self._records[:kept], self._timestamps_ms[:kept]
+        del self._records[:kept], self._origins[:kept]
         self.begin = begin
         self.wake()
 
     def lose_from(self, end: Position) -> None:
         """Drop every record from `end` on, acknowledged or not, as Kafka does after an unclean leader election."""
         kept = bisect_left(self._records, int(end), key=itemgetter(0))
-        del self._records[kept:], self._timestamps_ms[kept:]
+        del self._records[kept:], self._origins[kept:]
         self.end = end
         self.wake()
 
@@ -141,7 +141,7 @@ class MemoryBroker(MemoryPartition):
         """Replace the log by an empty one with a new id."""
         self.log_id = f"memory-{secrets.token_hex(8)}"
         self.begin = self.end = START
-        self._records, self._timestamps_ms, self._epochs = [], [], {}
+        self._records, self._origins, self._epochs = [], [], {}
         self.wake()
 
     def check_exists(self) -> None:
@@ -165,7 +165,7 @@ class MemoryBroker(MemoryPartition):
         if batch is None or batch.position <= end:
             return batch
         records = [record for record in batch.records if record[0] < end]
-        return Batch(records, end, batch.timestamp_ms, batch.timestamps_ms[: len(records)]) if records else None
+        return batch.part(0, len(records), end) if records else None
 
 
 class FaultyLog(MemoryLog):
@@ -238,7 +238,7 @@ class FaultyLog(MemoryLog):
 
     async def _append_batch(
         self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
-    ) -> Offset:
+    ) -> Appended:
         check_batch_size(entries, self._broker.batch_limit_bytes)
         await self._reach(deadline)
         self._broker.check_exists()

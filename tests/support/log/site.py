@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Final, Protocol
 
-from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
+from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Origin, Position
 from sharedlogkv_replica.log.base import SharedLog
 
 DEADLINE_SECONDS: Final = 30.0
@@ -62,6 +62,11 @@ async def opened(site: LogSite) -> SharedLog:
 async def read_to(log: SharedLog, end: Position, *, start: Position = START) -> list[LogRecord]:
     """Return all records from `start` until the position has reached `end`. Check that they come in order."""
     return [record for batch in await batches_to(log, end, start=start) for record in batch.records]
+
+
+async def read_origins(log: SharedLog, start: Position, end: Position) -> list[Origin]:
+    """Return the origins of the records that `read_to` returns."""
+    return [origin for batch in await batches_to(log, end, start=start) for origin in batch.origins]
 
 
 async def batches_to(log: SharedLog, end: Position, *, start: Position = START) -> list[Batch]:

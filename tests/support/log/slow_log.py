@@ -65,15 +65,15 @@ class BreakingLog(SlowLog):
 
     async def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         async for batch in super().read(start):
-            rest = batch.records
+            rest = batch
             while True:
                 if self.breaks:
                     self.breaks = False
                     raise LogUnavailable("the reader broke")
                 count = self._random.choice((1, 2, 5, 50))
-                part, rest = rest[:count], rest[count:]
-                if not rest:
-                    yield Batch(part, batch.position, batch.timestamp_ms)
+                if count >= len(rest.records):
+                    yield rest
                     break
-                yield Batch(part, Position(part[-1][0] + 1), batch.timestamp_ms)
+                part, rest = rest.split(Position(rest.records[count - 1][0] + 1))
+                yield part
                 await asyncio.sleep(0)

@@ -183,6 +183,6 @@ async def _lands(site: KafkaSite, producer: ProducerIdentity) -> None:
     code = 47
     async with asyncio.timeout(RECOVERY_SECONDS):
         while code == 47:
-            code, _ = await connection.produce(site.topic, batch, timeout_ms=5000)
+            code, _, _ = await connection.produce(site.topic, batch, timeout_ms=5000)
     connection.abort()
     assert code == 0

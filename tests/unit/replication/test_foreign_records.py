@@ -11,6 +11,7 @@ from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.core.storage.foreign_records import NO_VERSION
 from sharedlogkv_replica.core.writes.transactions import Get, Transaction, TransactionResult
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from sharedlogkv_replica.log.fenced_writer import Appended
 from sharedlogkv_replica.replication.commit.batch_builder import REWRITE_INTERVAL_SECONDS
 from sharedlogkv_replica.replication.commit.write_queue import BATCH_RECORDS
 from sharedlogkv_replica.replication.leadership.take_over import QUIET_SECONDS
@@ -53,7 +54,7 @@ class SlowRewritesLog(SlowLog):
 
     async def _append_batch(
         self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
-    ) -> Offset:
+    ) -> Appended:
         await asyncio.sleep(1.05 * REWRITE_INTERVAL_SECONDS * len(entries) / BATCH_RECORDS)
         return await super()._append_batch(entries, producer, deadline)
 

@@ -7,10 +7,11 @@ from contextlib import asynccontextmanager
 import pytest
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.records import Entry, LeaseId, Offset
+from sharedlogkv_replica.core.records import Entry, LeaseId
 from sharedlogkv_replica.core.writes.transactions import GrantLease, KeepLeaseAlive, Put, Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LogUnavailable, NoLeader
+from sharedlogkv_replica.log.fenced_writer import Appended
 from sharedlogkv_replica.log.throttle import MAX_PAUSE_SECONDS
 from sharedlogkv_replica.peers.responses import response_of, result_of
 from sharedlogkv_replica.replication.commit.write_queue import THROTTLE_WARNING_SECONDS, QueueLimits
@@ -35,10 +36,10 @@ class ThrottledLog(SlowLog):
 
     async def _append_batch(
         self, entries: Sequence[Entry], producer: ProducerIdentity | None, deadline: float
-    ) -> Offset:
-        first = await super()._append_batch(entries, producer, deadline)
+    ) -> Appended:
+        appended = await super()._append_batch(entries, producer, deadline)
         self.throttle.note_answer(self.pause_seconds)
-        return first
+        return appended
 
 
 @asynccontextmanager

@@ -149,11 +149,12 @@ class PastScan:
         return self._find_revision() if self._point is None else self._point.revision
 
     def add(self, batch: Batch) -> ScanStep:
-        """Process a batch with timestamps."""
+        """Process a batch."""
         step = ScanStep([], [], [], min(batch.position, self._end))
         start, end = self._key_range
-        for record, time_ms in zip(batch.records, batch.timestamps_ms, strict=True):
+        for record, origin in zip(batch.records, batch.origins, strict=True):
             offset, key, value, header = record
+            time_ms = origin.logged_ms
             if offset >= self._end:
                 break
             if self.position == START:

@@ -10,6 +10,7 @@ The scan needs memory for the keys. If they do not fit, one pass over the log co
 
 from array import array
 from collections.abc import Iterator
+from itertools import compress
 from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
@@ -58,9 +59,9 @@ class LiveRecords:
 
     def compact(self, batch: Batch) -> Batch:
         """Return `batch` without the puts and leases that are replaced before `end`. Deletions stay."""
-        return Batch(
-            [record for record in batch.records if self._is_needed(record)], batch.position, batch.timestamp_ms
-        )
+        needed = [self._is_needed(record) for record in batch.records]
+        records, origins = list(compress(batch.records, needed)), list(compress(batch.origins, needed))
+        return Batch(records, batch.position, batch.timestamp_ms, origins)
 
     def _is_needed(self, record: LogRecord) -> bool:
         offset, key, value, _ = record

@@ -1,18 +1,20 @@
 """Decodes a sequence of librdkafka's messages: records, and errors in place of records."""
 
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, replace
-from typing import TypeAlias, cast
+from dataclasses import dataclass
+from typing import Final, TypeAlias, cast
 
 from confluent_kafka import KafkaError, Message
 
-from sharedlogkv_replica.core.records import Batch, LogRecord, Offset, Position
+from sharedlogkv_replica.core.records import Batch, LogRecord, Offset, OriginList, Position
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, ReplicaError
-from sharedlogkv_replica.log.base import REV_HEADER
+from sharedlogkv_replica.log.base import REV_HEADER, TIME_HEADER, USER_HEADER
 from sharedlogkv_replica.log.kafka.errors import ABSENT, DENIED, GROUP_ERRORS, TRUNCATED, UNDECODABLE, missing_acl
 
 _Headers: TypeAlias = list[tuple[str, bytes | None]] | None
 """Headers of a consumed record. The library's type is wider, and makes the compiled decoder slower."""
+
+_TIME_DIGITS: Final = 15
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,32 +59,40 @@ def decode(messages: Sequence[Message], position: Position) -> Decoded:
     return decoded
 
 
-def add_timestamps(decoded: Decoded, messages: Sequence[Message]) -> Decoded:
-    """Return the result of decoding `messages`, with the time of each record."""
-    timestamps_ms = [message.timestamp()[1] for message in messages if message.error() is None]
-    return replace(decoded, batch=replace(decoded.batch, timestamps_ms=timestamps_ms[: len(decoded.batch.records)]))
-
-
 def _decode_records(messages: Sequence[Message]) -> Decoded:
-    # With `map`, a replay does not look up four methods for each record.
-    revs = [_find_rev(headers) for headers in cast("Iterator[_Headers]", map(Message.headers, messages))]
+    # With `map`, a replay does not look up five methods for each record.
+    collected = OriginList()
+    all_headers = cast("Iterator[_Headers]", map(Message.headers, messages))
+    timestamps: Iterator[tuple[int, int]] = map(Message.timestamp, messages)
+    revs = [_read_headers(headers, next(timestamps)[1], collected) for headers in all_headers]
     columns = map(Message.offset, messages), map(Message.key, messages), map(Message.value, messages), revs
     records = cast("list[LogRecord]", list(zip(*columns, strict=True)))  # only an error may have no offset
-    batch = Batch(records, Position(records[-1][0] + 1), messages[-1].timestamp()[1])
+    batch = Batch(records, Position(records[-1][0] + 1), messages[-1].timestamp()[1], collected.origins)
     return Decoded(batch, last_leader_epoch=messages[-1].leader_epoch())
 
 
-def _find_rev(headers: _Headers) -> bytes | None:
-    """Return the value of the header `slkv-rev`; None if there is none."""
+def _read_headers(headers: _Headers, timestamp_ms: int, collected: OriginList) -> bytes | None:
+    """Add the origin of a record to `collected`. Return its first header `slkv-rev`; None if there is none."""
+    rev: bytes | None = None
+    user, time_ms, has_rev = b"", 0, False
     if headers is not None:
         for name, value in headers:
             if name == REV_HEADER:
-                return value
-    return None
+                if not has_rev:
+                    rev, has_rev = value, True
+            elif value is None:
+                continue
+            elif name == USER_HEADER:
+                user = value
+            elif name == TIME_HEADER and len(value) <= _TIME_DIGITS and value.isdigit():
+                time_ms = int(value)
+    collected.add(user, time_ms, timestamp_ms)
+    return rev
 
 
 def _decode_with_errors(messages: Sequence[Message], position: Position) -> Decoded:
     records: list[LogRecord] = []
+    collected = OriginList()
     timestamp_ms = 0
     leader_epoch: int | None = None
     undecodable: str | None = None
@@ -91,10 +101,10 @@ def _decode_with_errors(messages: Sequence[Message], position: Position) -> Deco
     for message in messages:
         error, offset = message.error(), message.offset() or 0
         if error is None:
-            rev = _find_rev(cast("_Headers", message.headers()))
+            timestamp_ms, leader_epoch = message.timestamp()[1], message.leader_epoch()
+            rev = _read_headers(cast("_Headers", message.headers()), timestamp_ms, collected)
             records.append((Offset(offset), message.key(), message.value(), rev))
             position = Position(offset + 1)
-            timestamp_ms, leader_epoch = message.timestamp()[1], message.leader_epoch()
             continue
         code, text = error.code(), error.str()
         if code == KafkaError._PARTITION_EOF:
@@ -111,4 +121,6 @@ def _decode_with_errors(messages: Sequence[Message], position: Position) -> Deco
             failure = LogRefused(f"the log can't be read: {text}{right}")
         elif code not in GROUP_ERRORS:
             errors.append(text)
-    return Decoded(Batch(records, position, timestamp_ms), undecodable, errors, failure, leader_epoch)
+    return Decoded(
+        Batch(records, position, timestamp_ms, collected.origins), undecodable, errors, failure, leader_epoch
+    )

@@ -37,6 +37,7 @@ from sharedlogkv_replica.core.control_records import ProducerIdentity
 from sharedlogkv_replica.core.records import Entry, Offset
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
+from sharedlogkv_replica.log.fenced_writer import Appended
 from sharedlogkv_replica.log.kafka.errors import (
     LEADER_MOVED,
     ErrorKind,
@@ -96,7 +97,7 @@ class BatchDelivery:
         self._transactional_id = ""
         self._renewal_at = math.inf  # by the event loop's clock
 
-    async def append(self, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float) -> Offset:
+    async def append(self, entries: Sequence[Entry], producer: ProducerIdentity, deadline: float) -> Appended:
         """Append one batch under a producer identity. See `AppendBatch`."""
         loop = asyncio.get_running_loop()
         if loop.time() > self._renewal_at:
@@ -106,7 +107,7 @@ class BatchDelivery:
         batch = build_batch(entries, producer=producer, sequence=sequence, now_ms=now_ms)
         attempts = 0
 
-        async def send() -> tuple[int, int]:
+        async def send() -> tuple[int, Appended]:
             nonlocal attempts
             if self._throttle.until > self._throttle.since + SHORT_PAUSE_SECONDS:
                 # Each batch needs a new connection now, and the broker keeps the old ones until their pause ends.
@@ -117,17 +118,17 @@ class BatchDelivery:
             attempts += 1
             self._partition_leader.begin_wait(loop.time())
             try:
-                code, offset = await connection.produce(
+                code, offset, append_time_ms = await connection.produce(
                     self._partition_leader.topic, batch, timeout_ms=self._broker_timeout_ms
                 )
             finally:
                 self._partition_leader.end_wait()
             if code == 0 or kind_of_error(code) is not ErrorKind.UNKNOWN:
                 self._in_doubt = was_in_doubt and code != 0
-            return code, offset
+            return code, (Offset(offset), now_ms if append_time_ms < 0 else append_time_ms)
 
         try:
-            offset = await self.request(send, deadline)
+            appended = await self.request(send, deadline)
         finally:
             if self._in_doubt:  # also after a cancellation
                 self._in_doubt = False
@@ -139,7 +140,7 @@ class BatchDelivery:
         if self._failing:
             self._failing = False
             logger.info("the log can be written again")
-        return Offset(offset)
+        return appended
 
     async def new_producer(self, deadline: float) -> ProducerIdentity:
         """Return a producer identity that no other writer has. Raises the errors of `request`."""

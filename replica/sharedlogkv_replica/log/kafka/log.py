@@ -279,7 +279,7 @@ class KafkaLog(SharedLog):
         return self._known or await self._read_settings()
 
     async def _is_stamped(self, position: Position) -> bool:
-        reader = self._create_reader(position, LogCounters(), OwnBatches(), with_timestamps=True)
+        reader = self._create_reader(position, LogCounters(), OwnBatches())
         async with aclosing(reader.batches()) as batches:
             async for _ in batches:
                 if reader.is_first_record_stamped is not None:
@@ -322,7 +322,7 @@ class KafkaLog(SharedLog):
 
     def read(self, start: Position) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.read`."""
-        reader = self._create_reader(start, self.counters, self.own_batches, with_timestamps=False)
+        reader = self._create_reader(start, self.counters, self.own_batches)
         if self._reader is not None:
             reader.continue_after(self._reader)
         self._reader = reader
@@ -330,11 +330,9 @@ class KafkaLog(SharedLog):
 
     def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
         """See `SharedLog.scan`."""
-        return self._create_reader(start, LogCounters(), OwnBatches(), with_timestamps=True).batches()
+        return self._create_reader(start, LogCounters(), OwnBatches()).batches()
 
-    def _create_reader(
-        self, start: Position, counters: LogCounters, own_batches: OwnBatches, *, with_timestamps: bool
-    ) -> KafkaReader:
+    def _create_reader(self, start: Position, counters: LogCounters, own_batches: OwnBatches) -> KafkaReader:
         reader = KafkaReader(
             self._location.bootstrap_servers,
             self._topic,
@@ -346,7 +344,6 @@ class KafkaLog(SharedLog):
             known_end=lambda: max(self._last_end, self._continuity.acknowledged_end),
             in_sync_servers=lambda: _format_addresses(self._in_sync_brokers),
             own_batches=own_batches,
-            with_timestamps=with_timestamps,
         )
         self._readers.add(reader)
         if self._closed:

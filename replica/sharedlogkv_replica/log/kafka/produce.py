@@ -18,7 +18,7 @@ from typing import Final
 from sharedlogkv_replica.aio.alarm import Alarm
 from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.log.base import REV_HEADER
+from sharedlogkv_replica.log.base import REV_HEADER, TIME_HEADER, USER_HEADER
 
 PRODUCE_KEY: Final = 0
 OLDEST_VERSION: Final = 3
@@ -41,11 +41,23 @@ _ANSWER_START: Final = struct.Struct(">iiih")  # size, correlation id, number of
 _ANSWER_PARTITION: Final = struct.Struct(">iihqq")  # partitions, partition, error code, first offset, append time
 
 
+def build_headers(entry: Entry) -> list[tuple[str, bytes]]:
+    """Return the Kafka headers of a record."""
+    rev, user = entry.rev, entry.user
+    if rev is None:
+        headers = [(USER_HEADER, user)] if user else []
+    else:
+        headers = [(REV_HEADER, rev), (USER_HEADER, user)] if user else [(REV_HEADER, rev)]
+    if entry.time_ms:
+        headers.append((TIME_HEADER, b"%d" % entry.time_ms))
+    return headers
+
+
 def add_records(append: Callable[..., object], entries: Sequence[Entry], now_ms: int) -> None:
     """Pass `entries` to the method `append` of aiokafka's record builder. The loop is here to be compiled."""
     timestamp_ms: object = now_ms  # compiled code would make an object for each call
     for index, entry in enumerate(entries):
-        append(index, timestamp_ms, entry.key, entry.value, [] if entry.rev is None else [(REV_HEADER, entry.rev)])
+        append(index, timestamp_ms, entry.key, entry.value, build_headers(entry))
 
 
 class ProduceProtocol(asyncio.Protocol):
@@ -88,12 +100,12 @@ class ProduceProtocol(asyncio.Protocol):
         self._timeout_ms = 0
         self._prefix = b""  # for `_topic` and `_timeout_ms`: the bytes from the client id to the partition
         self._correlation_id = FIRST_CORRELATION_ID
-        self._answer: asyncio.Future[tuple[int, int]] | None = None
+        self._answer: asyncio.Future[tuple[int, int, int]] | None = None
         self._received = b""  # the beginning of the answer
         self._is_closed = False
         transport.set_protocol(self)
 
-    def send(self, topic: str, batch: bytes, timeout_ms: int) -> "asyncio.Future[tuple[int, int]]":
+    def send(self, topic: str, batch: bytes, timeout_ms: int) -> "asyncio.Future[tuple[int, int, int]]":
         """Send a batch. See `BrokerConnection.produce`.
 
         Raises:
@@ -110,7 +122,7 @@ class ProduceProtocol(asyncio.Protocol):
         size_bytes = _REQUEST_START.size + len(self._prefix) + len(batch)  # with the batch's size, without its own
         start = _REQUEST_START.pack(size_bytes, PRODUCE_KEY, self._version, self._correlation_id)
         self._transport.write(b"".join([start, self._prefix, _INT32.pack(len(batch)), batch]))
-        answer: asyncio.Future[tuple[int, int]] = self._loop.create_future()
+        answer: asyncio.Future[tuple[int, int, int]] = self._loop.create_future()
         self._answer = answer
         self._alarm.set(self._loop.time() + self._timeout_seconds)
         return answer
@@ -139,7 +151,7 @@ class ProduceProtocol(asyncio.Protocol):
         if code == 0:
             self._on_written(offset, append_time_ms)
         if not answer.done():
-            answer.set_result((code, offset))
+            answer.set_result((code, offset, append_time_ms))
 
     def eof_received(self) -> bool:
         """Have the transport closed: a broker that sends no more is of no use."""

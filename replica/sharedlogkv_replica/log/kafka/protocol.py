@@ -144,9 +144,10 @@ class BrokerConnection:
         response = await self._send(import_aiokafka().InitProducerIdRequest(transactional_id, TRANSACTION_TIMEOUT_MS))
         return response.error_code, ProducerIdentity(response.producer_id, response.producer_epoch)
 
-    def produce(self, topic: str, batch: bytes, *, timeout_ms: int) -> Awaitable[tuple[int, int]]:
-        """Send one batch. The result is Kafka's error code, and the batch's first offset if the code is 0.
+    def produce(self, topic: str, batch: bytes, *, timeout_ms: int) -> Awaitable[tuple[int, int, int]]:
+        """Send one batch. The result is Kafka's error code, the batch's first offset, and the broker's time in ms.
 
+        The last two are valid if the code is 0. The time is -1 if the records keep the writer's timestamps.
         No other request may be in flight on this connection at the same time.
 
         Args:

@@ -56,7 +56,7 @@ from sharedlogkv_replica.aio import idle
 from sharedlogkv_replica.core.records import START, Batch, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, ReplicaError
 from sharedlogkv_replica.log.counters import LogCounters
-from sharedlogkv_replica.log.kafka.decode import Decoded, add_timestamps, count_bytes, decode
+from sharedlogkv_replica.log.kafka.decode import Decoded, count_bytes, decode
 from sharedlogkv_replica.log.kafka.errors import GROUP_ERRORS
 from sharedlogkv_replica.log.kafka.fetch_pacer import PACED_FETCH_BYTES, PACED_PROPERTIES, FetchPacer
 from sharedlogkv_replica.log.kafka.fetch_size import FetchLimits, FetchSizer
@@ -134,10 +134,9 @@ class KafkaReader:
         in_sync_servers: returns the addresses of the partition's in-sync brokers in librdkafka's format; empty if they
             are unknown. The thread calls it after a stall, to avoid the broker that has failed.
         own_batches: the batches that need not be read at once. By default there are none.
-        with_timestamps: whether to set `Batch.timestamps_ms`, which slows down reading.
 
     Attributes:
-        is_first_record_stamped: True if the broker has set the time of the first record; only `with_timestamps`.
+        is_first_record_stamped: True if the broker has set the time of the first record.
     """
 
     def __init__(
@@ -153,7 +152,6 @@ class KafkaReader:
         known_end: Callable[[], Position] = lambda: START,
         in_sync_servers: Callable[[], str] = str,
         own_batches: OwnBatches | None = None,
-        with_timestamps: bool = False,
     ) -> None:
         self._bootstrap_servers = bootstrap_servers
         self._topic = topic
@@ -164,7 +162,6 @@ class KafkaReader:
         self._client_id = client_id
         self._known_end = known_end
         self._in_sync_servers = in_sync_servers
-        self._with_timestamps = with_timestamps
         self.is_first_record_stamped: bool | None = None
         self._loop = asyncio.get_running_loop()
         self._handed_over: collections.deque[Decoded] = collections.deque()
@@ -372,12 +369,9 @@ class KafkaReader:
     def _decode_from(self, first: Message, consumer: Consumer, position: Position) -> Decoded:
         """Decode `first` and the messages that wait behind it."""
         messages = [first, *consumer.consume(self._count_further_records(first, position), 0)]
-        decoded = decode(messages, position)
-        if not self._with_timestamps:
-            return decoded
         if self.is_first_record_stamped is None and first.error() is None:
             self.is_first_record_stamped = first.timestamp()[0] == TIMESTAMP_LOG_APPEND_TIME
-        return add_timestamps(decoded, messages)
+        return decode(messages, position)
 
     def _count_further_records(self, first: Message, position: Position) -> int:
         """Return how many records fit into a batch after `first`, if they are as large as it or as the last ones."""

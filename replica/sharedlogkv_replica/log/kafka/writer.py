@@ -47,7 +47,7 @@ class UnfencedWriter:
             producer = await self._ensure_producer(deadline)
             self.producer, self._retired = None, producer  # until it is certain that the sequence can be used again
             try:
-                offset = await self._delivery.append(entries, producer, deadline)
+                offset, _ = await self._delivery.append(entries, producer, deadline)
             except Fenced:
                 await self._delivery.pause()
                 continue

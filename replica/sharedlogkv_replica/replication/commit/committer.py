@@ -157,7 +157,8 @@ class Committer(abc.ABC):
         self._busy_since = sent_at
         self._in_flight.begin(batch, is_leading=is_leading)
         try:
-            return self._in_flight.succeed(batch, await self._append(batch), sent_at)
+            first = await self._append(batch)
+            return self._in_flight.succeed(batch, first, sent_at, self._appended_ms())
         except APPEND_ERRORS as error:
             self._in_flight.fail(batch, error)
             raise
@@ -169,6 +170,10 @@ class Committer(abc.ABC):
         """Pause after a failed batch. Writes that were too large together are sent again at once."""
         if not (isinstance(error, RecordTooLarge) and batch.writes):
             await asyncio.sleep(RETRY_PAUSE_SECONDS)
+
+    def _appended_ms(self) -> int:
+        """Return the timestamp of the batch that `_append` has just written; 0 if only the reader learns it."""
+        return 0
 
     @abc.abstractmethod
     def _is_batch_due(self) -> bool:

@@ -86,8 +86,10 @@ class InFlightBatch:
             self._announced_end = end = Position(batch.position + len(batch.entries))
             self._own_batches.announce(end)
 
-    def succeed(self, batch: SentBatch, first: Offset, sent_at: float) -> Offset:
+    def succeed(self, batch: SentBatch, first: Offset, sent_at: float, timestamp_ms: int) -> Offset:
         """Answer the writes of a batch that was acknowledged at the offset `first`. Return its last offset.
+
+        `timestamp_ms` is the time that the log has given to the records. Only a leader's batch needs it.
 
         Raises:
             OutcomeUnknown: another log has taken the batch.
@@ -111,7 +113,7 @@ class InFlightBatch:
         if header is not None:
             self._builder.committed_offset = Offset(end - 1)
             self._builder.committed_revision = header.revision
-            if state.apply_own_batch(first, batch.entries):
+            if state.apply_own_batch(first, batch.entries, timestamp_ms):
                 if is_map_as_planned:
                     self._assert_planned_effect(batch, header)
                 if header.requests or header.digest is not None:

@@ -258,6 +258,9 @@ class LeaderCommitter(Committer):
         assert batch.header is not None, "a leader appends nothing without a term"
         return self._fenced_writer.append(batch.entries, timeout_seconds=APPEND_TIMEOUT_SECONDS)
 
+    def _appended_ms(self) -> int:
+        return self._fenced_writer.appended_ms
+
     async def _stop(self) -> None:
         self.term = self._heartbeat_term = None
         self._refuse_writes(_NOT_LEADING)

@@ -50,7 +50,8 @@ class HeldBatches:
         if len(batches) == 1:
             return batches[0]
         records = [record for batch in batches for record in batch.records]
-        return Batch(records, batches[-1].position, max(batch.timestamp_ms for batch in batches))
+        origins = [origin for batch in batches for origin in batch.origins]
+        return Batch(records, batches[-1].position, max(batch.timestamp_ms for batch in batches), origins)
 
     def clear(self) -> None:
         """Forget all held records."""

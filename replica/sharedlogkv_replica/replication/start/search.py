@@ -51,10 +51,10 @@ class _Headers:
         self._undigested_since_ms: int | None = None
 
     def add(self, batch: Batch) -> None:
-        for (_, key, value, _), time_ms in zip(batch.records, batch.timestamps_ms, strict=True):
+        for (_, key, value, _), origin in zip(batch.records, batch.origins, strict=True):
             header = decode_control_record(BATCH_HEADER_KEY, value) if key == BATCH_HEADER_KEY else None
             if isinstance(header, BatchHeader):
-                self._add_header(header, time_ms)
+                self._add_header(header, origin.logged_ms)
 
     def _add_header(self, header: BatchHeader, time_ms: int) -> None:
         self.newest_ms = time_ms

@@ -48,7 +48,17 @@ from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
 from sharedlogkv_replica.core.lost_revisions import LostRevisions, ReadMark
 from sharedlogkv_replica.core.reads.completeness import Completeness, Moment
-from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position, Revision, records_from
+from sharedlogkv_replica.core.records import (
+    START,
+    Batch,
+    Entry,
+    LogRecord,
+    Offset,
+    Position,
+    Revision,
+    origins_of,
+    records_from,
+)
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.snapshot.superseded_records import SupersededRecords
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign
@@ -276,7 +286,7 @@ class AppliedState:
         self._update_is_restoring()
         self.lag.observe_applied(position, 0)
 
-    def apply_own_batch(self, first: Offset, entries: Sequence[Entry]) -> bool:
+    def apply_own_batch(self, first: Offset, entries: Sequence[Entry], timestamp_ms: int) -> bool:
         """Apply a batch of this replica as the leader, before the reader delivers it.
 
         `on_applied` is not called, because the committer already knows the outcome.
@@ -284,6 +294,7 @@ class AppliedState:
         Args:
             first: offset of the batch's first record, from the acknowledgement.
             entries: the records of the batch.
+            timestamp_ms: their timestamp, from the acknowledgement.
 
         Returns:
             False if the map can't apply the batch now, because it lacks earlier records or was dropped. If the map
@@ -292,7 +303,7 @@ class AppliedState:
         if not self.has_map or self.position != Position(first):
             return False
         records = records_from(first, entries)
-        self._apply_to_map(Batch(records, Position(first + len(records)), 0))
+        self._apply_to_map(Batch(records, Position(first + len(records)), 0, origins_of(entries, timestamp_ms)))
         return True
 
     def apply_new_records(self, batch: Batch) -> None:

@@ -5,7 +5,7 @@ from confluent_kafka import KafkaError, Message
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.records import USER_LIMIT_BYTES, Origin, Position
 from sharedlogkv_replica.errors import LogRefused, LogTruncated, ReplicaError
 from sharedlogkv_replica.log.kafka.decode import decode
 
@@ -42,6 +42,24 @@ def test_the_header_with_the_revision_is_found_among_others() -> None:
     ]
     for decoded in (decode(messages, Position(5)), decode([*messages, event(KafkaError._TRANSPORT)], Position(5))):
         assert [rev for *_, rev in decoded.batch.records] == [b"7 3 2", b"8", None, None, None]
+
+
+@pytest.mark.parametrize(
+    ("headers", "user", "time_ms"),
+    [
+        (None, "", 1005),
+        ([("slkv-rev", b"7"), ("slkv-user", "zoë".encode())], "zoë", 1005),
+        ([("slkv-time", b"77"), ("slkv-user", b"ada"), ("slkv-rev", b"7")], "ada", 77),
+        ([("slkv-user", None), ("slkv-time", None)], "", 1005),
+        ([("slkv-user", b"a\xffb"), ("slkv-time", b"-1")], "ab", 1005),
+        ([("slkv-user", b"a" * 9999), ("slkv-time", b"9" * 9999)], "a" * USER_LIMIT_BYTES, 1005),
+        ([("slkv-time", b"9" * 15)], "", 1005),
+    ],
+)
+def test_user_and_time_come_from_usable_headers(headers, user: str, time_ms: int) -> None:
+    for errors in ([], [event(KafkaError._TRANSPORT)]):
+        origins = decode([record(5, headers=headers), record(6), *errors], Position(5)).batch.origins
+        assert origins == [Origin(user, time_ms, 1005), Origin("", 1006, 1006)]
 
 
 def test_a_header_rev_of_another_program_is_no_revision() -> None:

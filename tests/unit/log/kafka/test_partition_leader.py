@@ -80,10 +80,10 @@ class Connection:
             return PartitionMetadata(0, FIRST, [FIRST, HEALTHY, OTHER])
         return PartitionMetadata(0, HEALTHY, [HEALTHY, OTHER])
 
-    async def produce(self, _topic: str, _batch: bytes, *, timeout_ms: int) -> tuple[int, int]:
+    async def produce(self, _topic: str, _batch: bytes, *, timeout_ms: int) -> tuple[int, int, int]:
         del timeout_ms
         await self._answer(self._cluster.answer_seconds)
-        return 0, 0
+        return 0, 0, -1
 
     def abort(self) -> "asyncio.Future[None]":
         self._closed.set_result(None)

@@ -106,7 +106,7 @@ async def test_an_answer_may_arrive_in_parts(version: int, part_bytes: int) -> N
         for begin in range(0, len(answer), part_bytes):
             assert not sent.done()
             wire.protocol.data_received(answer[begin : begin + part_bytes])
-        assert sent.result() == (code, offset)
+        assert sent.result()[:2] == (code, offset)
     assert (wire.pauses, wire.aiokafka.calls) == ([0, 1.5, 0], [])
 
 
