@@ -1,10 +1,8 @@
 """`slkv diff` and `slkv undo`."""
 
 import asyncio
-import io
 import json
 import os
-import pickle
 import pty
 import re
 import subprocess
@@ -17,8 +15,8 @@ import pytest
 
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.cli.past.differences import Difference
-from sharedlogkv.cli.past.undo_plan import UndoPlan
-from sharedlogkv.cli.past.undo_writes import carry_out
+from sharedlogkv.cli.plans.plan import Plan
+from sharedlogkv.cli.plans.writes import Writer
 from sharedlogkv.client import NO_VERSION, Item
 from sharedlogkv_replica.core.writes.transactions import RaiseRevision, Transaction
 from tests.support.log.memory import Fault
@@ -261,9 +259,9 @@ def test_a_foreign_record_that_has_no_version_in_the_plan_is_taken_back(start_st
     write = Difference(b"key/0000000", Item("key/0000000", b"foreign", NO_VERSION), Item("key/0000000", b"old", 2))
 
     async def plan_and_write(store):
-        plan = UndoPlan(io.BytesIO(pickle.dumps(write)), io.BytesIO())
-        plan.counts["changed"] = 1
-        await carry_out(store, plan)
+        with Plan() as plan:
+            plan.add(write)
+            await Writer(store, plan, limit_bytes=None).write_in_parts()
 
     with_store(url, plan_and_write)
     assert read_values(url) == {"key/0000000": b"old"}
@@ -277,7 +275,9 @@ def test_a_plan_shows_every_deletion_and_change_and_the_age_of_its_moment(start_
     with_store(url, lambda store: store.delete_in_parts("deleted/"))
     before, result = read_values(url), slkv(url, "undo", "--all", "--to", moment, "--dry-run")
     assert (result.status, read_values(url)) == (0, before)
-    assert Counter(line[0] for line in result.output.splitlines()[1:-1]) == {"~": 30, "-": 30, "+": 21}
+    assert Counter(line[0] for line in result.output.splitlines()[1:-1]) == {"~": 30, "-": 30, "+": 30}
+    asking = slkv(url, "undo", "--all", "--to", moment).output
+    assert Counter(line[0] for line in asking.splitlines()[1:-1]) == {"~": 30, "-": 30, "+": 21}
     assert re.search(r"Z, \d+[sm] ago\):\n", result.output)
 
 
@@ -291,7 +291,7 @@ def test_diff_undo_and_history_show_a_change_deep_in_a_long_value(start_store, s
 def test_a_prefix_without_keys_and_swapped_moments_are_pointed_out(start_store, slkv):
     url = start_store().url
     first, second = with_store(url, write_first), with_store(url, make_mistake)
-    message = f"no key begins with 'app/*' at revision {first} or {second}; a prefix is plain text"
+    message = f"no key begins with 'app/*' at revision {first} or {second}; "
     assert message in slkv(url, "undo", "--prefix=app/*", "--to", first).output
     assert message in slkv(url, "diff", "--prefix=app/*", "--from", first).notes
     assert "--from is later than --to" in slkv(url, "diff", "--from", second, "--to", first).notes

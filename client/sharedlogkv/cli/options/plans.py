@@ -9,10 +9,11 @@ from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 
 
-def _add_consent(command: Parser) -> None:
+def _add_plan(command: Parser) -> None:
+    command.add_argument("--keys-only", action="store_true", help="show no values in the plan, as for a public log")
     add = command.add_mutually_exclusive_group().add_argument
     add("-y", "--yes", action="store_true", help="carry out the plan without asking")
-    add("--dry-run", action="store_true", help="only show the plan")
+    add("--dry-run", action="store_true", help="only show the plan, with all its keys")
 
 
 def _add_undo(command: Parser) -> None:
@@ -23,7 +24,7 @@ def _add_undo(command: Parser) -> None:
     add("--until", **POINT, help="undo only the changes up to this moment or revision")
     add("--with-leases", action="store_true", help="also undo keys with leases, except for locks and elections")
     add("--allow-empty", action="store_true", help="return even to a time at which the store had no keys")
-    _add_consent(command)
+    _add_plan(command)
 
 
 def _finish_undo(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
@@ -32,5 +33,5 @@ def _finish_undo(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
 
 
 COMMANDS: Final = (
-    Command("undo", "put back the values that keys had earlier", "past.undo:undo", _add_undo, _finish_undo),
+    Command("undo", "put back the values that keys had earlier", "undo.command:undo", _add_undo, _finish_undo),
 )

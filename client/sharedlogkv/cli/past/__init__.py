@@ -1,1 +1,1 @@
-"""A store at a past revision or moment, and the commands `diff` and `undo`."""
+"""A store at a past revision or moment, and the command `diff`."""

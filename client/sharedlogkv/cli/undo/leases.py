@@ -14,13 +14,13 @@ brought such a key back, nobody would release it. If an undo removed it, two cli
 A key that was *created* with a time to live is left out by default, because the HTTP API's simple lock is such a key.
 """
 
-import enum
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
 from sharedlogkv.cli.past.differences import Difference
+from sharedlogkv.cli.plans.plan import Reason, is_in_lock_queue
 from sharedlogkv.client import LeaseNotFound, Unsupported
 from sharedlogkv.client.keepalives import lease_path
 from sharedlogkv.client.messages import Request
@@ -30,27 +30,6 @@ from sharedlogkv.client.transport import Transport
 MIN_TTL_SECONDS: Final = 2
 MAX_TTL_SECONDS: Final = 365 * 86400
 _CACHED_LEASES: Final = 10_000
-
-
-class Reason(enum.Enum):
-    """The reasons why an undo leaves a key as it is. The name, in lower case, is for programs."""
-
-    LOCK = "it belongs to a lock or an election"
-    LEASED = "it has a lease, and may be a lock; --with-leases undoes it"
-    WAS_LEASED = "it had a lease, and may be a released lock; --with-leases undoes it"
-    LEASE_ENDED = "its lease has ended, or belongs to another user"
-    CHANGED_LATER = "it has changed after --until"
-    CHANGED_SINCE_PLAN = "it or its lease has changed since the plan"
-    TOO_LARGE = "the store no longer accepts its old value"
-
-
-LEASE_REASONS: Final = frozenset({Reason.LOCK, Reason.LEASED, Reason.WAS_LEASED, Reason.LEASE_ENDED})
-
-
-def is_in_lock_queue(key: bytes, lease: str) -> bool:
-    """Return whether a key is named after its lease, as in the locks and elections of etcd and of our own client."""
-    number = int.from_bytes(bytes.fromhex(lease), "big", signed=True)
-    return key.endswith((lease.encode(), b"/%x" % number, b"/%x" % int(lease, 16)))
 
 
 class LeaseRules:

@@ -1,0 +1,1 @@
+"""The command `undo`: finds the writes that take changes back."""
