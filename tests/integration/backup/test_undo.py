@@ -278,7 +278,7 @@ def test_a_plan_shows_every_deletion_and_change_and_the_age_of_its_moment(start_
     assert Counter(line[0] for line in result.output.splitlines()[1:-1]) == {"~": 30, "-": 30, "+": 30}
     asking = slkv(url, "undo", "--all", "--to", moment).output
     assert Counter(line[0] for line in asking.splitlines()[1:-1]) == {"~": 30, "-": 30, "+": 21}
-    assert re.search(r"Z, \d+[sm] ago\):\n", result.output)
+    assert re.search(r":\d\d \w+, \d+[sm] ago\):\n", result.output)
 
 
 def test_diff_undo_and_history_show_a_change_deep_in_a_long_value(start_store, slkv):
