@@ -1,4 +1,4 @@
-"""Runs the command of `slkv lock` in its own process group, so that signals also reach the command's children."""
+"""Runs the command of `slkv lock` or `run` in its own process group, so that signals also reach its children."""
 
 import asyncio
 import contextlib
@@ -12,8 +12,17 @@ from typing import Final, Self
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 
-_WATCHDOG: Final = "import os, sys; os.read(0, 1); os.killpg(int(sys.argv[1]), 9)"
-"""Kills a process group when its input ends. So the command does not outlive a `slkv` that is killed."""
+_WATCHDOG: Final = """import os, sys
+for group in [*sys.stdin.read().split(), sys.argv[1]]:
+    try:
+        os.killpg(int(group), 9)
+    except OSError:
+        pass
+"""
+"""Kills the groups in its input and its argument when the input ends. So no command outlives a killed `slkv`."""
+
+_KILL_SECONDS: Final = 1.0
+"""Longest wait for killed processes, which keep their ports and files for a moment."""
 
 _POLL_SECONDS: Final = 0.02
 
@@ -60,7 +69,8 @@ def _run_watchdog(*, group: int) -> Iterator["subprocess.Popen[bytes]"]:
 class ProcessGroup:
     """A command with its children. `with` starts it, and kills it at the end unless it has ended.
 
-    The command gets the terminal when it first needs it. It can't be suspended, because it would keep the lock.
+    The command gets the terminal when it first needs it. It can't be suspended, because it would keep a lock.
+    Some commands, such as `timeout` and interactive shells, move to a group of their own. This group counts too.
 
     Raises:
         CommandFailed: the command can't be started.
@@ -71,9 +81,9 @@ class ProcessGroup:
     _watchdog: "subprocess.Popen[bytes]"
     _cleanup: contextlib.ExitStack
 
-    def __init__(self, words: Sequence[str], variables: Mapping[str, str]) -> None:
+    def __init__(self, words: Sequence[str], environ: Mapping[str, str]) -> None:
         self._words = words
-        self._variables = variables
+        self._environ = environ
         self._ended = asyncio.Event()
 
     def __enter__(self) -> Self:
@@ -85,6 +95,8 @@ class ProcessGroup:
             stack.enter_context(handle_signals([signal.SIGCONT], self.send_signal))
             stack.callback(_move_terminal, self._id, os.getpgrp())
             self._process = self._start()
+            stack.callback(_move_terminal, self._process.pid, os.getpgrp())
+            self._inform_watchdog()
             self._cleanup = stack.pop_all()
         return self
 
@@ -96,8 +108,14 @@ class ProcessGroup:
 
     def send_signal(self, number: int) -> None:
         """Send a signal to all processes of the group."""
-        with contextlib.suppress(ProcessLookupError, PermissionError):
-            os.killpg(self._id, number)
+        for group in (self._id, self._process.pid):
+            _signal_group(group, number)
+
+    def signal_command(self, number: int) -> None:
+        """Send a signal to the command, and not to its children."""
+        if self._process.returncode is None:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(self._process.pid, number)
 
     async def wait(self) -> int:
         """Return the command's exit status as a shell reports it: 128 + N after the signal N."""
@@ -109,6 +127,7 @@ class ProcessGroup:
         """Return when the command and its children have ended, or the time has passed."""
         if self._watchdog.pid == self._id:  # The group is never empty while the first watchdog is in it.
             first, self._watchdog = self._watchdog, self._cleanup.enter_context(_run_watchdog(group=self._id))
+            self._inform_watchdog()
             first.kill()
             first.wait()
         with contextlib.suppress(TimeoutError):
@@ -124,40 +143,65 @@ class ProcessGroup:
             await self.wait_for_all(grace_seconds)
         finally:
             self.send_signal(signal.SIGKILL)
+        await self.wait_for_all(min(grace_seconds, _KILL_SECONDS))
+
+    def _inform_watchdog(self) -> None:
+        assert self._watchdog.stdin is not None
+        with contextlib.suppress(BrokenPipeError):  # The command may have killed its whole group.
+            os.write(self._watchdog.stdin.fileno(), b"%d" % self._process.pid)
 
     def _has_processes(self) -> bool:
-        with contextlib.suppress(ChildProcessError):  # As a container's process 1, `slkv` inherits the orphans.
-            os.waitpid(-self._id, os.WNOHANG)
-        try:
-            os.killpg(self._id, 0)
-        except (ProcessLookupError, PermissionError):
-            return False
-        return True
+        return any(_signal_group(group, 0) and not _has_only_zombies(group) for group in (self._id, self._process.pid))
 
     def _start(self) -> "subprocess.Popen[bytes]":
         try:
             # Descriptors from the shell, as in `3<file`, are passed on. Python's own are never inherited.
-            environ = {**os.environ, **self._variables}
-            return subprocess.Popen(self._words, env=environ, process_group=self._id, close_fds=False)
+            return subprocess.Popen(self._words, env=self._environ, process_group=self._id, close_fds=False)
         except OSError as error:
             is_missing = isinstance(error, FileNotFoundError)
             status = ExitStatus.COMMAND_NOT_FOUND if is_missing else ExitStatus.COMMAND_NOT_STARTED
             raise CommandFailed(f"can't run {self._words[0]!r}: {error.strerror}", status) from error
 
     def _check(self) -> None:
+        """Check the children. As a container's process 1, `slkv` also inherits orphans, and must reap them."""
+        children = -1 if os.getpid() == 1 else self._process.pid
+        with contextlib.suppress(ChildProcessError):
+            while (report := os.waitpid(children, os.WNOHANG | os.WUNTRACED))[0]:
+                if report[0] == self._process.pid and not self._ended.is_set():
+                    self._handle_status(report[1])
+
+    def _handle_status(self, status: int) -> None:
         """Note the end of the command, or let it continue if the terminal has stopped it."""
-        if self._ended.is_set():
-            return
-        pid, status = os.waitpid(self._process.pid, os.WNOHANG | os.WUNTRACED)
-        if not pid:
-            return
         if not os.WIFSTOPPED(status):
             self._process.returncode = os.waitstatus_to_exitcode(status)
             self._ended.set()
             return
         needs_terminal = os.WSTOPSIG(status) in (signal.SIGTTIN, signal.SIGTTOU)
-        if os.WSTOPSIG(status) == signal.SIGTSTP or (needs_terminal and _move_terminal(os.getpgrp(), self._id)):
+        group = self._process.pid if _signal_group(self._process.pid, 0) else self._id
+        if os.WSTOPSIG(status) == signal.SIGTSTP or (needs_terminal and _move_terminal(os.getpgrp(), group)):
             self.send_signal(signal.SIGCONT)
+
+
+def _signal_group(group: int, number: int) -> bool:
+    """Send a signal to a process group, and return True if it has a process that got it."""
+    try:
+        os.killpg(group, number)
+    except (ProcessLookupError, PermissionError):
+        return False
+    return True
+
+
+def _has_only_zombies(group: int) -> bool:
+    """Return True if /proc shows only ended processes in a group. A container's process 1 may never reap them."""
+    has_zombies = False
+    for path in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError, IndexError):
+            fields = (path / "stat").read_bytes().rpartition(b")")[2].split()  # from field 3 of proc_pid_stat(5) on
+            if fields[2] == b"%d" % group:
+                if (fields[0], fields[17]) != (b"Z", b"1"):  # the state, and the number of threads
+                    return False
+                has_zombies = True
+    return has_zombies
 
 
 def _move_terminal(from_group: int, to_group: int) -> bool:

@@ -51,7 +51,13 @@ class LockLost(LeaseLost):
 
 
 class LockTimeout(NotDone, TimeoutError):
-    """A lock was not acquired in time. The caller has left its queue."""
+    """A lock was not acquired in time. The caller has left its queue.
+
+    Attributes:
+        holder: the `value` of the lock's holder when the caller last looked; None if the store has not answered.
+    """
+
+    holder: bytes | None = None
 
 
 class Unavailable(NotDone):

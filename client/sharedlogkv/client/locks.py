@@ -146,9 +146,9 @@ class Lock:
                     raise LockLost(f"the place in the queue of {self._name!r} is lost: {key!r} was deleted")
                 if place == 0:
                     return queue.items[0], queue.revision
-                predecessor, revision = queue.items[place - 1].key, queue.revision
+                predecessor, holder, revision = queue.items[place - 1].key, queue.items[0].value, queue.revision
                 del queue  # Otherwise each waiter would keep a copy of the queue.
-                await self._wait_for_predecessor(predecessor, revision, deadline)
+                await self._wait_for_predecessor(predecessor, holder, revision, deadline)
             except LeaseNotFound as error:
                 raise LockLost(f"the place in the queue of {self._name!r} is lost: {error}") from error
             except (Unavailable, OutcomeUnknown, HistoryGone) as error:
@@ -156,12 +156,14 @@ class Lock:
                     raise LockTimeout(f"the lock {self._name!r} was not acquired in time: {error}") from error
                 await _pause(error, pauses)
 
-    async def _wait_for_predecessor(self, key: str, revision: int, deadline: float) -> None:
+    async def _wait_for_predecessor(self, key: str, holder: bytes, revision: int, deadline: float) -> None:
         try:
             async with asyncio.timeout_at(None if deadline == math.inf else deadline):
                 await self._wait_for_change(key, revision)
         except TimeoutError:
-            raise LockTimeout(f"the lock {self._name!r} was not acquired in time: another client has it") from None
+            error = LockTimeout(f"the lock {self._name!r} was not acquired in time: another client has it")
+            error.holder = holder
+            raise error from None
 
     async def _wait_for_change(self, key: str, revision: int) -> None:
         async with self._store.watch(key=key, after=revision, progress_seconds=PROGRESS_SECONDS) as watch:

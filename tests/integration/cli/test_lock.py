@@ -5,16 +5,20 @@ import json
 import os
 import pty
 import signal
+import socket
 import subprocess
 import sys
 from collections.abc import Iterator
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
 
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
+from tests.integration.client.client_stores import refusing_url
 from tests.support.replica.cli import build_environ
+from tests.support.replica.everyday import list_blocks
 from tests.support.replica.process import Running, leading
 from tests.support.waiting import wait_until
 
@@ -57,10 +61,13 @@ def test_the_status_is_that_of_the_command(replica: Running, settings, command: 
     assert count_keys(replica, "status") == 0
 
 
-def test_a_holder_without_a_command_keeps_others_waiting_until_it_is_interrupted(replica: Running, settings) -> None:
+def test_a_holder_without_a_command_keeps_others_waiting_until_it_is_interrupted(replica, settings, capfd) -> None:
     with locking(settings, "held", "-o", "json") as holder:
         number = json.loads(holder.stdout.readline())["fencingNumber"]
         assert run(["lock", "held", "--wait", "0", "--", "true"], settings) is ExitStatus.LOCK_TIMEOUT
+        assert f"the lock 'held' is held by {socket.gethostname()}:{holder.pid}," in capfd.readouterr().err
+        assert run(["lock", "held", "--cron", "1h", "--", "echo", "ran"], settings) is ExitStatus.OK
+        assert capfd.readouterr() == ("", "")
         with locking(settings, "held", "--", "printenv", "SLKV_FENCING_NUMBER") as waiter:
             wait_until(lambda: count_keys(replica, "held") == 2, what="the waiter's key", timeout_seconds=60)
             holder.send_signal(signal.SIGINT)
@@ -150,3 +157,63 @@ def test_children_end_under_the_lock_if_a_signal_reaches_the_group_directly(sett
         except subprocess.TimeoutExpired:
             os.killpg(group, signal.SIGKILL)
             raise
+
+
+@pytest.mark.parametrize("words", ["job ls", "job ls -l", "job sort -o file", "job --cron 1h"])
+def test_a_command_without_the_two_dashes_gets_a_hint(words: str, capfd) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        run(["lock", *words.split()], {})
+    assert capfd.readouterr().err.count("after `--`: lock NAME -- COMMAND") == 1
+
+
+@pytest.mark.parametrize("interval", ["5", "0 * * * *", "@daily", "0s"])
+def test_an_interval_that_could_be_misread_is_refused(interval: str, capfd) -> None:
+    with pytest.raises(SystemExit, match="2"):
+        run(["lock", "job", "--cron", interval, "--", "true"], {})
+    assert f"--cron: {interval!r} must be" in capfd.readouterr().err
+
+
+def test_the_recipe_for_cron_runs_a_short_job_once_and_the_other_hosts_are_silent(settings, tmp_path: Path) -> None:
+    [crontab] = list_blocks("Run a cron job once", "crontab")
+    (tmp_path / "make-report").write_text("#!/bin/sh\necho report; exit 7\n")
+    (tmp_path / "make-report").chmod(0o755)
+    environ = build_environ(**settings)
+    environ["PATH"] += f":{tmp_path}"
+
+    def start() -> subprocess.Popen[bytes]:
+        line = crontab.split(maxsplit=5)[5]
+        return subprocess.Popen(["sh", "-c", line], env=environ, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+
+    def finish(host: subprocess.Popen[bytes]) -> tuple[bytes, int]:
+        return host.communicate(timeout=60)[0], host.returncode
+
+    assert sorted(map(finish, [start(), start()])) == [(b"", 0), (b"report\n", 7)]
+    assert finish(start()) == (b"", 0)
+
+
+@pytest.mark.parametrize(("minutes_ago", "runs"), [(-5, 0), (25, 0), (35, 1), (59, 1), (None, 1)])
+def test_a_start_belongs_to_the_nearest_turn_of_the_schedule(settings, capfd, minutes_ago, runs: int) -> None:
+    time = "damaged" if minutes_ago is None else (datetime.now(UTC) - timedelta(minutes=minutes_ago)).isoformat()
+    run(["put", "turns/lock-last-run", json.dumps({"time": time, "holder": "other:1"})], settings)
+    capfd.readouterr()
+    for _ in range(2):
+        assert run(["lock", "turns", "--ttl", "60", "--cron", "1h", "--", "echo", "ran"], settings) is ExitStatus.OK
+    assert capfd.readouterr() == ("ran\n" * runs, "")
+
+
+def test_a_cron_job_does_not_hide_that_the_store_is_away(capfd) -> None:
+    with refusing_url() as url:
+        status = run(["lock", "job", "--cron", "1h", "--timeout", "0.05", "--", "echo", "ran"], {"SLKV_URL": url})
+    output, errors = capfd.readouterr()
+    assert (status, output, "no connection" in errors) == (ExitStatus.UNAVAILABLE, "", True)
+
+
+@pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 143), (signal.SIGKILL, -9)])
+def test_a_command_that_moves_to_its_own_process_group_ends_too(settings, number: int, status: int) -> None:
+    with locking(
+        settings, f"moved{number}", "--", "timeout", "100", "sh", "-c", "echo ready; exec sleep 100"
+    ) as holder:
+        assert holder.stdout.readline() == "ready\n"
+        holder.send_signal(number)
+        holder.communicate(timeout=30)  # `sleep` would keep the pipes open
+    assert holder.returncode == status

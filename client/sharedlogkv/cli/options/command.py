@@ -17,23 +17,31 @@ class Parser(argparse.ArgumentParser):
     Attributes:
         is_plugin: True in `kubectl slkv`.
         trailing_option: an option that takes a value only after `=`. See `scopes.add_scope`.
+        program_hint: says where another program's words belong. Each error has it if the words have no `--`.
     """
 
     def __init__(self, *, is_plugin: bool = False, **settings: Any) -> None:
         super().__init__(allow_abbrev=False, **settings)
         self.is_plugin = is_plugin
         self.trailing_option: str | None = None
+        self.program_hint: str | None = None
+        self._hint = ""
 
     def error(self, message: str) -> NoReturn:
         """End with a message that is safe for a terminal. argparse quotes surplus arguments as they are."""
-        super().error(escape_text(message))
+        super().error(escape_text(message + self._hint))
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
         """Move `trailing_option` behind the other words, so that it takes none of them as its value."""
         words = list(args)
         end = words.index("--") if "--" in words else len(words)
         words[:end] = sorted(words[:end], key=lambda word: word == self.trailing_option)
-        return super().parse_known_args(words, namespace)
+        self._hint = f"; {self.program_hint}" if self.program_hint and "--" not in words else ""
+        arguments, rest = super().parse_known_args(words, namespace)
+        if rest and self.program_hint:
+            self.error(f"unrecognized arguments: {' '.join(rest)}")
+        self._hint = ""
+        return arguments, rest
 
     def _match_arguments_partial(self, actions: Sequence[argparse.Action], arg_strings_pattern: str) -> list[int]:
         """Let an optional positional argument follow an option, as in `put KEY --ttl 5 VALUE`.

@@ -1,11 +1,12 @@
 """The standard streams. Results go to standard output, unbuffered; notes and errors go to standard error."""
 
+import contextlib
 import json
 import logging
 import os
 import stat
 import sys
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -79,6 +80,18 @@ def write_json(document: object) -> None:
 def note(message: str) -> None:
     """Write one line to standard error."""
     print(f"slkv: {escape_text(message)}", file=sys.stderr)
+
+
+@contextlib.contextmanager
+def hide_log(*, below: int) -> Iterator[None]:
+    """Leave out the client's log messages below a level during the block."""
+    logger = logging.getLogger("sharedlogkv")
+    before = logger.level
+    logger.setLevel(max(before, below))
+    try:
+        yield
+    finally:
+        logger.setLevel(before)
 
 
 class NoteHandler(logging.Handler):
