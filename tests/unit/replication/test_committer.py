@@ -252,6 +252,7 @@ class SlowWriter:
 
     def __init__(self, producer: FencedWriter) -> None:
         self.writer = producer
+        self.appended_ms = 0
 
     async def append(self, entries: Sequence[Entry], *, timeout_seconds: float) -> Offset:
         """Append after ten turns."""
