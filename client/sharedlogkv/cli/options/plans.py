@@ -4,7 +4,7 @@ import argparse
 from collections.abc import Sequence
 from typing import Final
 
-from sharedlogkv.cli.options import scopes
+from sharedlogkv.cli.options import scopes, sources
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 
@@ -32,6 +32,28 @@ def _finish_undo(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
         raise UsageError("name either a --prefix or --all")
 
 
+def _add_import(command: Parser) -> None:
+    sources.add_source(command)
+    scopes.add_prefix(command, summary="the keys go below it; `app` means `app/`")
+    add = command.add_argument
+    add("--all", action="store_true", help="in place of --prefix: the source's names are the whole keys")
+    add("--prune", action="store_true", help="delete the keys below the prefix that the source lacks")
+    add("--with-leases", action="store_true", help="also overwrite and prune keys with leases, except for locks")
+    _add_plan(command)
+
+
+def _finish_import(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    if arguments.all == (arguments.prefix is not None):
+        raise UsageError("name either the --prefix below which the keys go, or --all to take their names as they are")
+
+
 COMMANDS: Final = (
+    Command(
+        "import",
+        "load a folder, a file or a backup into a prefix; writes only what differs",
+        "transfer.import_command:run_import",
+        _add_import,
+        _finish_import,
+    ),
     Command("undo", "put back the values that keys had earlier", "undo.command:undo", _add_undo, _finish_undo),
 )

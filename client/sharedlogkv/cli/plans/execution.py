@@ -1,6 +1,7 @@
 """The steps that follow the making of a plan: show it, ask, write it, and report."""
 
 import itertools
+import shlex
 import sys
 from argparse import Namespace
 from collections.abc import Iterable, Mapping, Sequence
@@ -12,13 +13,28 @@ from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.plan import LEASE_REASONS, Plan
 from sharedlogkv.cli.plans.question import require_consent
 from sharedlogkv.cli.plans.writes import Writer
+from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
-from sharedlogkv.cli.terminal.text import format_count
+from sharedlogkv.cli.terminal.text import escape_bytes, format_count
 from sharedlogkv.client import NotDone, Store
 from sharedlogkv.client.model import build_member
 
 FIRST_REVISION: Final = 1
 """A leader's first write gets the revision after this one."""
+
+
+def format_undo(arguments: Namespace, scope: Scope, revision: int) -> str:
+    """Return the command that takes the keys of a scope back to a revision."""
+    words = ["kubectl", "slkv", "undo", arguments.store] if hasattr(arguments, "store") else ["slkv", "undo"]
+    for option in ("context", "namespace"):
+        words += [f"--{option}", value] if (value := getattr(arguments, option, None)) else []
+    name = escape_bytes(scope.name)
+    if name.startswith("-"):
+        name = f"\\x2d{name[1:]}"  # it would be taken for an option
+    words += ["--prefix", name] if scope.is_prefix and name else [name or "--all"]
+    words += ["--escaped"] if "\\" in name else []
+    words += ["--allow-empty"] if revision <= FIRST_REVISION else []
+    return shlex.join([*words, "--to", str(revision)])
 
 
 class Execution:
@@ -40,11 +56,6 @@ class Execution:
         self._writer = Writer(store, plan, limit_bytes=allowance.value_limit_bytes)
         self._is_atomic = self._writer.fits_one_transaction()
         self._left_out_by_plan = plan.left_out.total()
-
-    @property
-    def only_revision(self) -> int | None:
-        """The revision that has all written keys; None if there are none, or several revisions."""
-        return self._writer.last_revision if self._writer.revisions == 1 else None
 
     def show(self, title: str, *, if_empty: str, warnings: Sequence[str] = ()) -> None:
         """Print the plan, or the line `if_empty`. With `--output json`, standard error gets the lines."""

@@ -39,12 +39,11 @@ class Writer:
 
     Attributes:
         written: the number of keys that the store has confirmed.
-        revisions: the number of revisions that these keys have.
-        last_revision: the last of these revisions.
+        last_revision: the revision of the last write; None before the first.
     """
 
     def __init__(self, store: Store, plan: Plan, *, limit_bytes: int | None) -> None:
-        self.written = self.revisions = 0
+        self.written = 0
         self.last_revision: int | None = None
         self._store = store
         self._plan = plan
@@ -162,7 +161,6 @@ class Writer:
             conditions, operations = [*map(_build_condition, rows)], [*map(_build_operation, writes)]
             self.last_revision = (await self._store.transaction(if_=conditions, then=operations)).revision
         self.written += len(writes)
-        self.revisions += 1
 
     def _leave_out(self, key: bytes, reason: Reason, detail: str = "") -> None:
         self._plan.leave_out(key, reason)

@@ -1,0 +1,221 @@
+"""`slkv import`: its plan and its writes. The formats of its sources have their own tests."""
+
+import json
+import shlex
+from argparse import Namespace
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.cli.plans import execution
+from sharedlogkv.cli.scope import Scope
+from sharedlogkv.client import Put
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.support.replica.access import build_policy, build_user, token_of
+from tests.support.replica.contents import fill, read_values, with_store
+
+
+@pytest.fixture
+def save(tmp_path):
+    """Returns a new folder with these files."""
+
+    def save_folder(files):
+        folder = tmp_path / str(len(list(tmp_path.iterdir())))
+        folder.mkdir()
+        for name, content in files.items():
+            (folder / name).parent.mkdir(exist_ok=True)
+            (folder / name).write_bytes(content)
+        return folder
+
+    return save_folder
+
+
+@pytest.fixture
+def meanwhile(monkeypatch):
+    """Takes a store's URL and a function of a client. The function runs while the user reads the plan."""
+
+    def answer_after(url, work):
+        def answer(**_):
+            monkeypatch.undo()
+            with ThreadPoolExecutor() as pool:
+                pool.submit(with_store, url, work).result()
+
+        monkeypatch.setattr(execution, "require_consent", answer)
+
+    return answer_after
+
+
+def put(url, values, **options):
+    async def work(store):
+        return [await store.put(key, value, **options) for key, value in values.items()][-1].revision
+
+    return with_store(url, work)
+
+
+def read_versions(url):
+    return {item.key: item.version for item in with_store(url, lambda store: store.list(consistency="linearizable"))}
+
+
+def test_an_import_writes_only_what_differs_at_one_revision_and_names_its_undo(start_store, slkv, save):
+    url = start_store().url
+    revision = put(url, dict.fromkeys(("config/same", "config/changed", "config/gone", "config2/a", "config"), b"old"))
+    before, versions = read_values(url), read_versions(url)
+    words = "import", save({"same": b"old", "changed": b"new", "db/new": b""}), "--prefix", "config"
+
+    dry, unasked = slkv(url, *words, "--dry-run"), slkv(url, *words, "--prune", "--keys-only")
+    assert (dry.status, unasked.status, read_versions(url)) == (0, ExitStatus.USAGE, versions)
+    assert dry.output.splitlines()[1:3] == ["~ config/changed   old -> new", "+ config/db/new   (empty)"]
+    assert "--prune would delete 1 key" in dry.notes
+    assert unasked.output.splitlines()[1:4] == ["~ config/changed", "+ config/db/new", "- config/gone"]
+
+    done = slkv(url, *words, "--prune", "-y")
+    assert "not atomic" not in done.output
+    del versions["config/gone"]
+    versions |= dict.fromkeys(("config/changed", "config/db/new"), revision + 1)
+    assert read_versions(url) == versions
+    again = slkv(url, *words, "--prune", "-o", "json").json()
+    assert (again["written"], again["keys"], again["planRevision"], again["revision"]) == (0, 3, revision + 1, None)
+
+    assert done.output.endswith(f"slkv undo --prefix config/ --to {revision}\n")
+    assert slkv(url, *shlex.split(done.output.rpartition("slkv ")[2]), "-y").status == 0
+    assert read_values(url) == before
+
+
+@pytest.mark.parametrize("prefix", ["-a b/", "it's/\udcff/", "a\\x41/"])
+def test_the_named_undo_works_for_an_odd_prefix_in_a_new_store(start_store, slkv, save, prefix):
+    url = start_store().url
+    output = slkv(url, "import", save({"a": b"1"}), f"--prefix={prefix}", "-y").output
+    assert read_values(url) == {f"{prefix}a": b"1"}
+    assert slkv(url, *shlex.split(output.rpartition("slkv ")[2]), "-y").status == 0
+    assert read_values(url) == {}
+
+
+def test_the_undo_of_the_plugin_names_the_store_and_its_namespace():
+    arguments = Namespace(store="settings", namespace="shop", context=None)
+    command = execution.format_undo(arguments, Scope(b"", is_prefix=True), 7)
+    assert command == "kubectl slkv undo settings --namespace shop --all --to 7"
+
+
+@pytest.mark.parametrize("words", [(), ("--prefix", ""), ("--prefix", "a", "--all")])
+def test_an_import_needs_a_prefix_or_the_option_for_none(slkv, words):
+    with pytest.raises(SystemExit, match="2"):
+        slkv("http://127.0.0.1:1", "import", ".", "--yes", *words)
+
+
+def test_an_empty_source_prunes_nothing(start_store, slkv, save):
+    url = start_store().url
+    fill(url, 1)
+    words = "import", save({".git/HEAD": b""}), "--prefix=key/", "--yes"
+    assert slkv(url, *words, "--prune").status == ExitStatus.CONDITION_FAILED
+    assert "has no keys" in slkv(url, *words).output
+    assert len(read_values(url)) == 1
+
+
+def test_a_key_behind_a_link_that_is_not_followed_is_not_pruned(start_store, slkv, save):
+    url = start_store().url
+    put(url, {"link/a": b"1", "gone": b"1"})
+    folder = save({"a": b"1"})
+    (folder / "link").symlink_to(save({"a": b"2"}))
+    assert slkv(url, "import", folder, "--all", "--prune", "-y").status == 0
+    assert read_values(url) == {"a": b"1", "link/a": b"1"}
+
+
+@pytest.mark.parametrize("key", ["p/changed", "p/new", "p/gone", "p/same"])
+def test_nothing_of_a_small_import_is_written_if_a_key_has_changed(start_store, slkv, save, meanwhile, key):
+    url = start_store().url
+    put(url, dict.fromkeys(("p/changed", "p/gone", "p/same"), b"old"))
+    before = read_values(url)
+    meanwhile(url, lambda store: store.put(key, "theirs"))
+    result = slkv(url, "import", save({"changed": b"new", "new": b"new", "same": b"old"}), "--prefix=p", "--prune")
+    assert (result.status, read_values(url)) == (ExitStatus.CONDITION_FAILED, before | {key: b"theirs"})
+    assert f"nothing was written, because somebody has changed the key '{key}'" in result.notes
+
+
+@pytest.mark.parametrize(("count", "size_bytes", "is_atomic"), [(128, 1, True), (129, 1, False), (3, 6000, False)])
+def test_the_plan_says_truly_whether_it_is_atomic(start_store, slkv, save, count, size_bytes, is_atomic):
+    url = start_store(value_limit_bytes=100_000).url
+    files = {str(number): bytes(size_bytes) for number in range(count)}  # JSON needs six bytes for a zero
+    result = slkv(url, "import", save(files), "--all", "-y", "-o", "json")
+    assert (result.json()["atomic"], "not atomic" not in result.notes) == (is_atomic, is_atomic)
+    assert (len(set(read_versions(url).values())) == 1) is is_atomic
+    assert read_values(url) == files
+
+
+def test_a_large_import_leaves_out_only_the_key_that_has_changed(start_store, slkv, save, meanwhile):
+    url = start_store().url
+    files = {str(number): b"ours" for number in range(130)}
+    meanwhile(url, lambda store: store.put("17", "theirs"))
+    result = slkv(url, "import", save(files), "--all")
+    assert (result.status, read_values(url)) == (ExitStatus.CONDITION_FAILED, files | {"17": b"theirs"})
+    assert "left out '17'" in result.notes
+    assert "Wrote 129 keys" in result.output
+
+
+@pytest.mark.parametrize(("count", "theirs"), [(3, 3), (3, 1), (130, 100)])
+def test_two_equal_imports_at_once_both_succeed(start_store, slkv, save, meanwhile, count, theirs):
+    url = start_store().url
+    files = {str(number): b"1" for number in range(count)}
+    meanwhile(url, lambda store: store.transaction(then=[Put(str(number), "1") for number in range(theirs)]))
+    assert slkv(url, "import", save(files), "--all", "-o", "json").json()["written"] == count - theirs
+    assert read_values(url) == files
+
+
+def test_keys_with_leases_are_left_out_and_locks_always(start_store, slkv, save):
+    url = start_store().url
+    put(url, dict.fromkeys(("p/same", "p/differs", "p/registered"), b"old"), ttl_seconds=600)
+    lease = with_store(url, lambda store: store.leases.grant(600)).id
+    lock = f"p/job/lock-{lease}"
+    put(url, {lock: b"old"}, lease=lease)
+    before = read_versions(url)
+    words = "--prefix=p/", "--prune", "-y", "-o", "json"
+
+    assert slkv(url, "import", save({"same": b"old"}), *words).json()["leased"] == 3
+    folder = save({"same": b"old", "differs": b"new"})
+    result = slkv(url, "import", folder, *words)
+    assert (result.status, read_versions(url)) == (ExitStatus.CONDITION_FAILED, before)
+    reasons = {each["key"]: each["reason"] for each in json.loads(result.output)["leftOut"]}
+    assert reasons == {"p/differs": "leased", lock: "lock", "p/registered": "leased"}
+
+    assert slkv(url, "import", folder, *words, "--with-leases").status == 0
+    items = with_store(url, lambda store: store.list(consistency="linearizable"))
+    assert {item.key: bool(item.lease) for item in items} == {"p/differs": False, lock: True, "p/same": True}
+
+
+def test_a_value_above_the_limit_is_named_before_anything_is_written(start_store, slkv, save):
+    url = start_store(value_limit_bytes=5000).url
+    for option in ("--yes", "--dry-run"):
+        result = slkv(url, "import", save({"a": b"1", "big": bytes(5001)}), "--all", option)
+        assert (result.status, read_values(url)) == (ExitStatus.USAGE, {})
+        assert "big: the value of 'big' has 5,001 bytes, and the store accepts 5,000" in result.notes
+    assert slkv(url, "import", save({"big": bytes(5000)}), "--all", "-y").status == 0
+
+
+def test_missing_rights_are_named_before_anything_is_written(start_store, slkv, save):
+    rules = [{"prefix": "p/", "actions": ["read"]}, {"prefix": "p/1", "actions": ["write"]}]
+    url = start_store(policy=build_policy(build_user("ci", rules=rules))).url
+    folder, token = save({str(number): b"" for number in range(100, 300)}), token_of("ci")
+    refused, dry = (slkv(url, "import", folder, "--prefix=p", each, SLKV_TOKEN=token) for each in ("-y", "--dry-run"))
+    assert (refused.status, dry.status) == (ExitStatus.ACCESS_DENIED, 0)
+    assert all("may not write 'p/200' and 99 other keys" in result.notes for result in (refused, dry))
+    partial = slkv(url, "import", folder, "--all", "--prune", "-y", SLKV_TOKEN=token)
+    assert (partial.status, "may read only a part" in partial.notes) == (ExitStatus.ACCESS_DENIED, True)
+    assert not with_store(url, lambda store: store.list("p/", consistency="linearizable"), bearer_token=token)
+
+
+@pytest.mark.parametrize("mode", [WriteMode.LEADERLESS, WriteMode.READ_ONLY])
+def test_a_store_without_a_leader_shows_the_plan_and_is_refused_before_the_question(start_store, slkv, save, mode):
+    result = slkv(start_store(write_mode=mode).url, "import", save({"a": b"1"}), "--all")
+    assert (result.status, result.output.splitlines()[1]) == (ExitStatus.FAILED, "+ a   1")
+    assert f"writeMode {mode.value}" in result.notes
+
+
+def test_a_quota_stops_a_small_import_as_a_whole_and_a_large_one_says_how_to_go_on(start_store, slkv, save):
+    url = start_store(policy=build_policy(open=True, quotas=[{"prefix": "p/", "maxBytes": 50_000}])).url
+    small = slkv(url, "import", save({"a": b"1", "b": bytes(50_000)}), "--prefix=p", "-y")
+    assert (small.status, read_values(url)) == (ExitStatus.FAILED, {})
+    assert "slkv: nothing was written\n" in small.notes
+    large = slkv(url, "import", save({str(number): b"" for number in range(200)}), "--prefix=p", "-y")
+    assert (large.status, len(read_values(url))) == (ExitStatus.FAILED, 128)
+    assert "its quota is 50000" in large.notes
+    assert "may be incomplete; repeat it, or take it back with `slkv undo --prefix p/" in large.notes
