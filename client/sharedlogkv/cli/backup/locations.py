@@ -60,6 +60,14 @@ def parse_location(text: str, *, timeout_seconds: float, expects_folder: bool = 
     return Location(storage, f"{text}/" if _is_folder(storage, text, expects_folder=expects_folder) else text)
 
 
+def parse_backup_source(text: str, *, timeout_seconds: float, chooses: bool, expects_folder: bool = False) -> Location:
+    """Return the location from which a command reads a backup. `chooses` is True with `--store` or `--before`."""
+    source = parse_location(text, timeout_seconds=timeout_seconds, expects_folder=chooses or expects_folder)
+    if chooses and not source.is_folder:
+        raise CommandFailed("--store and --before choose among the backups of a folder; name one", ExitStatus.USAGE)
+    return source
+
+
 def _is_folder(storage: Storage, url: str, *, expects_folder: bool) -> bool:
     try:
         is_folder = expects_folder or bool(storage.list_files(f"{url}/"))

@@ -14,7 +14,7 @@ from typing import IO, Final, NamedTuple
 from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup, encode_json
 from sharedlogkv.cli.backup.folder import read_folder
 from sharedlogkv.cli.backup.header import Header
-from sharedlogkv.cli.backup.locations import Location, parse_location
+from sharedlogkv.cli.backup.locations import Location, parse_backup_source
 from sharedlogkv.cli.backup.storage import STANDARD_STREAM
 from sharedlogkv.cli.backup.summary import Summary, check_result_file, show_result
 from sharedlogkv.cli.backup.target import Target
@@ -103,11 +103,12 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
 def _parse_source(arguments: Namespace) -> Location:
     check_result_file(arguments)
     chooses = arguments.of_store is not None or arguments.before is not None
-    timeout_seconds, expects_folder = arguments.timeout_seconds, chooses or arguments.allow_empty
-    source = parse_location(arguments.location, timeout_seconds=timeout_seconds, expects_folder=expects_folder)
-    if chooses and not source.is_folder:
-        raise CommandFailed("--store and --before choose among the backups of a folder; name one", ExitStatus.USAGE)
-    return source
+    return parse_backup_source(
+        arguments.location,
+        timeout_seconds=arguments.timeout_seconds,
+        chooses=chooses,
+        expects_folder=arguments.allow_empty,
+    )
 
 
 async def _cancel(transport: Transport) -> None:

@@ -13,6 +13,7 @@ from sharedlogkv.client.retries import logger
 
 BAR_COLUMNS: Final = 30
 NOTE_INTERVAL_SECONDS: Final = 5.0
+_KEYS_PER_DRAWING: Final = 500
 _ERASE_LINE: Final = "\r\x1b[K"
 
 
@@ -47,6 +48,21 @@ def show_progress(noun: str = "key") -> Iterator[Callable[[int, int], None] | No
     finally:
         logger.removeFilter(erase)
         erase()
+
+
+@contextlib.contextmanager
+def count_progress(total: int | None = None) -> Iterator[Callable[[], None]]:
+    """Yield a function to call for each key. A terminal gets the bar, or without `total` the number so far."""
+    done = 0
+    with show_progress() as draw:
+
+        def advance() -> None:
+            nonlocal done
+            done += 1
+            if draw is not None and done % _KEYS_PER_DRAWING == 0:
+                draw(*((0, done) if total is None else (done, total)))
+
+        yield advance
 
 
 @contextlib.contextmanager

@@ -40,26 +40,36 @@ def check_size(value_bytes: int, origin: str) -> None:
 
 
 class Collector:
-    """Puts names below a prefix.
+    """Takes the names that begin with `from_prefix`, and replaces it with `prefix`.
 
     Args:
         prefix: the beginning of each key.
+        from_prefix: None if the user has named none. A reader of whole keys then sets it.
         keys: gets the keys.
         left_out: gets the keys that the source has, but does not give.
         advance: is told of each key.
     """
 
-    def __init__(self, prefix: bytes, keys: Spool, left_out: Spool, advance: Callable[[], None]) -> None:
+    def __init__(
+        self, prefix: bytes, from_prefix: bytes | None, keys: Spool, left_out: Spool, advance: Callable[[], None]
+    ) -> None:
         self.prefix = prefix
+        self.from_prefix = from_prefix
         self._keys = keys
         self._left_out = left_out
         self._advance = advance
         self._remarks = collections.defaultdict[str, list[str]](list)
         self._remark_counts = collections.Counter[str]()
 
-    def add(self, name: bytes, value: bytes, origin: str) -> None:
-        """Keep a value. Raises `BadSource` if the store would refuse it, or if the name has another value already."""
-        key = self.prefix + name
+    def add(self, name: bytes, value: bytes, origin: str) -> bool:
+        """Keep a value, and return True, if the name is one to take.
+
+        Raises:
+            BadSource: every store would refuse the key, or the name has another value already.
+        """
+        self._advance()
+        if (key := self._find_key(name)) is None:
+            return False
         if not key:
             raise BadSource(origin, "the key is empty; give it a name, or import below a prefix")
         if len(key) > KEY_LIMIT_BYTES:
@@ -71,17 +81,24 @@ class Collector:
             first_value, first_origin = self._keys.get(key)
             if value != first_value:
                 raise BadSource(origin, f"{quote(name)} has another value in {first_origin}; remove one of the two")
-        self._advance()
+        return True
+
+    def _find_key(self, name: bytes) -> bytes | None:
+        from_prefix = self.from_prefix or b""
+        return self.prefix + name[len(from_prefix) :] if name.startswith(from_prefix) else None
 
     def leave_out(self, name: bytes, origin: str, reason: str, *, with_children: bool = False) -> None:
         """Tell the user that a name is not imported, and keep `--prune` from deleting its key.
 
         With `with_children`, that also holds for the names below `NAME/`.
         """
-        self._left_out.add(self.prefix + name)
-        if with_children:
-            self._left_out.add(self.prefix + name + b"/", b"children")
-        self.remark(origin, f"left out, because {reason}")
+        key, folder = self._find_key(name), self._find_key(name + b"/") if with_children else None
+        if key is not None:
+            self._left_out.add(key)
+        if folder is not None:
+            self._left_out.add(folder, b"children")
+        if key is not None or folder is not None:
+            self.remark(origin, f"left out, because {reason}")
 
     def remark(self, origin: str, text: str) -> None:
         """Keep a note for the user. `text` must be constant, because only its first origins are shown."""

@@ -1,14 +1,21 @@
 """The source of an import: its format is recognised, and all its keys are read and checked before any is written."""
 
 import contextlib
-import itertools
+import os
 from argparse import Namespace
 from collections.abc import Iterator
+from typing import IO
 
-from sharedlogkv.cli.scope import as_folder
-from sharedlogkv.cli.terminal.progress_bar import show_progress
-from sharedlogkv.cli.transfer.collector import Collector
+from sharedlogkv.cli.backup.folder import read_folder as read_backups
+from sharedlogkv.cli.backup.locations import parse_backup_source
+from sharedlogkv.cli.backup.storage import STANDARD_STREAM
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.scope import Scope, as_folder
+from sharedlogkv.cli.terminal.progress_bar import count_progress
+from sharedlogkv.cli.transfer.collector import BadSource, Collector
 from sharedlogkv.cli.transfer.folders.reader import read_folder
+from sharedlogkv.cli.transfer.formats import backup, consul, env, json_object
+from sharedlogkv.cli.transfer.recognition import recognise_file, recognise_folder
 from sharedlogkv.cli.transfer.spool import Spool, open_spool
 from sharedlogkv.inputs.typed import parse_path
 
@@ -62,16 +69,65 @@ def open_source(arguments: Namespace, prefix: bytes, *, store_name: str = "") ->
     Raises:
         CommandFailed: the source can't be read, or has a fault.
     """
-    prefix = as_folder(prefix)
+    from_prefix = None if arguments.from_prefix is None else as_folder(arguments.from_prefix)
     with open_spool() as keys, open_spool() as left_out:
-        with show_progress() as draw:
-            counter = itertools.count(1)
-
-            def advance() -> None:
-                if draw is not None and (count := next(counter)) % 500 == 0:
-                    draw(0, count)
-
-            collector = Collector(prefix, keys, left_out, advance)
-            read_folder(parse_path(arguments.source), collector)
+        with _open(arguments, store_name) as (name, format_name, file), count_progress() as advance:
+            _check_options(arguments, name, format_name)
+            collector = Collector(as_folder(prefix), from_prefix, keys, left_out, advance)
+            if file is None:
+                read_folder(parse_path(name), collector)
+            elif format_name == "json":
+                json_object.read(file, name, collector, keeps_objects=arguments.keep_objects)
+            elif format_name == "env":
+                env.read(file, name, collector)
+            elif format_name == "consul":
+                consul.read(file, name, collector, is_certain=arguments.format is not None)
+            else:
+                header = backup.read(file, name, collector, drops_leases=arguments.drop_leases)
+                collector.remark(name, f"the backup is of {header.time}, at revision {header.revision}")
         collector.show_remarks()
-        yield Source(arguments.source, "folder", prefix, keys, left_out)
+        if collector.from_prefix and not keys and not left_out:
+            no_match = Scope(collector.from_prefix, is_prefix=True).describe_no_match(f"in {name}")
+            advice = "" if from_prefix is not None else "; to take keys with another prefix, add --from-prefix"
+            raise CommandFailed(no_match + advice, ExitStatus.NOT_FOUND)
+        yield Source(name, format_name, collector.prefix, keys, left_out)
+
+
+@contextlib.contextmanager
+def _open(arguments: Namespace, store_name: str) -> Iterator[tuple[str, str, IO[bytes] | None]]:
+    """Yield the name and the format of the source, and its content unless it is a folder of keys."""
+    if arguments.source == STANDARD_STREAM and os.isatty(0):
+        raise CommandFailed("name a file or a folder, or redirect the input", ExitStatus.USAGE)
+    chooses_backup = arguments.of_store is not None or arguments.before is not None
+    location = parse_backup_source(arguments.source, timeout_seconds=arguments.timeout_seconds, chooses=chooses_backup)
+    text, format_name = location.text, arguments.format
+    if location.is_folder:
+        is_backups = chooses_backup or not location.is_local
+        format_name = format_name or ("backup" if is_backups else recognise_folder(parse_path(text)))
+        if format_name == "folder" and location.is_local and not chooses_backup:
+            yield arguments.source, format_name, None
+            return
+        if format_name != "backup":
+            raise BadSource(text, f"this folder can't be read with --format {format_name}")
+        text = read_backups(location).choose(store=arguments.of_store, target_name=store_name, before=arguments.before)
+    name = "standard input" if text == STANDARD_STREAM else text
+    if location.is_local and text != STANDARD_STREAM and _is_device(text):
+        raise BadSource(name, "it is a device; name a file or a folder")
+    with location.storage.open(text) as file:
+        if format_name == "folder":
+            raise BadSource(name, "it is not a folder; leave out --format")
+        yield name, format_name or recognise_file(file, name), file
+
+
+def _is_device(text: str) -> bool:
+    """A device such as /dev/zero has no end."""
+    with contextlib.suppress(OSError):
+        return parse_path(text).is_char_device() or parse_path(text).is_block_device()
+    return False
+
+
+def _check_options(arguments: Namespace, name: str, format_name: str) -> None:
+    if arguments.keep_objects and format_name != "json":
+        raise BadSource(name, f"--keep-objects is for a JSON object, but the format is {format_name}")
+    if arguments.drop_leases and format_name != "backup":
+        raise BadSource(name, f"--drop-leases is for a backup, but the format is {format_name}")

@@ -1,0 +1,33 @@
+"""A backup as the source of an import. It gives only keys: neither leases, nor users, nor roles."""
+
+from typing import IO
+
+from sharedlogkv.cli.backup.file_format import BackupReader, NotABackup
+from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.plans.plan import is_in_lock_queue
+from sharedlogkv.cli.transfer.collector import Collector, quote
+from sharedlogkv.client.model import parse_member
+
+
+def read(file: IO[bytes], name: str, collector: Collector, *, drops_leases: bool = False) -> Header:
+    """Give the keys of a backup to `collector`, and return its header. Raises `NotABackup` if it is damaged.
+
+    A key with a lease is left out unless `drops_leases`, because nobody would ever remove it.
+    """
+    if collector.from_prefix is None:
+        collector.from_prefix = collector.prefix
+    reader = BackupReader(file, name)
+    for kind, page in reader.read_pages():
+        for item in page if kind == "items" else ():
+            try:
+                key, value, lease = parse_member(item, "key"), parse_member(item, "value"), item.get("lease")
+                is_lock = bool(lease) and is_in_lock_queue(key, item["lease"])
+            except (AttributeError, KeyError, TypeError, ValueError):
+                raise NotABackup(f"{name} is damaged: an item has an unknown form; use another backup") from None
+            if is_lock:
+                collector.leave_out(key, quote(key), "it belongs to a lock or an election")
+            elif lease and not drops_leases:
+                collector.leave_out(key, quote(key), "it has a lease; --drop-leases imports it as a lasting key")
+            else:
+                collector.add(key, value, name)
+    return reader.header

@@ -1,0 +1,80 @@
+"""Tells the format of a source by its content and its name, and that of a target by its name."""
+
+import os
+import re
+from pathlib import Path, PurePath
+from typing import IO, Final
+
+from sharedlogkv.cli.backup.file_format import HEAD_BYTES
+from sharedlogkv.cli.backup.header import FORMAT
+from sharedlogkv.cli.transfer.collector import BadSource
+from sharedlogkv.cli.transfer.formats.env import ASSIGNMENT
+from sharedlogkv.cli.transfer.formats.text import find_encoding
+
+_ENV_NAME: Final = re.compile(r"\.env([._-].*)?|.*\.env|.*\.env\.[^.]*|env\.[^.]*", re.IGNORECASE)
+_OTHER_SUFFIXES: Final = frozenset({".yaml", ".yml", ".toml", ".ini", ".properties", ".xml", ".hcl", ".conf", ".cfg"})
+"""Some of these look like `.env` files, but have other rules for quotes, comments and escapes."""
+_BACKUP_NAME: Final = re.compile(r"[^.].*\.slkv(\.gz)?")
+_BACKUP_START: Final = re.compile(rb'\x1f\x8b|\{\s*"format":\s*"%s"|SLKVLOG' % FORMAT.encode())
+_ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xfd7zXZ|BZh[1-9]1AY|\x28\xb5\x2f\xfd|.{257}ustar", re.DOTALL)
+_BOLT_MAGIC: Final = (0xED0CDAED).to_bytes(4, "little")
+"""Follows the 16 bytes of the first page's header in the database of etcd."""
+_FIRST_STATEMENT: Final = re.compile(r"(?:\s++|(?:#|//).*+)*+")
+_ONE_KEY: Final = "to store the file as one key, run `slkv put KEY < FILE`, or import its folder"
+
+
+def recognise_name(path: str) -> str | None:
+    """Return `json` or `env` if a file's name says so, and `other` for a format that is not supported."""
+    name = PurePath(path)
+    if name.suffix.lower() == ".json":
+        return "json"
+    if name.suffix.lower() in _OTHER_SUFFIXES:
+        return "other"
+    return "env" if _ENV_NAME.fullmatch(name.name) else None
+
+
+def recognise_file(file: IO[bytes], name: str) -> str:
+    """Return the format of a file. Raises `BadSource` with a remedy if it has none of the formats."""
+    file.seek(0)
+    head, by_name = file.read(HEAD_BYTES), recognise_name(name)
+    if _BACKUP_START.match(head):
+        return "backup"  # its reader knows what to say about a store's log and other gzip files
+    if head[16:20] == _BOLT_MAGIC:
+        steps = "run `etcdutl snapshot restore`, start an etcd on the result, and run `slkv import-etcd --from URL`"
+        raise BadSource(name, f"only etcd can read a snapshot of etcd; {steps}")
+    if _ARCHIVE.match(head):
+        raise BadSource(name, "the file is an archive; unpack it, and import its content")
+    text = head.decode(find_encoding(head), "replace").replace("\0", "").replace("\r", "\n")
+    start = _FIRST_STATEMENT.sub("", text, count=1)
+    if by_name == "other" or (by_name is None and start.startswith("---")):
+        convert = "for a key for each setting, convert it to JSON, as with `yq -o json FILE | slkv import -`"
+        raise BadSource(name, f"a single file must be JSON, .env or a backup; {_ONE_KEY}; {convert}")
+    if start.startswith("{"):
+        return "json"
+    if re.match(r'\[\s*[{\]"]', start) or (by_name == "json" and start.startswith("[")):
+        return "consul"
+    if by_name is not None:
+        return by_name
+    if not text.strip():
+        raise BadSource(name, "it is empty")
+    if ASSIGNMENT.match(start):
+        return "env"
+    raise BadSource(name, f"the format is not known; name it with --format; or, {_ONE_KEY}")
+
+
+def recognise_folder(path: Path) -> str:
+    """Return `backup` for a folder of backups, and else `folder`. Raises `BadSource` if it is a mixture."""
+    backup = other = None
+    try:
+        with os.scandir(path) as entries:
+            for entry in entries:
+                if _BACKUP_NAME.fullmatch(entry.name) and not entry.is_dir():
+                    backup = entry.name
+                elif not entry.name.startswith(".") and entry.name != "lost+found":
+                    other = entry.name
+    except OSError:
+        return "folder"  # its reader reports the error
+    if backup and other:
+        advice = "add --format backup for the newest backup, or --format folder for a key for each file"
+        raise BadSource(str(path), f"the folder has backups such as {backup}, but also {other}; {advice}")
+    return "backup" if backup else "folder"
