@@ -9,6 +9,7 @@ import orjson
 from msgspec import UNSET, UnsetType
 
 from sharedlogkv.inputs.saved import to_utf8
+from sharedlogkv_replica.core.json_members import has_repeated_member
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.writes.transactions import (
     Condition,
@@ -88,11 +89,14 @@ def parse_transaction(request: Request) -> tuple[Transaction, bool]:
         RequestRefused: the body is not a valid transaction.
         TransactionTooLarge: a list is too long. This is checked first, because parsing it would block the event loop.
     """
+    text = to_utf8(request.body)
     try:
-        document = _DECODER.decode(to_utf8(request.body))
+        document = _DECODER.decode(text)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         raise RequestRefused("bad-request", f"the body is not a transaction: {str(error)[:200]}") from None
     check_lengths(document.conditions, document.then, document.otherwise or ())
+    if has_repeated_member(text):
+        raise RequestRefused("bad-request", 'an object has two members with the same name; join them, such as two "if"')
     conditions = [_parse_condition(each, f"if[{at}]") for at, each in enumerate(document.conditions)]
     then = [_parse_operation(each, f"then[{at}]", request) for at, each in enumerate(document.then)]
     otherwise = [_parse_operation(each, f"else[{at}]", request) for at, each in enumerate(document.otherwise or ())]

@@ -136,6 +136,7 @@ async def test_a_body_that_is_no_transaction_is_refused(client: Client) -> None:
     bodies = [b"", b"{", b"[]", b"null", b"1", b"{}{}", b"\xff", b"[" * 100_000, b'{"then":' + b"[" * 100_000]
     bodies += [b'{"when":[]}', b'{"if":{}}', b'{"then":null}', b'{"else":null}', b'{"else":"a"}', b'{"then":[[]]}']
     bodies += [b'{"then":[{"get":"\\ud800"}]}', b'{"then":[{"get":"\xff"}]}', b'{"\xff":1}']
+    bodies += [b'{"if":[{"key":"a","exists":true}],"if":[]}', b'{"then":[{"delete":"a\\\\","\\u0064elete":"\\""}]}']
     for body in bodies:
         assert (await client.ask("POST", "/v1/txn", body=body)).problem == "bad-request", body[:40]
     assert (await client.ask("POST", "/v1/txn?ttl=5", body=b"{}")).problem == "bad-request"

@@ -88,3 +88,13 @@ def test_the_documentation_has_a_valid_example_and_every_reason() -> None:
     section = (Path(__file__).parents[3] / "docs/replica.md").read_text().partition("\n## Access\n")[2]
     assert parse_access_policy(section.split("```")[1].removeprefix("json").encode()).by_token_hash
     assert [reason for reason in DenialReason if f"`{reason.value}`" not in section] == []
+
+
+def test_a_syntax_error_is_named_by_its_line():
+    with pytest.raises(ValueError, match=r"\(line 3\)"):
+        parse_access_policy(b'{\n  "open": true,\n}\n')
+
+
+def test_a_repeated_member_is_reported():
+    [warning] = parse_access_policy(b'{"open": true, "open": false}').ignored
+    assert "two members with the same name" in warning

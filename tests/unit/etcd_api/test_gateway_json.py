@@ -103,6 +103,7 @@ _MALFORMED = {
     "text for a truth": ('{"success":[{"request_put":{"prev_kv":"false"}}]}', "prev_kv must be true or false"),
     "two of a oneof": ('{"compare":[{"version":1,"value":""}]}', "target_union of a Compare is set twice"),
     "both spellings": ('{"compare":[{"range_end":"","rangeEnd":""}]}', "range_end of a Compare is set twice"),
+    "repeated member": ('{"compare":[{"version":1}],"compare":[]}', "two members with the same name"),
     "object for an array": ('{"compare":{}}', "compare must be an array"),
     "array": ("[]", "a TxnRequest must be an object"),
     "cut": ('{"compare":', "Expecting value"),

@@ -1,6 +1,7 @@
 """The access file as a value: users, credentials, rules, limits and quotas. docs/replica.md describes the format."""
 
 import contextlib
+import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Annotated, Any, Final
@@ -11,6 +12,7 @@ from sharedlogkv.inputs.addresses import parse_origin
 from sharedlogkv.inputs.saved import parse_text
 from sharedlogkv.inputs.typed import parse_member
 from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION, Action, Caller
+from sharedlogkv_replica.core.json_members import has_repeated_member
 
 if TYPE_CHECKING:
     from jwt import PyJWK
@@ -136,6 +138,12 @@ OPEN_POLICY: Final = AccessPolicy(anonymous=ANONYMOUS)
 """Policy of all ports of a replica without an access file."""
 
 
+def _name_line(message: str, text: str) -> str:
+    """Return msgspec's message with a line in place of its count of bytes."""
+    data = text.encode()
+    return re.sub(r"\(byte (\d+)\)", lambda found: f"(line {len(data[: int(found[1]) + 1].splitlines())})", message)
+
+
 def parse_access_policy(content: bytes) -> AccessPolicy:
     """Return the policy of the data port. A credential that several users list belongs to the first of them.
 
@@ -147,7 +155,10 @@ def parse_access_policy(content: bytes) -> AccessPolicy:
         file = msgspec.json.decode(text, type=_AccessFile)
         ignored = [f"the member {path} is unknown" for path in _find_unknown(msgspec.json.decode(text), file, "$")]
     except (msgspec.DecodeError, RecursionError) as error:
-        raise ValueError(f"is not a valid access file: {error}") from error
+        raise ValueError(f"is not a valid access file: {_name_line(str(error), text)}") from error
+    with contextlib.suppress(ValueError, TypeError):  # an unknown member is nested too deeply for the check
+        if has_repeated_member(text.encode()):
+            ignored.append("an object has two members with the same name, and only the last counts")
     origins = set()
     for origin in file.cors_origins:
         try:

@@ -20,6 +20,7 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
+from sharedlogkv_replica.core.json_members import build_object
 from sharedlogkv_replica.etcd_api.encoding import encode_field, encode_number
 from sharedlogkv_replica.etcd_api.errors import REQUEST_TOO_LARGE, build_error
 from sharedlogkv_replica.grpc_server.status import INVALID_ARGUMENT, StatusError
@@ -34,7 +35,8 @@ _NUMBER: Final = re.compile(rb"-?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _MAX_DIGITS: Final = 20  # of a number with 64 bits
 _URL_ALPHABET: Final = bytes.maketrans(b"-_", b"+/")
 _LONG_TYPES: Final = (FieldDescriptor.TYPE_INT64, FieldDescriptor.TYPE_UINT64)
-_DECODER: Final = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode)  # a float would round a lease's id
+_DECODER: Final = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode, object_pairs_hook=build_object)
+"""It keeps numbers as text, because a float would round a lease's id."""
 
 
 def parse_requests(body: bytes, kind: type[Message]) -> Iterator[bytes]:
