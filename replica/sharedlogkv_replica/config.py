@@ -5,6 +5,8 @@ status 2.
 """
 
 import argparse
+import itertools
+import os
 import re
 import socket
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -411,6 +413,19 @@ def find_unknown_variables(environment: Mapping[str, str]) -> list[str]:
     return list_unknown_variables(SETTINGS, environment, prefix=PREFIX)
 
 
+def refuse_content_for_file(arguments: Sequence[str]) -> None:
+    """Raise `ConfigError` for `--kafka-sasl-password SECRET`, which argparse takes as short for `...-password-file`.
+
+    Otherwise the error about the missing file would print the secret.
+    """
+    for word, next_word in itertools.pairwise([*arguments, ""]):
+        option, has_value, value = word.partition("=")
+        flags = [setting.flag for setting in SETTINGS if setting.flag.startswith(option)]
+        is_short = len(flags) == 1 and flags[0].endswith("-file") and len(option) <= len(flags[0]) - len("-file")
+        if is_short and not os.path.exists(value if has_value else next_word):  # noqa: PTH110 # `Path` can raise
+            raise ConfigError(f"{option} is no option; put the value into a file, and name the file with {flags[0]}")
+
+
 def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Config:
     """Return the configuration from the command line and the environment.
 
@@ -429,6 +444,7 @@ def parse_config(arguments: Sequence[str], environment: Mapping[str, str]) -> Co
     for setting in SETTINGS:
         shown = "" if setting.default in (None, "") else f" (default: {setting.default})"
         parser.add_argument(setting.flag, dest=setting.field, help=setting.help + shown)
+    refuse_content_for_file(arguments)
     given = vars(parser.parse_args(arguments))
 
     values, unusable = parse_settings(SETTINGS, given, environment, refusals=(ValueError, ConfigError))

@@ -36,8 +36,9 @@ def parse_text(content: bytes) -> str:
 
 
 def parse_password(content: bytes) -> str:
-    """Return a password without the line breaks around it. Spaces are part of the password."""
-    return parse_text(content).strip("\r\n")
+    """Return a password without the blank lines around it. Spaces in its own line are part of the password."""
+    text = parse_text(content)
+    return text.strip("\r\n") if text.isspace() else re.sub(r"\A\s*[\r\n]|[\r\n]\s*\Z", "", text)
 
 
 def parse_token(content: bytes) -> str:

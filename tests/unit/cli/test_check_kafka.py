@@ -14,3 +14,11 @@ def test_the_options_for_stores_are_refused(capsys: pytest.CaptureFixture[str]) 
     with pytest.raises(SystemExit, match="2"):
         run(["--url=store", "check-kafka", "127.0.0.1:0"], {})
     assert "has its own options" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("option", ["--kafka-sasl-password hunter2", "--kafka-sasl-pass=hunter2"])
+def test_a_password_is_not_taken_as_the_name_of_its_file(option, capsys):
+    assert run(["check-kafka", "127.0.0.1:1", *option.split()], {}) == 2
+    message = capsys.readouterr().err
+    assert "name the file with --kafka-sasl-password-file" in message
+    assert "hunter2" not in message

@@ -29,6 +29,7 @@ def damage(pem):
 def test_a_token_and_a_password_are_the_same_in_every_form(save):
     assert parse_token(save("s3cret")) == "s3cret"
     assert parse_password(save(" pässword ")) == " pässword "
+    assert parse_password(save(" \n pässword \n\t \n")) == " pässword "
 
 
 @pytest.mark.parametrize("save", PEM_FORMS.values(), ids=PEM_FORMS)
