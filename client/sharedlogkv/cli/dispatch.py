@@ -3,6 +3,7 @@
 import argparse
 import contextlib
 import importlib
+import os
 from collections.abc import Mapping
 from typing import Any
 
@@ -47,6 +48,8 @@ def _read_input(arguments: argparse.Namespace) -> None:
         arguments.value = streams.read_input(None, what="the value")
     elif arguments.command == "put" and arguments.value == b"-" and streams.has_redirected_input():
         streams.note("the value is the character '-'; to store standard input, leave out VALUE")
+    elif arguments.command == "put" and arguments.value.startswith(b"@") and os.path.isfile(arguments.value[1:]):  # noqa: PTH113 -- `Path` can raise
+        streams.note(f"the value is the text '{os.fsdecode(arguments.value)}'; to store the file, use `put KEY < FILE`")
     elif arguments.command == "txn":
         arguments.transaction = load("transaction_input:parse_transaction")(
             streams.read_input(arguments.file, what="the transaction")

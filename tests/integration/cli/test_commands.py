@@ -237,6 +237,12 @@ def test_a_dash_as_the_value_is_stored_and_a_pipe_beside_it_gets_a_warning(
     assert slkv("get", "dash").output == "-"
 
 
+def test_a_value_that_names_a_file_as_for_curl_gets_a_warning(slkv: Slkv) -> None:
+    assert "to store the file, use `put KEY < FILE`" in slkv("put", "at", f"@{__file__}").notes
+    assert slkv("put", "at", "@ada").notes == ""
+    assert slkv("get", "at").output == "@ada"
+
+
 def test_the_wrong_scheme_is_named_without_a_retry(
     settings: dict[str, str], secure: dict[str, str], slkv: Slkv
 ) -> None:

@@ -7,6 +7,7 @@ import json
 import time
 from collections.abc import AsyncIterator
 from typing import Any, Final, NamedTuple, TypeAlias
+from urllib.parse import urlsplit
 
 import aiohttp
 
@@ -132,6 +133,7 @@ class Gateway:
                 raise CallRefused(self.name, code, text)
             case _:
                 problem = f"{url} does not answer as etcd's JSON gateway, whose usual port is 2379"
+                problem += "; name it without a path" if urlsplit(url).path else ""
                 status = ExitStatus.UNAVAILABLE if response.status in (502, 503, 504) else ExitStatus.FAILED
                 raise CommandFailed(f"{problem}: {response.status} {body[:200].decode(errors='replace')}", status)
 
