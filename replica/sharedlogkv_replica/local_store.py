@@ -34,7 +34,7 @@ def serve(
     etcd_socket: socket.socket | None,
     log: str,
     *,
-    on_ready: Callable[[str], None],
+    on_ready: Callable[[int], None],
     options: Sequence[str] = (),
 ) -> None:
     """Run the store until SIGINT or SIGTERM.
@@ -43,22 +43,22 @@ def serve(
         data_socket: the listening socket of the data port.
         etcd_socket: the listening socket for etcd's API; None to leave it off.
         log: the path of the log file, or `memory:`.
-        on_ready: called when the store accepts writes. Its argument is the URL of the admin port.
+        on_ready: called when the store accepts writes. Its argument is the number of the admin port.
         options: further options of the replica.
 
     Raises:
         LocalStoreFailed: the log can't be used, or another `slkv serve` uses it.
     """
-    host, port = data_socket.getsockname()
+    host, port = data_socket.getsockname()[:2]
     try:
         url = complete_log_url(log, allow_bare_name=True)
         if url.startswith("kafka:"):
             raise ConfigError("--log must be a file; sharedlogkv-replica serves a Kafka topic")
-        with _lock_log(url, holder=f"http://{host}:{port}"):
+        with _lock_log(url, holder=f"http://[{host}]:{port}" if ":" in host else f"http://{host}:{port}"):
             legacy.migrate_log(url)
             etcd = [] if etcd_socket is None else ["--etcd-port=0"]  # the socket has the number
             app = App(parse_config([f"--log={url}", f"--host={host}", *_SETTINGS, *etcd, *options], {}))
-            main = _run(app, data_socket, etcd_socket, lambda: on_ready(f"http://{host}:{app.admin.port}"))
+            main = _run(app, data_socket, etcd_socket, lambda: on_ready(app.admin.port))
             run_event_loop(main, on_signal=app.stop)
     except ConfigError as error:
         raise LocalStoreFailed(str(error)) from error

@@ -4,6 +4,7 @@ With the first argument `check-kafka`, it runs that command instead.
 """
 
 import asyncio
+import contextlib
 import gc
 import importlib
 import logging
@@ -30,6 +31,7 @@ progress are ten thousand objects. With Python's default of 700, the collector w
 garbage."""
 
 _READY_POLL_SECONDS: Final = 0.5
+_MACOS_OPEN_FILES: Final = 10_240  # its hard limit is infinite, but it may refuse a soft limit above OPEN_MAX
 
 
 def run(arguments: Sequence[str], environment: Mapping[str, str]) -> int:
@@ -89,11 +91,18 @@ async def _import_when_ready(app: App, names: Sequence[str]) -> None:
 
 def run_event_loop(main: Coroutine[None, None, None], *, on_signal: Callable[[], None]) -> None:
     """Run `main` in a process that is tuned for a replica. Call `on_signal` for each SIGTERM and SIGINT."""
-    # Each connection is an open file, and many systems start programs with a soft limit of 1,024.
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    _raise_file_limit()
     gc.set_threshold(GARBAGE_OBJECTS, 20, 20)
     uvloop.run(_handle_signals(main, on_signal))
+
+
+def _raise_file_limit() -> None:
+    """Allow as many open files as possible. Each connection is one, and many systems start programs with 1,024."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    for limit in (hard, max(soft, _MACOS_OPEN_FILES)):
+        with contextlib.suppress(OSError, ValueError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+            return
 
 
 async def _handle_signals(main: Coroutine[None, None, None], on_signal: Callable[[], None]) -> None:

@@ -44,7 +44,8 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
             if arguments.command == "serve":
                 options = [] if arguments.max_txn_ops is None else [f"--max-txn-ops={arguments.max_txn_ops}"]
                 options += ["--etcd-user-management=true"] if arguments.etcd_user_management else []
-                serve(port=arguments.port, etcd_port=arguments.etcd_port, log=arguments.log, options=options)
+                address = {"host": arguments.host, "port": arguments.port, "etcd_port": arguments.etcd_port}
+                serve(**address, log=arguments.log, options=options)
             elif arguments.command == "completion":
                 show_completion_script(arguments.shell)
             else:

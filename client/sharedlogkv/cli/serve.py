@@ -3,6 +3,7 @@
 import contextlib
 import errno
 import os
+import shlex
 import socket
 from collections.abc import Sequence
 from functools import partial
@@ -11,6 +12,7 @@ from typing import Final, Literal
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text
+from sharedlogkv.inputs.addresses import is_loopback
 
 HOST: Final = "127.0.0.1"
 DEFAULT_PORT: Final = 8080
@@ -19,24 +21,27 @@ NO_PORT: Final = "none"
 DEFAULT_LOG: Final = "default.slkv"
 
 
-def serve(*, port: int, etcd_port: int | Literal["none"] | None, log: str, options: Sequence[str] = ()) -> None:
+def serve(
+    *, host: str = HOST, port: int, etcd_port: int | Literal["none"] | None, log: str, options: Sequence[str] = ()
+) -> None:
     """Run the store until SIGINT or SIGTERM. Without `etcd_port`, etcd's API gets its default port if that is free.
 
     `options` are further options of the replica.
 
     Raises:
-        CommandFailed: a given port or the log can't be used.
+        CommandFailed: the host, a given port or the log can't be used.
     """
     # The ports open before the slow imports. So a command that follows `slkv serve &` waits instead of failing.
     with contextlib.ExitStack() as stack:
-        listener = stack.enter_context(_listen(port, "--port"))
-        etcd_listener, etcd_advice = _listen_for_etcd(etcd_port)
+        listener = stack.enter_context(_listen(host, port, "--port"))
+        etcd_listener, etcd_advice = _listen_for_etcd(listener.getsockname()[0], etcd_port)
         if etcd_listener is not None:
             stack.enter_context(etcd_listener)
         from sharedlogkv_replica import local_store  # noqa: PLC0415 -- missing if only the client is installed
 
-        port = listener.getsockname()[1]
-        on_ready = partial(_show_welcome, port, log, etcd_advice)
+        if not is_loopback(listener.getsockname()[0]):
+            streams.note(f"everyone who reaches {host} can read and write all keys, without a login and without TLS")
+        on_ready = partial(_show_welcome, *listener.getsockname()[:2], log, etcd_advice)
         try:
             local_store.serve(listener, etcd_listener, log, on_ready=on_ready, options=options)
         except local_store.LocalStoreFailed as error:
@@ -57,39 +62,56 @@ def require_local_store() -> str:
     return f"http://{HOST}:{DEFAULT_PORT}"
 
 
-def _listen(port: int, option: str) -> socket.socket:
+def _listen(host: str, port: int, option: str) -> socket.socket:
     try:
-        return socket.create_server((HOST, port))
+        family = socket.AF_INET6 if ":" in host else socket.AF_INET
+        has_both = host == "::" and socket.has_dualstack_ipv6()
+        return socket.create_server((host, port), family=family, dualstack_ipv6=has_both)
     except OSError as error:
-        is_taken = error.errno == errno.EADDRINUSE
-        cause = "it is in use, perhaps by another `slkv serve`" if is_taken else os.strerror(error.errno or 0)
-        raise CommandFailed(f"can't listen on {HOST}:{port}: {cause}; choose another {option}") from error
+        if error.errno == errno.EADDRINUSE:
+            advice = f"it is in use, perhaps by another `slkv serve`; choose another {option}"
+        elif error.errno == errno.EACCES:
+            advice = f"{os.strerror(error.errno)}; choose another {option}"
+        else:
+            advice = "this machine has no such address; choose another --host, or 0.0.0.0 for all"
+        raise CommandFailed(f"can't listen on {_join(host, port)}: {advice}") from error
 
 
-def _listen_for_etcd(port: int | Literal["none"] | None) -> tuple[socket.socket | None, str]:
+def _join(host: str, port: int) -> str:
+    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+
+
+def _format_local_address(host: str, port: int) -> str:
+    """Return the address at which a program on this machine reaches a listening socket."""
+    return _join({"0.0.0.0": HOST, "::": "::1"}.get(host, host), port)
+
+
+def _listen_for_etcd(host: str, port: int | Literal["none"] | None) -> tuple[socket.socket | None, str]:
     """Return the socket for etcd's API if there is one, and a line for the user."""
     if port == NO_PORT:
         return None, "etcd's API is off."
     try:
-        listener = _listen(DEFAULT_ETCD_PORT if port is None else port, "--etcd-port")
+        listener = _listen(host, DEFAULT_ETCD_PORT if port is None else port, "--etcd-port")
     except CommandFailed as error:
         if port is not None:
             raise
         return None, f"etcd's API is off: {error}"
-    url = f"http://{HOST}:{listener.getsockname()[1]}"
+    url = f"http://{_format_local_address(*listener.getsockname()[:2])}"
     # etcdctl fails if it gets both the variable and the option.
     etcdctl = f"ETCDCTL_ENDPOINTS={url} etcdctl" if "ETCDCTL_ENDPOINTS" in os.environ else f"etcdctl --endpoints={url}"
     return listener, f"With etcd's API: {etcdctl} get greeting"
 
 
-def _show_welcome(port: int, log: str, etcd_advice: str, admin_url: str) -> None:
-    slkv = "slkv" if port == DEFAULT_PORT and "SLKV_URL" not in os.environ else f"slkv --url {HOST}:{port}"
+def _show_welcome(host: str, port: int, log: str, etcd_advice: str, admin_port: int) -> None:
+    address = _format_local_address(host, port)
+    is_default = address == _join(HOST, DEFAULT_PORT) and "SLKV_URL" not in os.environ
+    slkv = "slkv" if is_default else f"slkv --url {shlex.quote(address)}"
     streams.write_lines(
         [
-            f"The store runs at http://{HOST}:{port}, with its data in {escape_text(log)}. Ctrl-C stops it.",
+            f"The store runs at http://{address}, with its data in {escape_text(log)}. Ctrl-C stops it.",
             f"Try: {slkv} put greeting hello && {slkv} get greeting",
             etcd_advice,
-            f"Console: http://{HOST}:{port}/ui/",
-            f"Metrics: {admin_url}/metrics",
+            f"Console: http://{address}/ui/",
+            f"Metrics: http://{_format_local_address(host, admin_port)}/metrics",
         ]
     )

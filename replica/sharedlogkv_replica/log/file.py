@@ -425,6 +425,6 @@ def _try_lock(file: BinaryIO, path: Path) -> bool:
 def _sync(descriptor: int) -> None:
     """Wait until the disk has confirmed the file, and close the descriptor."""
     try:
-        os.fdatasync(descriptor)
+        getattr(os, "fdatasync", os.fsync)(descriptor)  # macOS lacks the faster call
     finally:
         os.close(descriptor)

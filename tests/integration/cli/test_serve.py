@@ -17,6 +17,22 @@ from tests.support.replica.cli import build_environ, run_in_one_shell
 from tests.support.replica.etcd import GrpcClient, refused
 from tests.support.replica.serve import serving
 
+AS_ON_MACOS = """
+import os, resource, select, socket, time
+
+for name in ("fdatasync", "memfd_create", "sched_getaffinity", "eventfd", "pipe2", "posix_fadvise", "O_TMPFILE"):
+    delattr(os, name)
+del time.CLOCK_BOOTTIME, select.epoll, socket.TCP_KEEPIDLE, socket.TCP_USER_TIMEOUT, socket.TCP_QUICKACK
+
+
+def refuse_a_high_limit(kind, limits):
+    if limits[0] > 10240:
+        raise ValueError("current limit exceeds maximum limit")
+
+
+resource.setrlimit = refuse_a_high_limit
+"""
+
 
 def fail_to_serve(folder, *options):
     command = ["slkv", "serve", "--port=0", "--etcd-port=0", *options]
@@ -112,6 +128,28 @@ async def test_etcds_api_follows_the_given_options_and_lists_its_own_url(tmp_pat
             assert (await client.call("MemberList")).members[0].clientURLs == [url]
             await enable_auth(client)
             assert (await client.call("UserList")).users == ["root"]
+
+
+def test_it_serves_at_another_address_also_without_the_calls_that_only_linux_has(tmp_path):
+    (tmp_path / "sitecustomize.py").write_text(AS_ON_MACOS)
+    with serving(tmp_path, "--host=127.0.0.2", PYTHONPATH=str(tmp_path)) as (process, address):
+        assert address.startswith("127.0.0.2:")
+        assert run(["put", "a", "1"], {"SLKV_URL": address}) is ExitStatus.OK
+        assert "--endpoints=http://127.0.0.2:" in process.stdout.readline() + process.stdout.readline()
+        with pytest.raises(ConnectionRefusedError):
+            socket.create_connection(("127.0.0.1", int(address.partition(":")[2])))
+
+
+def test_an_address_of_another_machine_is_refused(capfd):
+    assert run(["serve", "--host=192.0.2.1", "--port=0"], {}) is ExitStatus.FAILED
+    assert "this machine has no such address; choose another --host" in capfd.readouterr().err
+
+
+@pytest.mark.parametrize("host", ["", "localhost:8080", "http://localhost"])
+def test_a_host_is_only_a_name_or_an_address(host, capfd):
+    with pytest.raises(SystemExit, match="2"):
+        run(["serve", "--host", host], {})
+    assert "give the port with --port" in capfd.readouterr().err
 
 
 def test_it_refuses_the_url_of_another_store(capfd):

@@ -16,6 +16,6 @@ def serving(folder, *options, **variables):
         try:
             line = process.stdout.readline()
             assert line, process.stderr.read()
-            yield process, re.search(r"http://(127.0.0.1:\d+),", line)[1]
+            yield process, re.search(r"http://(\S+:\d+),", line)[1]
         finally:
             process.kill()

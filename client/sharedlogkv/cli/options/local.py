@@ -1,10 +1,19 @@
 """The commands of `slkv` that connect to no store, and so lack the common options."""
 
 import argparse
+import re
 from typing import Any
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli import completion, serve
+
+
+def _parse_host(text: str) -> str:
+    """Return a name or an IP address. An empty one is refused, because it would mean all addresses."""
+    host = text.strip().removeprefix("[").removesuffix("]")
+    if host.count(":") == 1 or not re.fullmatch(r"[\w.:%-]+", host, re.ASCII):
+        raise argparse.ArgumentTypeError(f"{text!r} must be a name or an IP address; give the port with --port")
+    return host
 
 
 def add_local_commands(commands: Any) -> None:
@@ -12,7 +21,9 @@ def add_local_commands(commands: Any) -> None:
     summary = "run a store on this machine until Ctrl-C"
     command = commands.add_parser("serve", help=summary, description=summary)
     command.set_defaults(command="serve")
-    summary = f"port on {serve.HOST}; 0 picks a free port (default: %(default)s)"
+    summary = "address to listen on; 0.0.0.0 also serves other machines and containers (default: %(default)s)"
+    command.add_argument("--host", type=_parse_host, default=serve.HOST, help=summary)
+    summary = "0 picks a free port (default: %(default)s)"
     command.add_argument("--port", type=types.parse_port, default=serve.DEFAULT_PORT, help=summary)
     summary = f"port for etcd's clients, or `{serve.NO_PORT}` (default: {serve.DEFAULT_ETCD_PORT} if it is free)"
     command.add_argument("--etcd-port", metavar="PORT", type=types.parse_optional_port, help=summary)

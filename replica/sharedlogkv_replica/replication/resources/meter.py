@@ -119,7 +119,7 @@ class ProcessMeter(Meter):
             ticks = int(Path("/proc/self/stat").read_bytes().rpartition(b")")[2].split()[19])
         except OSError:
             return 0.0
-        if not ticks:  # a sandbox may leave the field empty
+        if not ticks or not hasattr(time, "CLOCK_BOOTTIME"):  # a sandbox may leave the field empty
             return 0.0
         return max(0.0, time.clock_gettime(time.CLOCK_BOOTTIME) - ticks / os.sysconf("SC_CLK_TCK"))
 
