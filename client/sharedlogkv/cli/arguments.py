@@ -14,6 +14,7 @@ from sharedlogkv.cli.options import backups, changes, keys, plans, programs, sco
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.local import add_local_commands
 from sharedlogkv.commit import add_version_option
+from sharedlogkv.inputs.store_access import name_variable, read_store_access
 
 DEFAULT_TIMEOUT_SECONDS: Final = 20.0
 """One attempt gets a third of this. A replica's write timeout is shorter, so the replica's error arrives in time."""
@@ -33,10 +34,10 @@ COMMANDS: Final = {
 """The commands that both programs have, in the order of `--help`."""
 
 _CREDENTIAL_FILES: Final = {
-    "token-file": ("SLKV_TOKEN_FILE", "file with the token"),
-    "ca-file": ("SLKV_CA_FILE", "PEM file with the CAs that verify the store"),
-    "cert-file": ("SLKV_CERT_FILE", "PEM file with a client certificate"),
-    "key-file": ("SLKV_KEY_FILE", "PEM file with the key of the client certificate"),
+    "token_file": "file with the token",
+    "ca_file": "PEM file with the CAs that verify the store",
+    "cert_file": "PEM file with a client certificate",
+    "key_file": "PEM file with the key of the client certificate",
 }
 _EXIT_STATUSES: Final = (
     "Exit statuses: 0 success, 1 other error, 2 wrong usage, 3 key or lease not found, 4 condition failed, "
@@ -53,9 +54,9 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
     `kubectl slkv` ignores the environment variables, because they may hold the credentials of another store.
     """
     defaults: dict[str, object] = {"output": "text", "timeout_seconds": None}
-    for option, (variable, _) in _CREDENTIAL_FILES.items():
-        defaults[option.replace("-", "_")] = None if is_plugin else environ.get(variable) or None
-    defaults |= dict.fromkeys(["namespace", *KUBECTL_OPTIONS]) if is_plugin else {"url": environ.get("SLKV_URL")}
+    access = read_store_access({} if is_plugin else environ)
+    defaults |= {name: getattr(access, name) for name in _CREDENTIAL_FILES}
+    defaults |= dict.fromkeys(["namespace", *KUBECTL_OPTIONS]) if is_plugin else {"url": access.url}
     parser = _build_parser(is_plugin=is_plugin)
     completion.complete_if_asked(parser, environ)
     arguments = _parse_without_store(words, defaults) if is_plugin else None
@@ -155,6 +156,7 @@ def _build_common_options(*, is_plugin: bool) -> Parser:
     else:
         summary = f"the store's URL, or several with commas (default: $SLKV_URL, or {serve.HOST}:{serve.DEFAULT_PORT})"
         add("--url", help=summary)
-    for option, (variable, summary) in _CREDENTIAL_FILES.items():
+    for name, summary in _CREDENTIAL_FILES.items():
+        option, variable = name.replace("_", "-"), name_variable(name)
         add(f"--{option}", metavar="FILE", help=summary if is_plugin else f"{summary} (default: ${variable})")
     return parser

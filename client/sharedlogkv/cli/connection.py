@@ -2,7 +2,6 @@
 
 import argparse
 import functools
-import os
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Final
@@ -11,9 +10,8 @@ from sharedlogkv import client
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.serve import require_local_store
 from sharedlogkv.cli.terminal import streams
-from sharedlogkv.inputs.addresses import split_list
 from sharedlogkv.inputs.saved import parse_token
-from sharedlogkv.inputs.typed import parse_path
+from sharedlogkv.inputs.store_access import follow_token_file, read_store_access
 
 _STATUSES: Final[Mapping[type[client.StoreError], ExitStatus]] = {
     client.LeaseNotFound: ExitStatus.NOT_FOUND,
@@ -63,40 +61,44 @@ class Connection:
 
 
 def parse_connection(arguments: argparse.Namespace, environ: Mapping[str, str]) -> Connection:
-    """Return the connection of `slkv`. A file takes precedence over SLKV_TOKEN and SLKV_CA."""
-    if arguments.url is not None and not split_list(arguments.url):  # as in `--url "$UNSET"`
-        raise CommandFailed("the store's URL is empty; check --url and SLKV_URL", ExitStatus.USAGE)
-    urls = getattr(arguments, "store_urls", None) or split_list(arguments.url or require_local_store())
-    token = build_token_reader(arguments.token_file) or _parse_token(
-        os.fsencode(environ.get("SLKV_TOKEN", "")), "SLKV_TOKEN"
+    """Return the connection of `slkv`: that of the Python client, with the options in place of their variables."""
+    files = {name: getattr(arguments, name) for name in ("token_file", "ca_file", "cert_file", "key_file")}
+    access = read_store_access(environ)._replace(url=arguments.url, **files)
+    try:
+        urls, token = access.list_urls(), access.choose_token(_TokenFile().read)
+    except ValueError as error:
+        raise CommandFailed(str(error), ExitStatus.USAGE) from error
+    if given_urls := getattr(arguments, "store_urls", None):
+        urls = given_urls
+    elif access.url is None:
+        require_local_store()
+    return Connection(
+        urls, token, access.ca_file, access.cert_file, access.key_file, arguments.timeout_seconds, ca=access.ca
     )
-    files = arguments.ca_file, arguments.cert_file, arguments.key_file
-    return Connection(urls, token, *files, arguments.timeout_seconds, ca=environ.get("SLKV_CA"))
 
 
 def build_token_reader(path: str | None) -> Callable[[], str] | None:
-    """Return a function that reads a token file, or None without a path.
+    """Return a function that reads a token file, or None without a path."""
+    return None if path is None else follow_token_file(path, _TokenFile().read)
 
-    A regular file is read for each request, because Kubernetes renews tokens. A pipe can be read only once.
-    """
-    if path is None:
-        return None
-    note_once = functools.cache(streams.note)
 
-    def read() -> str:
-        token = _parse_token(streams.read_input(path, what="the token"), path)
+class _TokenFile:
+    """A failure of the first read ends the command. A later one is an OSError, so the client tries again."""
+
+    def __init__(self) -> None:
+        self._was_read = False
+        self._note_once = functools.cache(streams.note)
+
+    def read(self, path: str) -> str:
+        try:
+            token = parse_token(streams.read_input(path, what="the token"))
+        except (CommandFailed, ValueError) as error:
+            message = f"{path} {error}" if isinstance(error, ValueError) else str(error)
+            raise (OSError(message) if self._was_read else CommandFailed(message, ExitStatus.USAGE)) from error
+        self._was_read = True
         if not token:
-            note_once(f"the token file {path} is empty, so no token is sent")
+            self._note_once(f"the token file {path} is empty, so no token is sent")
         return token
-
-    return read if parse_path(path).is_file() else functools.cache(read)
-
-
-def _parse_token(content: bytes, source: str) -> str:
-    try:
-        return parse_token(content)
-    except ValueError as error:
-        raise CommandFailed(f"{source} {error}", ExitStatus.USAGE) from error
 
 
 def translate_error(error: client.StoreError) -> CommandFailed:
