@@ -5,6 +5,7 @@ import contextlib
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import dataclass
 
+from sharedlogkv.client import checks
 from sharedlogkv.client.errors import LeaseLost, LeaseNotFound, OutcomeUnknown, StoreError
 from sharedlogkv.client.keepalives import Keepalives, Renewal, lease_path
 from sharedlogkv.client.messages import Answer, Request
@@ -101,6 +102,10 @@ class Leases:
     async def hold(self, ttl_seconds: int) -> AsyncIterator[HeldLease]:
         """Grant a lease, keep it alive during the block, and revoke it afterwards.
 
+        A keepalive is sent after a third of the TTL, and is trusted for nine tenths of it. If another client revokes
+        the lease, the holder learns this only with its next keepalive. A keepalive takes about 0.5 ms of processor
+        time, so prefer one lease for many keys.
+
         Raises:
             LeaseLost: the lease was revoked, or no keepalive was confirmed in time. The block is cancelled, as by
                 `asyncio.timeout`, before the lease can expire.
@@ -138,6 +143,7 @@ class Leases:
             StoreError: the first keepalive failed, or none was confirmed for the TTL or the client's timeout, whichever
                 is longer.
         """
+        lease_id = checks.lease_id("lease_id", lease_id)
         answer = await self._keepalives.send(lease_id, self._transport.timeout_seconds)
         lease = _parse_lease(answer)
         renewal = Renewal(lease.id, lease.ttl_seconds, answer.sent_at)
@@ -165,14 +171,17 @@ class Leases:
         return _parse_lease(await self._grant(ttl_seconds))
 
     async def _grant(self, ttl_seconds: int) -> Answer:
-        return await self._transport.call(Request("POST", "/v1/leases", {"ttl": ttl_seconds}).with_idempotency_key())
+        query = {"ttl": checks.ttl_seconds("ttl_seconds", ttl_seconds)}
+        return await self._transport.call(Request("POST", "/v1/leases", query).with_idempotency_key())
 
     async def keep_alive(self, lease_id: str) -> Lease:
         """Give a lease its full time to live again."""
+        lease_id = checks.lease_id("lease_id", lease_id)
         return _parse_lease(await self._keepalives.send(lease_id, self._transport.timeout_seconds))
 
     async def revoke(self, lease_id: str) -> None:
         """End a lease, and delete its keys at one revision."""
+        lease_id = checks.lease_id("lease_id", lease_id)
         try:
             await self._transport.call(Request("DELETE", lease_path(lease_id)).with_idempotency_key())
         except OutcomeUnknown as error:
@@ -182,6 +191,7 @@ class Leases:
 
     async def get(self, lease_id: str) -> LeaseStatus:
         """Return the remaining time and the keys of a lease."""
+        lease_id = checks.lease_id("lease_id", lease_id)
         document = (await self._transport.call(Request("GET", lease_path(lease_id)))).json()
         keys = tuple(map(parse_key, document["keys"]))
         return LeaseStatus(document["id"], document["ttl"], document["remainingSeconds"], keys)

@@ -17,6 +17,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Iterator
 from dataclasses import dataclass
 from typing import Final, Protocol
 
+from sharedlogkv.client import checks
 from sharedlogkv.client.errors import (
     ConditionFailed,
     Forbidden,
@@ -87,7 +88,7 @@ class Lock:
     """The queue of one name."""
 
     def __init__(self, store: Keys, name: str | bytes) -> None:
-        if not name:
+        if not (name := checks.key("name", name)):
             raise ValueError("the name of a lock or an election must not be empty")
         self._store = store
         self._name = to_key(name)
@@ -113,6 +114,8 @@ class Lock:
         self, value: str | bytes, ttl_seconds: int, timeout_seconds: float | None
     ) -> AsyncIterator[HeldLock]:
         """See `Store.lock`."""
+        value = checks.value("value", value)
+        timeout_seconds = checks.optional(checks.seconds, "timeout_seconds", timeout_seconds)
         if timeout_seconds is not None and not timeout_seconds >= 0:
             raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be None, or at least 0")
         deadline = asyncio.get_running_loop().time() + (math.inf if timeout_seconds is None else timeout_seconds)

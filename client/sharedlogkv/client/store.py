@@ -1,21 +1,25 @@
 """`Store`, the client's entry point."""
 
 import asyncio
+import copy
+import functools
 import json
 import os
 import ssl
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
-from typing import Final, Self, TypeAlias
+from typing import TYPE_CHECKING, Any, Final, Self, TypeAlias, overload
 
+from sharedlogkv.client import checks
 from sharedlogkv.client.deletion import Deleted, PrefixDeletion
 from sharedlogkv.client.errors import HistoryGone, Refused, Unavailable, Unsupported
 from sharedlogkv.client.keepalives import Keepalives
 from sharedlogkv.client.leases import Leases
 from sharedlogkv.client.locks import DEFAULT_TTL_SECONDS, Election, HeldLock, Lock
-from sharedlogkv.client.messages import Request, percent_encode
+from sharedlogkv.client.messages import Query, Request, percent_encode
 from sharedlogkv.client.mirror import Mirror
+from sharedlogkv.client.mirror_content import OnChange, Value
 from sharedlogkv.client.model import (
     NO_VERSION,
     PAGE_ITEMS,
@@ -29,6 +33,7 @@ from sharedlogkv.client.model import (
 )
 from sharedlogkv.client.multiplexer import Multiplexer
 from sharedlogkv.client.transactions import (
+    OPERATIONS,
     Compare,
     Operation,
     TransactionResult,
@@ -38,8 +43,10 @@ from sharedlogkv.client.transactions import (
 )
 from sharedlogkv.client.transport import Transport
 from sharedlogkv.client.watch import Watch
-from sharedlogkv.inputs.addresses import complete_store_url, split_list
+from sharedlogkv.inputs.addresses import complete_store_url
 from sharedlogkv.inputs.files import Content, create_client_context, load_key_pair, read_file
+from sharedlogkv.inputs.saved import parse_token
+from sharedlogkv.inputs.store_access import read_store_access
 from sharedlogkv.inputs.typed import parse_path
 
 _Path: TypeAlias = str | os.PathLike[str]
@@ -53,12 +60,24 @@ class Store:
 
     Every read reflects all earlier reads and writes of this object, at any replica (session consistency).
 
+    Without `urls`, it connects as `slkv` does: to `SLKV_URL`, or else to the store of `slkv serve`. Credentials that
+    are not given then come from `SLKV_TOKEN_FILE` or `SLKV_TOKEN`, `SLKV_CA_FILE` or `SLKV_CA`, `SLKV_CERT_FILE` and
+    `SLKV_KEY_FILE`. With `urls`, it reads no variable, because the variables may belong to another store.
+
+    A request is retried at each URL, with the answer's `Retry-After` and an exponential back-off. If an attempt gets no
+    answer, another one is sent beside it on another connection, and the first answer counts. With the default timeout,
+    that happens after 1.1 s for a read, and after 2.2 s for a write of up to 128 KiB.
+
+    A write has an idempotency key, so it is carried out at most once. This needs a topic whose `min.compaction.lag.ms`
+    exceeds `timeout_seconds`, as the operator's topics have by default. A store without a leader refuses such keys.
+    There, a write is retried only if it is certain that nothing was written.
+
     Args:
         urls: the URL of the store's Service, or the URLs of several replicas. An address without a scheme gets `https`
             if a CA or a certificate is given, or if a token would leave this machine. Otherwise it gets `http`.
         bearer_token: the secret of a user or a service account. A function is called for each request, so
             `Path(...).read_text` follows a file that is renewed.
-        ca_file: PEM file with the CAs to trust, instead of the system's CAs.
+        ca_file: PEM file with the CAs to trust, instead of the system's CAs. Files of certificates are read once.
         ca: the same as text, instead of `ca_file`.
         cert_file: PEM file with a client certificate.
         key_file: PEM file with the key of the client certificate, unless `cert_file` contains it.
@@ -70,12 +89,13 @@ class Store:
 
     Raises:
         OSError: a file can't be used. The message has its name and the cause.
+        TypeError: an argument has a wrong type. All methods check this before they send anything.
         ValueError: another argument is not valid.
     """
 
     def __init__(
         self,
-        urls: str | Sequence[str],
+        urls: str | Sequence[str] | None = None,
         *,
         bearer_token: str | Callable[[], str] | None = None,
         ca_file: _Path | None = None,
@@ -85,33 +105,57 @@ class Store:
         server_name: str | None = None,
         timeout_seconds: float = 20.0,
     ) -> None:
+        if not isinstance(bearer_token, str | None) and not callable(bearer_token):
+            checks.refuse("bearer_token", bearer_token, "str or a function")
+        ca = checks.optional(checks.text, "ca", ca)
+        timeout_seconds = checks.seconds("timeout_seconds", timeout_seconds)
+        if urls is None:
+            access = read_store_access(os.environ)
+            urls = access.list_urls()
+            if bearer_token is None:
+                bearer_token = access.choose_token(_read_token_file)
+                if callable(bearer_token):
+                    bearer_token()  # A wrong path fails now, and not after the timeout of a request.
+            if ca is None and ca_file is None:
+                ca, ca_file = access.ca, access.ca_file
+            if cert_file is None:
+                cert_file, key_file = access.cert_file, key_file or access.key_file
         if key_file is not None and cert_file is None:
             raise ValueError("key_file is given without cert_file; a client certificate needs both")
-        if timeout_seconds <= 0:
+        if not timeout_seconds > 0:
             raise ValueError(f"timeout_seconds is {timeout_seconds}; it must be greater than 0")
         tls = build_tls_context(ca, ca_file, cert_file, key_file)
-        self._transport = Transport(
+        self._create_transport = functools.partial(
+            Transport,
             [
                 complete_store_url(url, has_tls_files=tls is not None, has_token=bool(bearer_token))
-                for url in ([urls] if isinstance(urls, str) else urls)
+                for url in ([urls] if isinstance(urls, str) else checks.sequence("urls", urls, (str,)))
             ],
             bearer_token=bearer_token,
             tls=tls,
-            server_name=server_name,
+            server_name=checks.optional(checks.text, "server_name", server_name),
             timeout_seconds=timeout_seconds,
         )
+        self._create_parts()
+
+    def _create_parts(self) -> None:
+        self._transport = self._create_transport()
         self._accepts_idempotency_keys = True
         self._keepalives = Keepalives(self._transport)
         self._multiplexer = Multiplexer(self._transport)
         self.leases = Leases(self._transport, self._keepalives)
 
+    def _clone(self) -> Self:
+        """Return a client that is not open, with the same settings and consistency token. No file is read again."""
+        clone = copy.copy(self)
+        clone._create_parts()
+        clone.observe(self.token)
+        return clone
+
     @classmethod
     def from_environment(cls, *, timeout_seconds: float = 20.0) -> Self:
-        """Return a client for `SLKV_URL`, `SLKV_TOKEN` and `SLKV_CA`, which a pod gets from a user's Secret."""
-        urls, token, ca = (os.environ.get(name) for name in ("SLKV_URL", "SLKV_TOKEN", "SLKV_CA"))
-        if not urls:
-            raise ValueError("SLKV_URL is not set; in a pod, name the user's Secret in envFrom")
-        return cls(split_list(urls), bearer_token=token, ca=ca, timeout_seconds=timeout_seconds)
+        """Return a client for the variables of `slkv`. It is the same as `Store()`."""
+        return cls(None, timeout_seconds=timeout_seconds)
 
     async def __aenter__(self) -> Self:
         self._transport.open()
@@ -122,6 +166,13 @@ class Store:
             await asyncio.gather(self._keepalives.close(), self._multiplexer.close())
         finally:
             await self._transport.close()
+
+    if not TYPE_CHECKING:  # A type checker reports the mistake only if it does not see these methods.
+
+        def __enter__(self, *_):
+            raise TypeError("Store is for asyncio: write `async with Store(...)`, or use BlockingStore without asyncio")
+
+        __exit__ = __enter__
 
     @property
     def transport(self) -> Transport:
@@ -144,7 +195,7 @@ class Store:
     def observe(self, token: str | None) -> None:
         """Make all later reads include the state named by another client's consistency token, `Store.token`."""
         if token is not None:
-            self._transport.observe(token)
+            self._transport.observe(checks.text("token", token))
 
     async def get(
         self,
@@ -162,7 +213,7 @@ class Store:
             max_lag_seconds: the bound of `consistency="bounded"`.
             revision: read the state at this past revision. Raises `HistoryGone` if it is too old.
         """
-        query = _build_read_query(consistency, max_lag_seconds) | {"revision": revision}
+        key, query = checks.key("key", key), _build_read_query(consistency, max_lag_seconds, revision)
         try:
             answer = await self._transport.call(Request("GET", _key_path(key), query))
         except Refused as error:
@@ -189,9 +240,12 @@ class Store:
             lease: delete the key when the lease with this id ends.
             ttl_seconds: delete the key after this time, by a new lease.
         """
-        query = {"lease": lease, "ttl": ttl_seconds}
-        request = Request("PUT", _key_path(key), query, _build_condition_headers(if_version), to_bytes(value))
-        return await self._write(request)
+        query = {
+            "lease": checks.optional(checks.lease_id, "lease", lease),
+            "ttl": checks.optional(checks.ttl_seconds, "ttl_seconds", ttl_seconds),
+        }
+        body = to_bytes(checks.value("value", value))
+        return await self._write(Request("PUT", _key_path(key), query, _build_condition_headers(if_version), body))
 
     async def delete(self, key: str | bytes, *, if_version: int | None = None) -> Written:
         """Delete a key if it exists. With `if_version`, raise `ConditionFailed` unless the key has this version."""
@@ -202,14 +256,15 @@ class Store:
     ) -> Deleted:
         """Delete all keys with a prefix, however many they are. This is not atomic, and safe to cancel and to repeat.
 
-        Keys that others write meanwhile may remain.
+        Keys that others write meanwhile may remain. A failure after the first deletion raises `OutcomeUnknown`.
 
         Args:
             prefix: the beginning of the keys; an empty one means all keys.
             on_progress: called after each page with the number of deleted keys, and their total so far. To learn the
                 total, the keys are listed once more before the first deletion.
         """
-        return await PrefixDeletion(self._transport, self.transaction, to_bytes(prefix)).run(on_progress)
+        deletion = PrefixDeletion(self._transport, self.transaction, to_bytes(checks.prefix("prefix", prefix)))
+        return await deletion.run(checks.optional(checks.function, "on_progress", on_progress))
 
     async def _write(self, request: Request) -> Written:
         """Send a put or a delete with an idempotency key, or without it if the store has no leader and refuses it."""
@@ -249,13 +304,11 @@ class Store:
             max_lag_seconds: as for `get`.
             revision: as for `get`.
         """
+        limit = checks.optional(checks.integer, "limit", limit)
         query = {
-            "prefix": prefix or None,
-            "start": start,
-            "end": end,
+            **_build_range_query(prefix, start, end),
             "limit": PAGE_ITEMS if limit is None else min(limit, PAGE_ITEMS),
-            "revision": revision,
-            **_build_read_query(consistency, max_lag_seconds),
+            **_build_read_query(consistency, max_lag_seconds, revision),
         }
         for _ in range(LIST_ATTEMPTS - 1 if revision is None else 0):
             try:
@@ -288,6 +341,8 @@ class Store:
         Raises:
             ConditionFailed: a condition does not hold, and `else_` is not given.
         """
+        if_, then = checks.sequence("if_", if_, (Compare,)), checks.sequence("then", then, OPERATIONS)
+        else_ = None if else_ is None else checks.sequence("else_", else_, OPERATIONS)
         body = json.dumps(build_transaction(if_, then, else_), ensure_ascii=False, separators=(",", ":")).encode()
         request = Request("POST", "/v1/txn", headers={"Content-Type": "application/json"}, body=body)
         is_write = has_writes(then) or has_writes(else_)
@@ -330,27 +385,64 @@ class Store:
             consistency: which writes the replica must have before the watch begins, as for `get`.
         """
         query = {
-            "prefix": prefix or None,
-            "key": key,
-            "start": start,
-            "end": end,
-            "from": after,
-            "previous": "true" if previous else None,
-            "consistency": consistency,
+            **_build_range_query(prefix, start, end),
+            "key": checks.optional(checks.key, "key", key),
+            "from": checks.optional(checks.state, "after", after),
+            "previous": "true" if checks.flag("previous", previous) else None,
+            "consistency": checks.optional(checks.text, "consistency", consistency),
         }
+        progress = checks.flag("progress", progress)
+        checks.seconds("progress_seconds", progress_seconds)
         return Watch(
             self._transport, query, progress=progress, progress_seconds=progress_seconds, multiplexer=self._multiplexer
         )
 
-    def mirror(self, prefix: str | bytes = "", *, progress_seconds: int = 1) -> Mirror:
+    @overload
+    def mirror(
+        self,
+        prefix: str | bytes = "",
+        *,
+        decode: None = None,
+        on_change: OnChange[bytes] | None = None,
+        progress_seconds: int = 1,
+    ) -> Mirror[bytes]: ...
+
+    @overload
+    def mirror(
+        self,
+        prefix: str | bytes = "",
+        *,
+        decode: Callable[[str], Value],
+        on_change: OnChange[Value] | None = None,
+        progress_seconds: int = 1,
+    ) -> Mirror[Value]: ...
+
+    def mirror(
+        self,
+        prefix: str | bytes = "",
+        *,
+        decode: Callable[[str], Any] | None = None,
+        on_change: OnChange[Any] | None = None,
+        progress_seconds: int = 1,
+    ) -> Mirror[Any]:
         """Return a local copy of the keys with a prefix: `async with store.mirror("flags/") as flags: flags["dark"]`.
 
-        Every `progress_seconds`, the mirror learns the store's revision and its own staleness.
+        Args:
+            prefix: the beginning of the keys. The mirror's keys lack it.
+            decode: makes a value from its text, for example `str`, `int` or `json.loads`. By default values are bytes.
+            on_change: a plain or async function. After the content has changed, it gets a dict of the changed keys with
+                their new values, and None for a deleted key. It is not called for the first load. Calls never overlap:
+                changes during a call are merged into the next one. An exception is logged.
+            progress_seconds: at this interval, the mirror learns the store's revision and its own staleness.
         """
+        prefix = checks.prefix("prefix", prefix)
+        checks.seconds("progress_seconds", progress_seconds)
         return Mirror(
             to_bytes(prefix),
             lambda: self.watch(prefix, progress=True, progress_seconds=progress_seconds),
             lambda: self.list(prefix),
+            decode=decode,
+            on_change=on_change,
         )
 
     def lock(
@@ -397,15 +489,33 @@ def build_tls_context(
     return context
 
 
+def _read_token_file(path: str) -> str:
+    return read_file(parse_path(path)).parse(parse_token)
+
+
 def _key_path(key: str | bytes) -> str:
-    return f"/v1/kv/{percent_encode(key)}"
+    return f"/v1/kv/{percent_encode(checks.key('key', key))}"
 
 
 def _build_condition_headers(version: int | None) -> dict[str, str]:
     if version is None:
         return {}
+    version = checks.revision("if_version", version)
     return {"If-None-Match": "*"} if version == 0 and version is not NO_VERSION else {"If-Match": f'"{version}"'}
 
 
-def _build_read_query(consistency: Consistency | None, max_lag_seconds: float | None) -> dict[str, str | int | None]:
-    return {"consistency": consistency, "max_lag_ms": None if max_lag_seconds is None else int(max_lag_seconds * 1000)}
+def _build_range_query(prefix: str | bytes, start: str | bytes | None, end: str | bytes | None) -> Query:
+    return {
+        "prefix": checks.prefix("prefix", prefix) or None,
+        "start": checks.optional(checks.key, "start", start),
+        "end": checks.optional(checks.key, "end", end),
+    }
+
+
+def _build_read_query(consistency: Consistency | None, max_lag_seconds: float | None, revision: int | None) -> Query:
+    max_lag_seconds = checks.optional(checks.seconds, "max_lag_seconds", max_lag_seconds)
+    return {
+        "consistency": checks.optional(checks.text, "consistency", consistency),
+        "max_lag_ms": None if max_lag_seconds is None else int(max_lag_seconds * 1000),
+        "revision": checks.optional(checks.revision, "revision", revision),
+    }

@@ -1,9 +1,10 @@
 """The conditions, operations and results of a transaction, and their form in `POST /v1/txn`."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import KW_ONLY, dataclass
-from typing import Any, TypeAlias
+from typing import Any, Final, TypeAlias
 
+from sharedlogkv.client import checks
 from sharedlogkv.client.errors import ResultsLost
 from sharedlogkv.client.model import NO_VERSION, Item, Json, build_member, parse_item
 
@@ -23,6 +24,10 @@ class Compare:
     lease: str | None = None
 
     def __post_init__(self) -> None:
+        _check_fields(self, key=checks.key)
+        _check_given_fields(
+            self, version=checks.revision, exists=checks.flag, value=checks.value, lease=checks.lease_id
+        )
         if self.version == 0 and self.version is not NO_VERSION and self.exists:
             raise ValueError("version=0 means that the key does not exist, which contradicts exists=True")
 
@@ -37,6 +42,10 @@ class Put:
     lease: str | None = None
     ttl_seconds: int | None = None
 
+    def __post_init__(self) -> None:
+        _check_fields(self, key=checks.key, value=checks.value)
+        _check_given_fields(self, lease=checks.lease_id, ttl_seconds=checks.ttl_seconds)
+
 
 @dataclass(frozen=True, slots=True)
 class Delete:
@@ -45,6 +54,9 @@ class Delete:
     key: str | bytes
     _: KW_ONLY
     prefix: bool = False
+
+    def __post_init__(self) -> None:
+        _check_fields(self, key=checks.key, prefix=checks.flag)
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,8 +67,22 @@ class Get:
     _: KW_ONLY
     prefix: bool = False
 
+    def __post_init__(self) -> None:
+        _check_fields(self, key=checks.key, prefix=checks.flag)
+
 
 Operation: TypeAlias = Put | Delete | Get
+OPERATIONS: Final = (Put, Delete, Get)
+
+
+def _check_fields(part: Compare | Operation, **fields: Callable[[str, object], object]) -> None:
+    """Replace each field by the result of its check."""
+    for name, check in fields.items():
+        object.__setattr__(part, name, check(f"{type(part).__name__}.{name}", getattr(part, name)))
+
+
+def _check_given_fields(part: Compare | Operation, **fields: Callable[[str, object], object]) -> None:
+    _check_fields(part, **{name: check for name, check in fields.items() if getattr(part, name) is not None})
 
 
 @dataclass(frozen=True, slots=True)

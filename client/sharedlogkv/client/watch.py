@@ -1,7 +1,7 @@
 """A watch: the changes of a range in order, across broken connections and replicas."""
 
 import time
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
 from sharedlogkv.client.inbox import Inbox
 from sharedlogkv.client.messages import Query
@@ -14,7 +14,9 @@ from sharedlogkv.client.watch_connection import Selection
 class Watch:
     """An asynchronous iterator of `Change`s, for one task. `Store.watch` creates it, and `async with` starts it.
 
-    Once started, it resumes after every transient fault, and never gives up. It skips and repeats no change.
+    Once started, it resumes after every transient fault, and never gives up. It skips and repeats no change. It also
+    leaves a replica that is more than 10 seconds behind the log. A slow consumer delays no other watch: it gets the
+    changes that exceed its buffer later from the replica's history, or `HistoryGone`.
 
     Attributes:
         access_filter: compare it with `Snapshot.access_filter`. If they differ, the rules have changed: list again.
@@ -70,6 +72,13 @@ class Watch:
 
     async def __aexit__(self, *_: object) -> None:
         self._close()
+
+    if not TYPE_CHECKING:  # A type checker reports the mistake only if it does not see these methods.
+
+        def __enter__(self, *_):
+            raise TypeError("this watch is for asyncio: write `async with` and `async for`, or use BlockingStore")
+
+        __exit__ = __iter__ = __enter__
 
     def __aiter__(self) -> Self:
         return self

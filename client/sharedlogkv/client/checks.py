@@ -1,0 +1,124 @@
+"""Checks the types of arguments before anything is sent. Messages name the argument and the type, never the value."""
+
+import contextlib
+import operator
+from collections.abc import Callable, Iterable
+from typing import Any, Final, NoReturn, SupportsFloat, SupportsIndex, TypeVar
+
+from sharedlogkv.inputs.typed import parse_whole_seconds
+
+_T = TypeVar("_T")
+
+_VALUE_ADVICE: Final = {
+    bool: 'write a flag as "on" or "off"',
+    dict: "use json.dumps(value)",
+    list: "use json.dumps(value)",
+    type(None): 'delete the key, or write ""',
+}
+
+
+def refuse(name: str, given: object, expected: str, advice: str = "") -> NoReturn:
+    """Raise the TypeError for the argument `name`."""
+    kind = "None" if given is None else type(given).__name__
+    raise TypeError(f"{name} must be {expected}, not {kind}" + (f"; {advice}" if advice else ""))
+
+
+def optional(check: Callable[[str, Any], _T], name: str, given: object) -> _T | None:
+    """Return None for None, and otherwise the result of `check`."""
+    return None if given is None else check(name, given)
+
+
+def key(name: str, given: object, advice: str = "") -> str | bytes:
+    """Return a key or a prefix. A buffer is copied, so that a retry sends the same bytes."""
+    if isinstance(given, str | bytes):
+        return given
+    if isinstance(given, bytearray | memoryview):
+        return bytes(given)
+    refuse(name, given, "str or bytes", advice)
+
+
+def prefix(name: str, given: object) -> str | bytes:
+    """Return a prefix."""
+    return key(name, given, '"" means all keys' if given is None else "")
+
+
+def value(name: str, given: object) -> str | bytes:
+    """Return the value of a key."""
+    return key(name, given, _VALUE_ADVICE.get(type(given), "convert it, for example with str(value)"))
+
+
+def text(name: str, given: object) -> str:
+    """Return a string."""
+    if not isinstance(given, str):
+        refuse(name, given, "str")
+    return given
+
+
+def lease_id(name: str, given: object) -> str:
+    """Return the id of a lease. It may have been stored as a value, and so be bytes."""
+    if isinstance(given, bytes):
+        return given.decode(errors="replace")
+    if not isinstance(given, str):
+        refuse(name, given, "the id of a lease as str", "pass `lease.id`" if hasattr(given, "id") else "")
+    return given
+
+
+def flag(name: str, given: object) -> bool:
+    """Return a truth value. Text is refused, because "false" would be true."""
+    if given is not None and not isinstance(given, int):
+        refuse(name, given, "True or False")
+    return bool(given)
+
+
+def integer(name: str, given: object, advice: str = "") -> int:
+    """Return a whole number. `NO_VERSION` stays the same object."""
+    if isinstance(given, bool) or not isinstance(given, SupportsIndex):
+        refuse(name, given, "int", advice)
+    return given if isinstance(given, int) else operator.index(given)
+
+
+def revision(name: str, given: object) -> int:
+    """Return a revision or a version, also from its digits. "0" is refused, because `NO_VERSION` prints so too."""
+    if isinstance(given, str) and given.isdecimal() and int(given):
+        return int(given)
+    field = next((field for field in ("version", "revision") if hasattr(given, field)), None)
+    return integer(name, given, f"pass its `.{field}`" if field else "")
+
+
+def state(name: str, given: object) -> int | str:
+    """Return a revision or a consistency token."""
+    return given if isinstance(given, str) else revision(name, given)
+
+
+def ttl_seconds(name: str, given: object) -> int:
+    """Return a time to live, also from the text that the HTTP API takes."""
+    if isinstance(given, str):
+        with contextlib.suppress(ValueError):
+            return parse_whole_seconds(given)
+    return integer(name, given, "give whole seconds")
+
+
+def seconds(name: str, given: object) -> float:
+    """Return a duration."""
+    if isinstance(given, bool) or not isinstance(given, SupportsFloat):
+        refuse(name, given, "a number of seconds")
+    return given if isinstance(given, int) else float(given)
+
+
+def function(name: str, given: _T) -> _T:
+    """Return a callback."""
+    if not callable(given):
+        refuse(name, given, "a function")
+    return given
+
+
+def sequence(name: str, given: Iterable[_T], kinds: tuple[type, ...]) -> tuple[_T, ...]:
+    """Return the members of an iterable, which must be instances of `kinds`."""
+    expected = " or ".join(kind.__name__ for kind in kinds)
+    if isinstance(given, (str, bytes, dict, *kinds)) or not hasattr(given, "__iter__"):
+        refuse(name, given, f"a list of {expected}", "put it in brackets" if isinstance(given, kinds) else "")
+    members = tuple(given)
+    for index, member in enumerate(members):
+        if not isinstance(member, kinds):
+            refuse(f"{name}[{index}]", member, expected)
+    return members
