@@ -15,6 +15,7 @@ it:
 | reserved key (`core/keys.py`) | A control record, a lease or a barrier. |
 """
 
+import hashlib
 from bisect import bisect_left
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
@@ -52,13 +53,21 @@ attributes, the deltas of timestamp and offset, the lengths of key and value, an
 variable length. Source: Kafka's record batch format, version 2 (KIP-98)."""
 
 
-_USER_OVERHEAD_BYTES: Final = 12  # the name of the header `slkv-user`, and two lengths
+_REV_OVERHEAD_BYTES: Final = 10  # the name of the header `slkv-rev`, and two lengths
+_USER_OVERHEAD_BYTES: Final = 12  # the same for `slkv-user`
 _TIME_BYTES: Final = 26  # the whole header `slkv-time`
 
+ORIGIN_LIMIT_BYTES: Final = _USER_OVERHEAD_BYTES + USER_LIMIT_BYTES + _TIME_BYTES
+"""Upper bound of the bytes that the headers `slkv-user` and `slkv-time` add to a record."""
 
-def origin_bound_bytes(user: bytes, time_ms: int) -> int:
-    """Return an upper bound of the bytes that these fields of an `Entry` add to a record."""
-    return (_USER_OVERHEAD_BYTES + len(user) if user else 0) + (_TIME_BYTES if time_ms else 0)
+
+def build_user_header(name: str) -> bytes:
+    """Return the header `slkv-user`. A name that is too long is cut, and ends with a hash that keeps it distinct."""
+    header = name.encode()
+    if len(header) <= USER_LIMIT_BYTES:
+        return header
+    end = f"...{hashlib.sha256(header).hexdigest()[:16]}".encode()
+    return header[: USER_LIMIT_BYTES - len(end)].decode("utf-8", "ignore").encode() + end
 
 
 def lease_number(lease_id: LeaseId) -> int:
@@ -120,6 +129,17 @@ class Entry(ValueObject):
     def parts(self) -> tuple[object, ...]:
         """See `ValueObject`."""
         return self.key, self.value, self.rev, self.user, self.time_ms
+
+
+def entry_bound_bytes(entry: Entry) -> int:
+    """Return an upper bound of the bytes that `entry` adds to a batch."""
+    value, rev = entry.value, entry.rev
+    size_bytes = RECORD_OVERHEAD_BYTES + len(entry.key) + (0 if value is None else len(value))
+    if rev is not None:
+        size_bytes += _REV_OVERHEAD_BYTES + len(rev)
+    if entry.user:
+        size_bytes += _USER_OVERHEAD_BYTES + len(entry.user)
+    return size_bytes + _TIME_BYTES if entry.time_ms else size_bytes
 
 
 @final

@@ -31,15 +31,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv.kafka.tokens import Outage
-from sharedlogkv_replica.core.records import (
-    RECORD_OVERHEAD_BYTES,
-    START,
-    Batch,
-    Entry,
-    Offset,
-    Position,
-    origin_bound_bytes,
-)
+from sharedlogkv_replica.core.records import START, Batch, Entry, Offset, Position, entry_bound_bytes
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, RecordTooLarge, ReplicaError
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.counters import FAILURES, LogCounters, outcome_of
@@ -55,9 +47,7 @@ REV_HEADER: Final = "slkv-rev"
 
 USER_HEADER: Final = "slkv-user"
 TIME_HEADER: Final = "slkv-time"
-
-HEADER_OVERHEAD_BYTES: Final = 10
-"""Size of the header `slkv-rev` without its value: the name and two lengths."""
+"""Names of the record headers with the user and the first time of a change (`core/records.py`)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,13 +72,6 @@ class LogDescription:
     compaction_lag_seconds: float
     has_clock: bool = True
     copy_id: str = ""
-
-
-def entry_bound_bytes(entry: Entry) -> int:
-    """Return an upper bound of the bytes that `entry` adds to a batch."""
-    rev_bytes = 0 if entry.rev is None else HEADER_OVERHEAD_BYTES + len(entry.rev)
-    origin_bytes = origin_bound_bytes(entry.user, entry.time_ms)
-    return RECORD_OVERHEAD_BYTES + len(entry.key) + len(entry.value or b"") + rev_bytes + origin_bytes
 
 
 def batch_bound_bytes(entries: Sequence[Entry]) -> int:

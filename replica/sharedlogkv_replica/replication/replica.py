@@ -132,6 +132,7 @@ class Replica:
         shed_at_lag_seconds: float,
         idempotency_seconds: float | None,
         awaits_restore: bool,
+        records_users: bool = True,
     ) -> None:
         """Create the replica, which does nothing before `run`.
 
@@ -153,6 +154,7 @@ class Replica:
                 0 disables this.
             idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
             awaits_restore: see `AppliedState.await_restore`. It needs the write mode `Leader`.
+            records_users: False if the records that this replica appends name no user.
         """
         assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
         self.name = name
@@ -215,11 +217,17 @@ class Replica:
                 self.window,
                 batch_limit_bytes=batch_limit_bytes,
                 limits=limits,
+                records_users=records_users,
                 is_writer=leader is None,
             )
             if leader is not None:
                 self.committer = LeaderCommitter(
-                    log, self.state, self.window, batch_limit_bytes=batch_limit_bytes, limits=limits
+                    log,
+                    self.state,
+                    self.window,
+                    batch_limit_bytes=batch_limit_bytes,
+                    limits=limits,
+                    records_users=records_users,
                 )
                 self.leader_mode = LeaderMode(
                     self.committer,

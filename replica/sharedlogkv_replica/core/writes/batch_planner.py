@@ -25,6 +25,11 @@ An error in any step undoes the whole transaction. The planner knows every resul
 Deletions always pass, so every store can be emptied. `core/writes/quota_ledger.py` has the rules of quotas. A restore
 ignores them, because a backup comes back whole or not at all.
 
+**Users.** Each record of a key names the user of its transaction. A name never decides whether a transaction fits, so
+every user can write the largest value and revoke the largest lease. A short name fits the room that is reserved for the
+longest revision. If a long one does not fit, the transaction gets a batch of its own, and its last records have no
+name. Its first record always has it, because the room for the batch header includes `ORIGIN_LIMIT_BYTES`.
+
 The write mode `Leaderless` has only transactions with one put or one delete, and offsets number the changes. The
 planner counts from 1 in each batch, and `WriteQueue.end_batch` adds the offset. The map may lack the latest writes of
 this replica and of others. So every deletion becomes a record, and the store may exceed its size limit and its
@@ -40,7 +45,7 @@ from sharedlogkv_replica.core.control_records import BatchHeader, RecordedReques
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.reads.ranges import check_revision
-from sharedlogkv_replica.core.records import Entry, LeaseId, Position, Revision
+from sharedlogkv_replica.core.records import ORIGIN_LIMIT_BYTES, Entry, LeaseId, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, lease_of, record_bound_bytes, revision_of
 from sharedlogkv_replica.core.storage.store import Store, Versioned
 from sharedlogkv_replica.core.writes.account_changes import AccountChange
@@ -128,6 +133,7 @@ class BatchPlanner:
         compact_revision: revision of the last `Compact` in the log; 0 if there is none.
         restore: the newest record about a restore; None if there is none.
         accounts: the users and roles of the map; None if there are none.
+        records_users: False if the records name no user.
 
     Attributes:
         entries: the records to append.
@@ -146,10 +152,17 @@ class BatchPlanner:
         compact_revision: int = 0,
         restore: Restore | None = None,
         accounts: Accounts | None = None,
+        records_users: bool = True,
     ) -> None:
         self._draft = Draft(store, Revision(compact_revision))
         self._accounts = accounts or Accounts()
-        self._writer = RecordWriter(self._draft, self._accounts, room_bytes=room_bytes, has_leader=revision is not None)
+        self._writer = RecordWriter(
+            self._draft,
+            self._accounts,
+            room_bytes=room_bytes,
+            has_leader=revision is not None,
+            records_users=records_users,
+        )
         self._past_views = past_views
         self._restore = restore
         self.entries: Final = self._draft.entries
@@ -205,7 +218,7 @@ class BatchPlanner:
             return None
         request_bytes = 0 if request is None else request_bound_bytes(request)
         records_before, size_before = len(draft.entries), draft.size_bytes
-        self._writer.begin(self.revision, request_bytes)
+        self._writer.begin(self.revision, request_bytes, transaction.user)
         self._read_keys = self._read_bytes = 0
         self._scanned_keys_limit = draft.scanned_keys + SCAN_LIMIT_KEYS
         succeeded = self._all_hold(transaction.conditions)
@@ -241,9 +254,12 @@ class BatchPlanner:
         except ReplicaError:
             draft.undo()
             raise
-        if draft.entries_bytes + self._requests_bytes + request_bytes > self._room_bytes:
-            draft.undo()  # it fits an empty batch, but not the rest of this one
-            return None
+        room_bytes = self._room_bytes - self._requests_bytes - request_bytes
+        if draft.entries_bytes > room_bytes or draft.logged_bytes > room_bytes + ORIGIN_LIMIT_BYTES:
+            if records_before or self._requests:
+                draft.undo()  # it fits an empty batch, but not the rest of this one
+                return None
+            draft.leave_out_users(room_bytes + ORIGIN_LIMIT_BYTES)
         if draft.has_changed_keys:
             self.revision = Revision(self.revision + 1)
         elif type(first) is RaiseRevision:
@@ -261,12 +277,16 @@ class BatchPlanner:
         if not self.is_empty:
             return None
         planner = RestorePlanner(self._store, self._accounts, self._draft, self._writer, self._restore)
+        limit_bytes = self._room_bytes + ORIGIN_LIMIT_BYTES
         try:
             is_done = planner.run(step)
             self._check_limits(self._store.size_bytes, may_exceed=True)  # the original may have been that large
+            if isinstance(step, LoadBackup) and self._draft.logged_bytes > limit_bytes:
+                raise TransactionTooLarge("the keys do not fit one batch with their users and times; load fewer keys")
         except ReplicaError:
             self._draft.undo()
             raise
+        self._draft.leave_out_users(limit_bytes)
         self.revision, self._restore = planner.revision, planner.restore
         return TransactionResult(self.revision, is_done, (), bool(self.entries))
 

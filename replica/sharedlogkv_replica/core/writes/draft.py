@@ -9,7 +9,7 @@ from typing import Final, final
 
 from sharedlogkv_replica.core.control_records import Compaction, encode_control_record
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
-from sharedlogkv_replica.core.records import Entry, LeaseId, Revision
+from sharedlogkv_replica.core.records import Entry, LeaseId, Revision, entry_bound_bytes
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, lease_of, record_bound_bytes
 from sharedlogkv_replica.core.storage.store import LEASE_OVERHEAD_BYTES, Store, Versioned, entry_size, prefix_end
 from sharedlogkv_replica.core.writes.quota_ledger import QuotaLedger
@@ -21,7 +21,9 @@ class Draft:
 
     Attributes:
         entries: the records to append.
-        entries_bytes: upper bound of the size of these records.
+        entries_bytes: upper bound of the size of these records with any revisions, and without users and times. It
+            decides whether a transaction fits, so that this does not depend on the user.
+        logged_bytes: upper bound of the size of these records with the headers that they have.
         scanned_keys: number of keys of the map that the planning has visited. It never falls. Callers of
             `scan_visible` and `count` add their own visits.
         scanned_changes: number of this batch's changed keys that the planning has visited, including undone ones.
@@ -35,7 +37,7 @@ class Draft:
     def __init__(self, store: Store, compact_revision: Revision) -> None:
         self.compact_revision = self._compact_revision_at_begin = compact_revision
         self.entries: Final[list[Entry]] = []
-        self.entries_bytes = 0
+        self.entries_bytes = self.logged_bytes = 0
         self.scanned_keys = self.scanned_changes = 0
         self.size_bytes = store.size_bytes
         self.creates_key_or_lease = False
@@ -48,7 +50,7 @@ class Draft:
         self._leases: dict[LeaseId, Lease | None] = {}
         self._deletion_bytes: dict[LeaseId, int] = {}  # differences to `Leases.deletion_bytes`
         # The state at `begin`:
-        self._entries_at_begin = self._entries_bytes_at_begin = 0
+        self._entries_at_begin = self._entries_bytes_at_begin = self._logged_bytes_at_begin = 0
         self._undo_keys: list[tuple[bytes, Versioned | None]] = []
         self._undo_leases: list[tuple[LeaseId, Lease | None]] = []
 
@@ -114,6 +116,7 @@ class Draft:
     def begin(self) -> None:
         """Begin a transaction. Earlier changes can no longer be undone."""
         self._entries_at_begin, self._entries_bytes_at_begin = len(self.entries), self.entries_bytes
+        self._logged_bytes_at_begin = self.logged_bytes
         self._undo_keys = []
         self._compact_revision_at_begin = self.compact_revision
         self.creates_key_or_lease = False
@@ -128,12 +131,13 @@ class Draft:
         """True if a key was written or deleted since `begin`."""
         return bool(self._undo_keys)
 
-    def write(self, key: bytes, value: bytes | None, rev: bytes | None, *, previous: Versioned | None) -> None:
-        """Add the record that writes a key, or deletes it if `value` is None. `previous` is its `get_visible`."""
+    def write(self, entry: Entry, *, previous: Versioned | None) -> None:
+        """Add a record that writes or deletes a key. `previous` is the key's `get_visible`."""
+        key, value = entry.key, entry.value
         self._undo_keys.append((key, previous))
         self.creates_key_or_lease = self.creates_key_or_lease or previous is None
-        self._replace(key, previous, None if value is None else (rev or FOREIGN_REV, value))
-        self.append(Entry(key, value, rev))
+        self._replace(key, previous, None if value is None else (entry.rev or FOREIGN_REV, value))
+        self.append(entry)
 
     def write_lease(self, lease_id: LeaseId, lease: Lease | None) -> None:
         """Add the record that grants a lease or changes its checkpoint, or ends it if `lease` is None."""
@@ -154,11 +158,22 @@ class Draft:
         """Add a record without changing the draft's keys and leases."""
         self.entries.append(entry)
         self.entries_bytes += record_bound_bytes(entry.key, entry.value)
+        self.logged_bytes += entry_bound_bytes(entry)
+
+    def leave_out_users(self, limit_bytes: int) -> None:
+        """Remove the user from the last records, until `logged_bytes` is at most `limit_bytes`."""
+        index = len(self.entries)
+        while self.logged_bytes > limit_bytes:
+            assert index > 0, "the records fit without users"
+            index -= 1
+            named = self.entries[index]
+            plain = self.entries[index] = Entry(named.key, named.value, named.rev)
+            self.logged_bytes -= entry_bound_bytes(named) - entry_bound_bytes(plain)
 
     def undo(self) -> None:
         """Undo all changes since `begin`."""
         del self.entries[self._entries_at_begin :]
-        self.entries_bytes = self._entries_bytes_at_begin
+        self.entries_bytes, self.logged_bytes = self._entries_bytes_at_begin, self._logged_bytes_at_begin
         self.compact_revision = self._compact_revision_at_begin
         for key, previous in reversed(self._undo_keys):
             self._replace(key, self._keys[key], previous)

@@ -14,7 +14,7 @@ from typing import Final, final
 from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.core.access.authorization import ANONYMOUS_REVISION
 from sharedlogkv_replica.core.lease.lease_records import Lease
-from sharedlogkv_replica.core.records import NO_LEASE, LeaseId, Revision
+from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId, Revision, build_user_header
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, build_rev, record_bound_bytes
 from sharedlogkv_replica.core.writes.draft import Draft
 from sharedlogkv_replica.core.writes.transactions import Transaction
@@ -32,25 +32,35 @@ class RecordWriter:
         draft: the draft of the batch.
         accounts: the users and roles of the map.
         room_bytes: room for the records and requests of an empty batch.
-        has_leader: False if offsets number the changes. Then the records get no header.
+        has_leader: False if offsets number the changes. Then the records get no header `slkv-rev`.
+        records_users: False if the records get no header `slkv-user`.
 
     Attributes:
         revision: revision of the store before the current transaction.
     """
 
-    def __init__(self, draft: Draft, accounts: Accounts, *, room_bytes: int, has_leader: bool) -> None:
+    def __init__(
+        self, draft: Draft, accounts: Accounts, *, room_bytes: int, has_leader: bool, records_users: bool
+    ) -> None:
         self.revision = Revision(0)
         self._draft = draft
         self._accounts = accounts
         self._room_bytes = room_bytes
         self._has_leader = has_leader
+        self._records_users = records_users
+        self._user, self._user_header = "", b""  # of the current transaction
         self._entries_limit_bytes = 0  # above this `Draft.entries_bytes`, the current transaction fits no batch
 
-    def begin(self, revision: Revision, request_bytes: int) -> None:
-        """Begin a transaction after `revision`, whose request id takes `request_bytes`."""
+    def begin(self, revision: Revision, request_bytes: int, user: str) -> None:
+        """Begin a transaction of `user` after `revision`. Its request id takes `request_bytes`."""
         self._draft.begin()
+        if user != self._user:
+            self._user, self._user_header = user, self._build_header(user)
         self.revision = revision
         self._entries_limit_bytes = self._draft.entries_bytes + self._room_bytes - request_bytes
+
+    def _build_header(self, user: str) -> bytes:
+        return build_user_header(user) if self._records_users else b""
 
     @property
     def free_bytes(self) -> int:
@@ -71,6 +81,11 @@ class RecordWriter:
     def delete(self, key: bytes) -> None:
         """Delete a key. Raises `RecordTooLarge` or `TransactionTooLarge`."""
         self._write(key, None, NO_LEASE)
+
+    def restore(self, key: bytes, value: bytes, rev: bytes, *, user: str, time_ms: int) -> None:
+        """Write a key with the revision, the user and the time that it has in a backup."""
+        entry = Entry(key, value, rev, self._build_header(user), time_ms)
+        self._draft.write(entry, previous=self._draft.get_visible(key))
 
     def require_lease(self, lease_id: LeaseId, transaction: Transaction | None) -> Lease:
         """Return a lease. With `transaction=None`, it may belong to any user.
@@ -117,5 +132,5 @@ class RecordWriter:
         if self._has_leader:
             previous_rev = None if previous is None or previous[0] == FOREIGN_REV else previous[0]
             rev = build_rev(Revision(self.revision + 1), previous_rev, deletes=value is None, lease=lease_id)
-        self._draft.write(key, value, rev, previous=previous)
+        self._draft.write(Entry(key, value, rev, self._user_header), previous=previous)
         self.require_fits_empty_batch()

@@ -18,8 +18,8 @@ cancelled restore leaves the store's users as they were. Other changes of accoun
 restore has loaded each account above `Restore.auth_revision`. `AuthEnable` comes with the last step: the store is
 never open with the data, and its anonymous caller is not shut out before.
 
-Keys keep their versions, which are below the store's revision. So the history begins after the restore, and etcd's API
-reports all earlier revisions as compacted.
+Keys keep their users, times and versions. The versions are below the store's revision. So the history begins after the
+restore, and etcd's API reports all earlier revisions as compacted.
 """
 
 import itertools
@@ -51,6 +51,8 @@ RESTORING: Final = "the store waits for a backup to be restored completely; if `
 
 _ENDED_LEASE: Final = Lease(MIN_TTL_SECONDS, "", ends_when_empty=True)
 """Stands for a lease that ended while the backup was taken. Its keys expire soon, as they did in the original."""
+
+_NO_ORIGINS: Final = itertools.repeat(("", 0))
 
 _RECORD_BYTES: Final = 512  # upper bound of a `Restore` record, of the end of a lease, and of an `AuthState`
 
@@ -154,14 +156,14 @@ class RestorePlanner:
             self._load_accounts(step.accounts, restore)
         for lease in step.leases:
             draft.write_lease(lease.id, Lease(lease.ttl_seconds, lease.user, lease.ends_when_empty))
-        for key, saved_rev, value in step.items:
+        for (key, saved_rev, value), (user, time_ms) in zip(step.items, step.origins or _NO_ORIGINS, strict=False):
             if revision_of(saved_rev) > restore.backup_revision:
                 raise InvalidTransaction(f"the key {key[:80]!r} has a version above the backup's revision")
             lease_id = lease_of(saved_rev)
             if lease_id and draft.get_lease(lease_id) is None:
                 draft.write_lease(lease_id, _ENDED_LEASE)
             rev = join_rev(self.revision, self.revision, 1, NO_LEASE) if saved_rev == FOREIGN_REV else saved_rev
-            draft.write(key, value, rev, previous=draft.get_visible(key))
+            self._writer.restore(key, value, rev, user=user, time_ms=time_ms)
 
     def _load_accounts(self, saved: LoadAccounts, restore: Restore) -> None:
         roles = {name: role for name, role in saved.roles.items() if name not in self._accounts.roles}

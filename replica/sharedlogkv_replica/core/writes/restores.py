@@ -16,6 +16,8 @@ from sharedlogkv_replica.core.writes.branches import Item
 MAX_LOAD_PARTS: Final = 1000
 """Limit of the keys, leases, users and roles of one `LoadBackup`."""
 
+_ORIGIN_BYTES: Final = 16  # upper bound of an encoded origin without the name
+
 
 class BeginRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=17):
     """Close an empty store to its clients. Repeat it until nothing of an earlier restore remains.
@@ -49,13 +51,17 @@ class SavedLease(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class LoadBackup(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=18):
-    """Write leases, keys with the headers `slkv-rev` that they had in the backup, and users and roles."""
+    """Write leases, keys with the headers `slkv-rev` that they had in the backup, and users and roles.
+
+    `origins` has the user and the time in ms of each item, or is empty. A leader of an earlier release ignores it.
+    """
 
     run: str
     revision: int
     leases: tuple[SavedLease, ...]
     items: tuple[Item, ...]
     accounts: LoadAccounts | None = None
+    origins: tuple[tuple[str, int], ...] = ()
 
 
 class FinishRestore(msgspec.Struct, frozen=True, array_like=True, gc=False, tag=19):
@@ -92,4 +98,5 @@ def count_data_bytes(load: LoadBackup) -> int:
 
 def load_bound_bytes(load: LoadBackup) -> int:
     """Return an upper bound of the size of `load` in a message to the leader."""
-    return PART_BYTES * (1 + len(load.leases) + len(load.items)) + count_data_bytes(load)
+    origins_bytes = sum(_ORIGIN_BYTES + len(user.encode()) for user, _ in load.origins)
+    return PART_BYTES * (1 + len(load.leases) + len(load.items)) + count_data_bytes(load) + origins_bytes

@@ -166,7 +166,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True, gc=False):
         conditions: the conditions.
         otherwise: the operations to run if a condition fails.
         request: identity of the request; None if the client sent no id.
-        user: the caller's name. A lease belongs to the user that has created it.
+        user: the caller's name, for the records of its changes. A lease belongs to the user that has created it.
         is_admin: True if the caller may use the leases of all users.
         auth_revision: `Caller.auth_revision`. Unless it is 0, the leader checks that the caller still has its rights.
     """

@@ -62,6 +62,7 @@ class BatchBuilder:
         queue: the accepted writes.
         window: the completed requests, for the digests.
         leader_lease_holds: see `WriteQueue.take_batch`.
+        records_users: False if the records name no user.
 
     Attributes:
         committed_offset: offset of the last record acknowledged in this term.
@@ -78,10 +79,12 @@ class BatchBuilder:
         window: IdempotencyWindow,
         *,
         leader_lease_holds: Callable[[], bool],
+        records_users: bool,
     ) -> None:
         self._state = state
         self._queue = queue
         self._leader_lease_holds = leader_lease_holds
+        self._records_users = records_users
         self.committed_offset = Offset(-1)
         self.committed_revision = Revision(0)
         self.standbys: tuple[str, ...] = ()
@@ -178,6 +181,7 @@ class BatchBuilder:
             compact_revision=state.compact_revision,
             restore=state.restore,
             accounts=state.accounts,
+            records_users=self._records_users,
         )
 
     def _take_due_summary(self) -> Entry | None:

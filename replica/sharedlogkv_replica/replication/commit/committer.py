@@ -53,6 +53,7 @@ class Committer(abc.ABC):
         window: requests that were already carried out.
         batch_limit_bytes: size of the largest batch, until the log reports its own limit.
         limits: limits of the queue.
+        records_users: False if the records name no user.
 
     Attributes:
         queue: the accepted writes.
@@ -67,6 +68,7 @@ class Committer(abc.ABC):
         *,
         batch_limit_bytes: int,
         limits: QueueLimits,
+        records_users: bool,
     ) -> None:
         self._log = log
         self._state = state
@@ -76,7 +78,9 @@ class Committer(abc.ABC):
             window, self._commit_delay, limits=limits, batch_limit_bytes=batch_limit_bytes, refusal=None
         )
         self.in_doubt = InDoubtBatches(self.queue)
-        self._builder = BatchBuilder(state, self.queue, window, leader_lease_holds=self._lease_holds)
+        self._builder = BatchBuilder(
+            state, self.queue, window, leader_lease_holds=self._lease_holds, records_users=records_users
+        )
         self._in_flight = InFlightBatch(
             state,
             self.queue,

@@ -8,8 +8,7 @@ from typing import Final, final
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import BatchHeader, encode_control_record
 from sharedlogkv_replica.core.digests import Digest, Donor
-from sharedlogkv_replica.core.records import Entry
-from sharedlogkv_replica.core.revisions import record_bound_bytes
+from sharedlogkv_replica.core.records import Entry, entry_bound_bytes
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
@@ -46,7 +45,7 @@ class DigestWriter:
         digest = Digest(state.log_id, state.position, state.store.digest, self.list_donors(), request_sum)
         extended = replace(header, digest=digest)
         batch = [encode_control_record(extended), *entries]
-        if sum(record_bound_bytes(entry.key, entry.value) for entry in batch) <= room_bytes:
+        if sum(entry_bound_bytes(entry) for entry in batch) <= room_bytes:
             return extended
         self.needs_heartbeat = len(entries) > 0
         return header

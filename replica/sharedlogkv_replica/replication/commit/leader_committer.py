@@ -94,8 +94,11 @@ class LeaderCommitter(Committer):
         *,
         batch_limit_bytes: int,
         limits: QueueLimits,
+        records_users: bool = True,
     ) -> None:
-        super().__init__(log, state, window, batch_limit_bytes=batch_limit_bytes, limits=limits)
+        super().__init__(
+            log, state, window, batch_limit_bytes=batch_limit_bytes, limits=limits, records_users=records_users
+        )
         self.queue.refusal = _NOT_LEADING
         self.term: Term | None = None
         self.heartbeats = self.resignations = 0

@@ -50,9 +50,12 @@ class PlainCommitter(Committer):
         *,
         batch_limit_bytes: int,
         limits: QueueLimits,
+        records_users: bool = True,
         is_writer: bool,
     ) -> None:
-        super().__init__(log, state, window, batch_limit_bytes=batch_limit_bytes, limits=limits)
+        super().__init__(
+            log, state, window, batch_limit_bytes=batch_limit_bytes, limits=limits, records_users=records_users
+        )
         self.barriers = 0
         self.fence_gate = FenceGate(log)
         self._is_writer = is_writer

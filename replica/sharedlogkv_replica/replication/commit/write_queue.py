@@ -68,7 +68,8 @@ REQUEST_LIMIT_BYTES: Final = REQUEST_OVERHEAD_BYTES + 2 * REQUEST_ID_LIMIT_BYTES
 """Maximum size of one request in a batch header. JSON may double the length of an id."""
 
 BATCH_HEADER_BYTES: Final = 1024
-"""Maximum size of a batch header without its requests: its numbers, and the names of a few standbys."""
+"""Maximum size of a batch header without its requests: its numbers, and the names of a few standbys. It includes
+`ORIGIN_LIMIT_BYTES` for the user and the time of one record."""
 
 HELD_BYTES: Final = 2 << 20
 HELD_WRITES: Final = 5000
