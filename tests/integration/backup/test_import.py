@@ -216,6 +216,6 @@ def test_a_quota_stops_a_small_import_as_a_whole_and_a_large_one_says_how_to_go_
     assert (small.status, read_values(url)) == (ExitStatus.FAILED, {})
     assert "slkv: nothing was written\n" in small.notes
     large = slkv(url, "import", save({str(number): b"" for number in range(200)}), "--prefix=p", "-y")
-    assert (large.status, len(read_values(url))) == (ExitStatus.FAILED, 128)
+    assert (large.status, 0 < len(read_values(url)) < 200) == (ExitStatus.FAILED, True)
     assert "its quota is 50000" in large.notes
     assert "may be incomplete; repeat it, or take it back with `slkv undo --prefix p/" in large.notes

@@ -6,17 +6,22 @@ import enum
 import pickle
 import tempfile
 from collections.abc import Iterator
-from typing import IO, Final, Generic, Self, TypeVar
+from typing import IO, Final, Generic, Self, TypeAlias, TypeVar
 
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.excerpts import format_visibly
 from sharedlogkv.cli.past.differences import Difference, Kind
 from sharedlogkv.cli.terminal.text import format_count
+from sharedlogkv.client import Item
+from sharedlogkv.client.model import to_key
 
 SHOWN_CREATIONS: Final = 20
 """A creation destroys nothing, so a plan shows only the first ones. It shows all other writes."""
 
 _Row = TypeVar("_Row")
+_Side: TypeAlias = tuple[bytes, int, str | None] | None
+_Write: TypeAlias = tuple[bytes, _Side, _Side, int | None, str]
+"""A `Difference` and its remark. `pickle` reads tuples ten times as fast as objects."""
 
 
 class Reason(enum.Enum):
@@ -56,7 +61,7 @@ class Plan:
     def __init__(self) -> None:
         self.counts = collections.Counter[Kind]()
         self.left_out = collections.Counter[Reason]()
-        self._writes = _Spool[tuple[Difference, str]]()
+        self._writes = _Spool[_Write]()
         self._left_out = _Spool[tuple[bytes, Reason, str]]()
 
     def __enter__(self) -> Self:
@@ -70,11 +75,15 @@ class Plan:
         return self.counts.total()
 
     def __iter__(self) -> Iterator[Difference]:
-        return (write for write, _ in self._writes)
+        return map(_unpack, self._writes)
+
+    def select(self, *, grows: bool) -> Iterator[Difference]:
+        """Yield the writes that add bytes to the store, or the other ones."""
+        return (_unpack(row) for row in self._writes if _grows(row) is grows)
 
     def add(self, write: Difference, remark: str = "") -> None:
         """Add a write. The remark follows it on its line."""
-        self._writes.append((write, remark))
+        self._writes.append((write.key, _pack(write.before), _pack(write.after), write.ttl_seconds, remark))
         self.counts[write.kind] += 1
 
     def leave_out(self, key: bytes, reason: Reason, explanation: str = "") -> None:
@@ -90,11 +99,12 @@ class Plan:
         """Yield the writes, the keys that are left out, and the totals."""
         counts, creations = self.counts, 0
         shown_creations = counts["created"] if with_all_creations else SHOWN_CREATIONS
-        for write, remark in self._writes:
-            creations += write.kind == "created"
-            if write.kind != "created" or creations <= shown_creations:
-                line = write.format_line()
-                line = line if with_values else f"{line[0]} {format_visibly(write.key)}"
+        for row in self._writes:
+            key, before, *_, remark = row
+            creations += before is None
+            if before is not None or creations <= shown_creations:
+                line = _unpack(row).format_line()
+                line = line if with_values else f"{line[0]} {format_visibly(key)}"
                 yield f"{line}   ({remark})" if remark else line
         if creations > shown_creations:
             yield f"+ ... and {creations - shown_creations:,} more to create; --dry-run lists all"
@@ -104,6 +114,20 @@ class Plan:
         yield f"Keys: {totals}."
         if self.left_out:
             yield f"Left out, and still different: {format_count(self.left_out.total(), 'key')}."
+
+
+def _pack(item: Item | None) -> _Side:
+    return item and (item.value, item.version, item.lease)
+
+
+def _unpack(row: _Write) -> Difference:
+    key, before, after, ttl_seconds, _ = row
+    return Difference(key, before and Item(to_key(key), *before), after and Item(to_key(key), *after), ttl_seconds)
+
+
+def _grows(row: _Write) -> bool:
+    _, before, after, *_ = row
+    return after is not None and (before is None or len(after[0]) > len(before[0]))
 
 
 class _Spool(Generic[_Row]):

@@ -4,6 +4,7 @@ A key that somebody else has given its wanted value meanwhile is no conflict. So
 """
 
 import asyncio
+import itertools
 import json
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
@@ -16,13 +17,27 @@ from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_names
-from sharedlogkv.client import Compare, ConditionFailed, Delete, Item, LeaseNotFound, Operation, Put, Refused, Store
+from sharedlogkv.client import (
+    Compare,
+    ConditionFailed,
+    Delete,
+    Item,
+    LeaseNotFound,
+    NotDone,
+    Operation,
+    Put,
+    Refused,
+    Store,
+)
 from sharedlogkv.client.deletion import PART_KEYS
 from sharedlogkv.client.messages import Request, percent_encode
 from sharedlogkv.client.transactions import build_transaction
 
 DEFAULT_LIMIT_BYTES: Final = 1 << 20
 """The limit of a replica that does not tell its own."""
+
+PARALLEL_PARTS: Final = 4
+"""So many transactions share the time of a commit. More would delay the writes of other clients."""
 
 _RECORD_OVERHEAD_BYTES: Final = 512
 """More than the headers of a record in the log, which must fit one batch as the JSON must fit one body."""
@@ -82,11 +97,19 @@ class Writer:
 
         Writes that free bytes go first. So a plan needs no more room in a store or a quota than its result does.
         """
-        writes = (write for grows in (False, True) for write in self._plan if _grows(write) is grows)
         with show_phase("writing", len(self._plan)) as advance:
-            for part in [list(self._plan)] if self.fits_one_transaction() else self._split(writes):
-                await self._write_part(part)
-                advance(len(part))
+            for parts in [[list(self._plan)]] if self.fits_one_transaction() else self._plan_rounds():
+                outcomes = await asyncio.gather(*map(self._write_part, parts), return_exceptions=True)
+                if errors := [outcome for outcome in outcomes if outcome is not None]:
+                    raise min(errors, key=lambda error: isinstance(error, NotDone))  # an unknown outcome matters more
+                advance(sum(map(len, parts)))
+
+    def _plan_rounds(self) -> Iterator[list[list[Difference]]]:
+        """Yield the transactions that are sent at the same time."""
+        for grows in (False, True):
+            parts = self._split(self._plan.select(grows=grows))
+            while some := list(itertools.islice(parts, PARALLEL_PARTS)):
+                yield some
 
     def _count_fitting(self, rows: Iterable[Difference]) -> int:
         """Return how many of the first rows fit one transaction."""
@@ -156,11 +179,12 @@ class Writer:
     async def _send(self, rows: Sequence[Difference]) -> None:
         writes = [row for row in rows if not _is_done(row)]
         if len(rows) == 1 and rows[0].after is not None and not _has_no_version(rows[0]):
-            self.last_revision = await _put(self._store, rows[0])
+            revision = await _put(self._store, rows[0])
         else:
             conditions, operations = [*map(_build_condition, rows)], [*map(_build_operation, writes)]
-            self.last_revision = (await self._store.transaction(if_=conditions, then=operations)).revision
+            revision = (await self._store.transaction(if_=conditions, then=operations)).revision
         self.written += len(writes)
+        self.last_revision = max(revision, self.last_revision or 0)
 
     def _leave_out(self, key: bytes, reason: Reason, detail: str = "") -> None:
         self._plan.leave_out(key, reason)
@@ -171,10 +195,6 @@ def _is_done(row: Difference) -> bool:
     """Return whether the key is as it is wanted."""
     before, after = (item and (item.value, item.lease) for item in (row.before, row.after))
     return before == after and row.ttl_seconds is None
-
-
-def _grows(write: Difference) -> bool:
-    return write.after is not None and (write.before is None or len(write.after.value) > len(write.before.value))
 
 
 async def _put(store: Store, write: Difference) -> int:
