@@ -7,6 +7,7 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import NoReturn
 
+from sharedlogkv.cli import quick_start
 from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.completion import show_completion_script
 from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus, Signalled
@@ -22,7 +23,7 @@ def main(*, is_plugin: bool = False) -> NoReturn:
     logging.getLogger("sharedlogkv").setLevel(logging.DEBUG)
     logging.getLogger("sharedlogkv").addHandler(streams.NoteHandler())
     try:
-        sys.exit(run(sys.argv[1:], os.environ, is_plugin=is_plugin))
+        sys.exit(run(sys.argv[1:], os.environ, is_plugin=is_plugin, is_process=True))
     except Signalled as signalled:
         signals.end_by_signal(signalled.number)
     except BrokenPipeError:
@@ -34,8 +35,11 @@ def main_as_plugin() -> NoReturn:
     main(is_plugin=True)
 
 
-def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = False) -> int:
-    """Run a command line, and return its exit status. `--help` and wrong arguments raise SystemExit."""
+def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = False, is_process: bool = False) -> int:
+    """Run a command line, and return its exit status. `--help` and wrong arguments raise SystemExit.
+
+    `is_process` says that the process does nothing else, so that it may be tuned for a quick start.
+    """
     if words and words[0] == "check-kafka" and not is_plugin:
         return _check_kafka(words[1:], environ)
     arguments = parse_arguments(words, environ, is_plugin=is_plugin)
@@ -49,6 +53,8 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
             elif arguments.command == "completion":
                 show_completion_script(arguments.shell)
             else:
+                if is_process:
+                    quick_start.import_client()
                 from sharedlogkv.cli.dispatch import run_command  # noqa: PLC0415 -- only these commands need aiohttp
 
                 run_command(arguments, environ, is_plugin=is_plugin)

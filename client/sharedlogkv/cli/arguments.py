@@ -57,8 +57,9 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
     access = read_store_access({} if is_plugin else environ)
     defaults |= {name: getattr(access, name) for name in _CREDENTIAL_FILES}
     defaults |= dict.fromkeys(["namespace", *KUBECTL_OPTIONS]) if is_plugin else {"url": access.url}
-    parser = _build_parser(is_plugin=is_plugin)
-    completion.complete_if_asked(parser, environ)
+    if completion.is_asked(environ):
+        completion.complete(_build_parser(_list_commands(is_plugin=is_plugin), is_plugin=is_plugin))
+    parser = _build_parser(_select_commands(words, is_plugin=is_plugin), is_plugin=is_plugin)
     arguments = _parse_without_store(words, defaults) if is_plugin else None
     if arguments is None:
         arguments = parser.parse_args(words, argparse.Namespace(**defaults))
@@ -100,11 +101,17 @@ def _list_commands(*, is_plugin: bool) -> list[Command]:
     return [*COMMANDS.values(), Command("status", "show the store's state, and what to do"), console]
 
 
+def _select_commands(words: Sequence[str], *, is_plugin: bool) -> list[Command]:
+    """Return the commands that the parser needs for these words. Building all would slow down each start."""
+    commands = _list_commands(is_plugin=is_plugin)
+    return [command for command in commands if command.name in words[:1]] or commands
+
+
 def _add_console(command: Parser) -> None:
     command.add_argument("--port", type=types.parse_port, default=0, help=f"port on {serve.HOST} (default: a free one)")
 
 
-def _build_parser(*, is_plugin: bool) -> Parser:
+def _build_parser(selected: Sequence[Command], *, is_plugin: bool) -> Parser:
     """Return the parser of `slkv` or of `kubectl slkv`."""
     common = _build_common_options(is_plugin=is_plugin)
     source = "the store's resource and its admin Secret" if is_plugin else "SLKV_URL, SLKV_TOKEN and SLKV_CA_FILE"
@@ -118,7 +125,7 @@ def _build_parser(*, is_plugin: bool) -> Parser:
     add_version_option(parser, f"slkv {__version__}")
     commands = parser.add_subparsers(title="commands", metavar="COMMAND", required=True, prog=parser.prog)
     leases = None
-    for command in _list_commands(is_plugin=is_plugin):
+    for command in selected:
         is_lease_command = command.name.startswith("lease ")
         if is_lease_command and leases is None:
             lease = commands.add_parser("lease", help="grant, renew, show and revoke leases", parents=[common])

@@ -16,9 +16,13 @@ def show_completion_script(shell: str) -> None:
     streams.write(argcomplete.shellcode(["slkv"], shell=shell).encode())
 
 
-def complete_if_asked(parser: argparse.ArgumentParser, environ: Mapping[str, str]) -> None:
-    """If the script has started this process, print the completions and exit."""
-    if "_ARGCOMPLETE" in environ:
-        import argcomplete  # noqa: PLC0415 -- as above
+def is_asked(environ: Mapping[str, str]) -> bool:
+    """Return whether the script has started this process."""
+    return "_ARGCOMPLETE" in environ
 
-        argcomplete.autocomplete(parser, always_complete_options=False)
+
+def complete(parser: argparse.ArgumentParser) -> None:
+    """Print the completions and exit."""
+    import argcomplete  # noqa: PLC0415 -- as above
+
+    argcomplete.autocomplete(parser, always_complete_options=False)

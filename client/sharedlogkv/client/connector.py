@@ -3,6 +3,8 @@
 import asyncio
 import contextlib
 import functools
+import ssl
+from collections.abc import Iterable
 from typing import Any, Final
 
 import aiohttp
@@ -10,6 +12,18 @@ from aiohttp.connector import Connection
 
 CLOSE_SECONDS: Final = 1.0
 """Longest wait for the sockets to close. They usually need a few turns of the event loop."""
+
+
+def complete_tls(tls: ssl.SSLContext | None, urls: Iterable[str]) -> ssl.SSLContext | None:
+    """Return `tls`, or else a context with the system's CAs if a URL needs one. In `slkv`, aiohttp's own has no CAs."""
+    return _load_system_context() if tls is None and any(url.lower().startswith("https:") for url in urls) else tls
+
+
+@functools.cache
+def _load_system_context() -> ssl.SSLContext:
+    context = ssl.create_default_context()
+    context.set_alpn_protocols(["http/1.1"])
+    return context
 
 
 class Connector(aiohttp.TCPConnector):

@@ -196,7 +196,8 @@ class Call:
         if self._failures % self._endpoints.count == 0:
             start_at = self._retry_at + next(self._pauses)
         self._schedule(start_at, expected_seconds=now - attempt.started_at)
-        if self._next_at < math.inf:
+        is_starting = error.code == "not-ready" and self._failures == 1  # as right after `slkv serve &`
+        if self._next_at < math.inf and not is_starting:
             logger.debug("retrying a request: %s", error)
 
     async def _complete(self, answer: Answer) -> Answer:

@@ -14,6 +14,7 @@ from typing import Final
 import aiohttp
 from yarl import URL
 
+from sharedlogkv.client.connector import complete_tls
 from sharedlogkv.client.errors import OutcomeUnknown, Refused, StoreError, Unavailable, build_error
 from sharedlogkv.client.messages import Answer, OpenBody, Request
 from sharedlogkv.client.model import parse_token
@@ -94,6 +95,7 @@ class Transport:
             except UnicodeError as error:
                 raise ValueError(f"{host!r} is not a host name: a part between dots is empty or too long") from error
         self._urls = [str(url).rstrip("/") for url in parsed]
+        tls = complete_tls(tls, self._urls)
         self._bearer_token = bearer_token
         self._server_name = server_name
         self._is_open = False

@@ -4,6 +4,7 @@ import asyncio
 import json
 import os
 import pty
+import re
 import select
 import signal
 import subprocess
@@ -94,6 +95,20 @@ def test_every_example_prints_what_the_document_says(capfd: pytest.CaptureFixtur
 
     with local_store(WriteMode.LEADER) as url:
         examples.check_slkv(DOCUMENT, build_environ(SLKV_URL=url), run_plain=run_plain)
+
+
+def test_without_a_ca_the_command_trusts_those_of_the_system(secure: dict[str, str]) -> None:
+    variables = {name: value for name, value in secure.items() if name != "SLKV_CA_FILE"}
+    for system, status in (({"SSL_CERT_FILE": secure["SLKV_CA_FILE"]}, ExitStatus.NOT_FOUND), ({}, ExitStatus.FAILED)):
+        with start(variables | system, "get", "absent") as get:
+            assert get.wait(60) == status
+
+
+def test_get_imports_no_module_of_the_other_commands(settings: dict[str, str]) -> None:
+    with start(settings | {"PYTHONVERBOSE": "1"}, "get", "absent") as get:
+        modules = set(re.findall(r"^import '([\w.]+)'", get.communicate(timeout=60)[1].decode(), re.MULTILINE))
+    assert "sharedlogkv.cli.keys" in modules
+    assert [name for name in modules if re.match(r"sharedlogkv.cli.(backup|past|plans|plugin|transfer)\b", name)] == []
 
 
 def test_all_bytes_pass_through_pipes_and_none_controls_a_terminal(secure: dict[str, str]) -> None:

@@ -13,7 +13,7 @@ import aiohttp
 
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
-from sharedlogkv.client.connector import Connector
+from sharedlogkv.client.connector import Connector, complete_tls
 from sharedlogkv.client.retries import logger
 from sharedlogkv.client.store import build_tls_context
 from sharedlogkv.inputs.addresses import complete_store_url
@@ -69,11 +69,7 @@ class Gateway:
         self._connection = connection
         self._login = login
         self._token = connection.bearer_token
-        has_files = bool(connection.ca or connection.ca_file or connection.cert_file)
-        self._urls = [
-            complete_store_url(url, has_tls_files=has_files, has_token=bool(self._token or login)).rstrip("/")
-            for url in connection.urls
-        ]
+        self._urls = _complete_urls(connection, login)
 
     @property
     def has_logged_in(self) -> bool:
@@ -138,6 +134,14 @@ class Gateway:
                 raise CommandFailed(f"{problem}: {response.status} {body[:200].decode(errors='replace')}", status)
 
 
+def _complete_urls(connection: Connection, login: Login | None) -> list[str]:
+    has_files = bool(connection.ca or connection.ca_file or connection.cert_file)
+    has_token = bool(connection.bearer_token or login)
+    return [
+        complete_store_url(url, has_tls_files=has_files, has_token=has_token).rstrip("/") for url in connection.urls
+    ]
+
+
 def _parse_json(body: bytes) -> Any:
     try:
         return json.loads(body)
@@ -151,6 +155,7 @@ async def open_gateway(name: str, connection: Connection, login: Login | None = 
     async with contextlib.AsyncExitStack() as stack:
         try:
             tls = build_tls_context(connection.ca, connection.ca_file, connection.cert_file, connection.key_file)
+            tls = complete_tls(tls, _complete_urls(connection, login))
             timeout = aiohttp.ClientTimeout(total=connection.timeout_seconds / 2)  # leaves time for another URL
             session = aiohttp.ClientSession(connector=Connector(ssl=tls or True), timeout=timeout)
             gateway = Gateway(name, await stack.enter_async_context(session), connection, login)
