@@ -1,26 +1,33 @@
 """The commands that read and write keys. Each takes an open client and its arguments, and prints its result."""
 
 from argparse import Namespace
+from datetime import UTC, datetime
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.points import describe_point
 from sharedlogkv.cli.reads import read_with_consistency, require_revision
 from sharedlogkv.cli.results import show
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_progress
-from sharedlogkv.client import Delete, Refused, ResultsLost, Store
+from sharedlogkv.client import Delete, Forbidden, HistoryGone, Refused, ResultsLost, Snapshot, Store
 
 
 async def get(store: Store, arguments: Namespace) -> None:
     """Run `slkv get`."""
-    key = arguments.scope.name
-    await require_revision(store, arguments, arguments.revision)
-    item = await read_with_consistency(
-        arguments, lambda level: store.get(key, consistency=level, revision=arguments.revision)
-    )
+    scope, when = arguments.scope, "does not exist"
+    if arguments.at is None and arguments.output != "json":
+        item = await read_with_consistency(
+            arguments.consistency, lambda level: store.get(scope.name, consistency=level)
+        )
+    else:  # a list also has the time and the user
+        snapshot = await _read_snapshot(store, arguments)
+        if snapshot.access_filter is not None:
+            raise Forbidden(f"forbidden: the user may not read {scope.describe()}")
+        item = next(iter(snapshot), None)
+        when = when if arguments.at is None else f"did not exist {_describe_at(arguments, snapshot)}"
     if item is None:
-        when = "does not exist" if arguments.revision is None else f"did not exist at revision {arguments.revision}"
-        raise CommandFailed(f"the key '{results.format_key(key)}' {when}", ExitStatus.NOT_FOUND)
+        raise CommandFailed(f"{scope.describe()} {when}{scope.suggest()}", ExitStatus.NOT_FOUND)
     if arguments.output == "json":
         streams.write_json(results.build_item(item))
     elif streams.is_terminal():
@@ -75,11 +82,7 @@ async def _delete_atomically(store: Store, prefix: bytes) -> tuple[int | None, i
 
 async def list_keys(store: Store, arguments: Namespace) -> None:
     """Run `slkv ls`."""
-    bounds = {"start": arguments.start, "end": arguments.end, "limit": arguments.limit, "revision": arguments.revision}
-    await require_revision(store, arguments, arguments.revision)
-    snapshot = await read_with_consistency(
-        arguments, lambda level: store.list(arguments.scope.name, consistency=level, **bounds)
-    )
+    snapshot = await _read_snapshot(store, arguments)
     if arguments.output == "json":
         items = [results.build_item(item, with_value=not arguments.keys_only) for item in snapshot]
         streams.write_json({"revision": snapshot.revision, "items": items})
@@ -87,8 +90,32 @@ async def list_keys(store: Store, arguments: Namespace) -> None:
         streams.write_lines(results.format_key(item.key) for item in snapshot)
     elif snapshot.items:
         streams.write_lines(results.format_items(snapshot.items))
-    else:
-        streams.note("no keys found")
+    if not snapshot.items:
+        bounds = "between --start and --end" if arguments.start or arguments.end else ""
+        streams.note(arguments.scope.describe_no_match(f"{bounds} {_describe_at(arguments, snapshot)}".strip()))
+
+
+async def _read_snapshot(store: Store, arguments: Namespace) -> Snapshot:
+    """Return the keys that `get` or `ls` shows. A moment or a forgotten revision needs the log."""
+    scope, at = arguments.scope, arguments.at
+    if not isinstance(at, datetime):
+        bounds = {"start": arguments.start, "end": scope.end or arguments.end, "limit": arguments.limit, "revision": at}
+        await require_revision(store, arguments.consistency, at)
+        try:
+            return await read_with_consistency(
+                arguments.consistency, lambda level: store.list(scope.name, consistency=level, **bounds)
+            )
+        except HistoryGone:
+            if at is None:
+                raise
+    from sharedlogkv.cli.past.snapshots import read_past_snapshot  # noqa: PLC0415 -- it would slow each start
+
+    return await read_past_snapshot(store, arguments)
+
+
+def _describe_at(arguments: Namespace, snapshot: Snapshot) -> str:
+    at = arguments.at
+    return "" if at is None else f"at {describe_point(at, snapshot.revision, now=datetime.now(UTC))}"
 
 
 async def run_transaction(store: Store, arguments: Namespace) -> None:

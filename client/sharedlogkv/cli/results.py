@@ -1,11 +1,11 @@
 """Formats the results of commands: `format_*` returns text for people, and `build_*` returns the HTTP API's JSON."""
 
-import collections
 from argparse import Namespace
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any, Final
 
 from sharedlogkv.cli.excerpts import format_values, format_visibly
+from sharedlogkv.cli.points import format_local, format_moment
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_bytes, escape_text, format_count, format_size, format_table, shorten
 from sharedlogkv.client import Change, Event, Get, Item, LeaseStatus, Operation, OperationResult, Put
@@ -13,6 +13,8 @@ from sharedlogkv.client.model import build_member, to_bytes
 
 VALUE_CHARACTERS: Final = 60
 """A table shows this much of a value."""
+
+MERGED_REVISIONS: Final = "the topic's compaction lag is short, so a revision may stand for several changes"
 
 
 def show(arguments: Namespace, lines: Iterable[str], document: object) -> None:
@@ -55,29 +57,22 @@ def format_items(items: Sequence[Item]) -> list[str]:
 def build_item(item: Item, *, with_value: bool = True) -> dict[str, Any]:
     """Return an item in the form of `GET /v1/kv`."""
     value = build_member("value", item.value) if with_value else {}
-    return build_member("key", item.key) | value | _without_none(version=item.version, lease=item.lease)
+    numbers = _without_none(version=item.version, lease=item.lease)
+    return build_member("key", item.key) | value | numbers | build_origin(item)
 
 
-def format_history(changes: Sequence[Change]) -> list[str]:
-    """Return a table with a row for each event. A value shows where it differs from its key's neighbouring ones."""
-    events = [(change.revision, event) for change in changes for event in change.events]
-    values = collections.defaultdict[str, list[bytes]](list)
-    for _, event in events:
-        if event.item is not None:
-            values[event.key].append(event.item.value)
-    texts = {key: iter(format_values(its_values)) for key, its_values in values.items()}
-    rows = [
-        (revision, "delete", format_visibly(to_bytes(event.key)), "")
-        if event.item is None
-        else (
-            revision,
-            "put",
-            format_visibly(to_bytes(event.key)),
-            next(texts[event.key]) + format_lease_suffix(event.item),
-        )
-        for revision, event in events
-    ]
-    return format_table([("REVISION", "EVENT", "KEY", "VALUE"), *rows])
+def build_origin(written: Item | Change | None) -> dict[str, Any]:
+    """Return the members `time` and `user`, as far as they are known."""
+    if written is None:
+        return {}
+    return _without_none(time=written.time and format_moment(written.time, timespec="milliseconds"), user=written.user)
+
+
+def format_origin(written: Item | Change | None) -> tuple[str, str]:
+    """Return the local time and the user as printable text. Each is empty if it is not known."""
+    if written is None:
+        return "", ""
+    return format_local(written.time) if written.time else "", format_visibly(to_bytes(written.user or ""))
 
 
 def format_lease_suffix(item: Item) -> str:
@@ -87,13 +82,14 @@ def format_lease_suffix(item: Item) -> str:
 
 def format_change(change: Change) -> Iterator[str]:
     """Yield a line for each event of a watch. The widths of later keys are unknown, so values are not aligned."""
+    origin = format_origin(change)
     for event in change.events:
         revision, kind, key, value = _format_event_cells(change.revision, event)
         previous = "" if event.previous is None else f"(was {format_value(event.previous.value)})"
         if event.previous is not None and event.item is not None:
             old, value = format_values([event.previous.value, event.item.value])
             previous = f"(was {old})"
-        yield "   ".join(filter(None, (revision, f"{kind:<6}", key, value, previous)))
+        yield "   ".join(filter(None, (revision, *origin, f"{kind:<6}", key, value, previous)))
 
 
 def _format_event_cells(revision: int, event: Event) -> tuple[str, str, str, str]:
@@ -103,16 +99,19 @@ def _format_event_cells(revision: int, event: Event) -> tuple[str, str, str, str
 
 
 def build_change(change: Change, *, with_previous: bool = False) -> dict[str, Any]:
-    """Return a change as in a line of a watch."""
-    events = []
+    """Return a change as in a line of a watch. Each event repeats the time and the user."""
+    events, origin = [], build_origin(change)
     for event in change.events:
         key = build_member("key", event.key)
         document = {"type": "delete"} | key if event.item is None else {"type": "put"} | build_item(event.item)
+        document |= origin
         if with_previous:
             before = event.previous
-            document["previous"] = before and build_member("value", before.value) | {"version": before.version}
+            document["previous"] = before and (
+                build_member("value", before.value) | {"version": before.version} | build_origin(before)
+            )
         events.append(document)
-    return {"revision": change.revision, "events": events}
+    return {"revision": change.revision, **origin, "events": events}
 
 
 def format_operations(operations: Sequence[Operation], results: Sequence[OperationResult]) -> list[str]:

@@ -229,7 +229,7 @@ def test_a_revision_before_the_history_has_status_8(slkv: Slkv) -> None:
     assert slkv("history", "--from", "1").status is ExitStatus.HISTORY_GONE
     result = slkv("history", "large")
     assert "fff" in result.output
-    assert "remembers only the changes after revision" in result.notes
+    assert "complete only after revision" in result.notes
 
 
 @pytest.mark.asyncio

@@ -26,11 +26,10 @@ def test_control_characters_and_invalid_bytes_are_escaped(data: bytes, shown: st
 @given(st.binary() | st.text().map(str.encode))
 def test_no_key_or_value_reaches_the_terminal_unescaped(data: bytes) -> None:
     item = Item(data.decode("utf-8", "surrogateescape"), data, 1)
-    change = Change(2, (Event(item.key, item, item), Event(item.key, None, item)))
+    change = Change(2, (Event(item.key, item, item), Event(item.key, None, item)), user=item.key)
     lines = [
         *results.format_items([item]),
         *results.format_change(change),
-        *results.format_history([change]),
         *results.format_operations([Get(data), Put(data, data)], [OperationResult((item,)), OperationResult()]),
         *(line.replace("\t", "") for line in results.format_for_terminal(data)),
     ]

@@ -19,6 +19,7 @@ from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.past.states import ListedState, Present, State, read_pages
 from sharedlogkv.cli.points import format_moment
+from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_count, shorten
@@ -42,14 +43,14 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
     if arguments.at is None:
-        listed = ListedState(transport, "/v1/backup/keys", b"", present.revision)
+        listed = ListedState(transport, "/v1/backup/keys", ALL_KEYS, present.revision)
         leases = (
             page["leases"]
             async for page in read_pages(transport, "/v1/backup/leases", {"consistency": present.consistency})
         )
         summary = await _write(target, header, listed, leases, accounts, arguments)
     else:
-        async with open_log_state(transport, b"", arguments.at, consistency=present.consistency) as past:
+        async with open_log_state(transport, ALL_KEYS, arguments.at, consistency=present.consistency) as past:
             header = replace(header, revision=past.revision, expected_keys=past.count_keys())
             summary = await _write(target, header, past, past.read_leases(), accounts, arguments)
     if target.is_folder:

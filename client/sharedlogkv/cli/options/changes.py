@@ -1,10 +1,12 @@
 """The commands that show changes: `watch`, `history` and `diff`."""
 
+import argparse
+from collections.abc import Sequence
 from typing import Final
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
-from sharedlogkv.cli.options.command import Command, Parser
+from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.keys import add_consistency
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 
@@ -12,9 +14,28 @@ from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
 def _add_changes(command: Parser) -> None:
     scopes.add_scope(command, summary="default: all keys")
     scopes.let_store_follow_prefix(command)
-    summary = "begin after this revision"
-    command.add_argument("--from", dest="after", metavar="REVISION", type=types.parse_number, help=summary)
+    command.add_argument("--from", dest="after", **POINT, help=f"only the changes after this point: {POINT_FORMS}")
     add_consistency(command)
+
+
+def _add_history(command: Parser) -> None:
+    _add_changes(command)
+    command.add_argument("--to", dest="until", **POINT, help="only the changes up to this point")
+    command.add_argument("--user", metavar="NAME", type=_parse_user, help="only the changes of this user")
+    summary = "only the N newest changes; like --from, this can spare a large store the scan of its log"
+    command.add_argument("--limit", metavar="N", type=types.parse_positive, help=summary)
+
+
+def _parse_user(text: str) -> str:
+    if not text:
+        raise argparse.ArgumentTypeError("is empty; name a user")
+    return text
+
+
+def _finish_history(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
+    after, until = arguments.after, arguments.until
+    if after is not None and type(after) is type(until) and after > until:
+        raise UsageError("--from is later than --to; swap them")
 
 
 def _add_watch(command: Parser) -> None:
@@ -30,7 +51,7 @@ def _add_diff(command: Parser) -> None:
 
 
 COMMANDS: Final = (
-    Command("watch", "print changes as they happen", "changes:watch", _add_watch),
-    Command("history", "print the past changes that the store remembers", "changes:show_history", _add_changes),
-    Command("diff", "show how keys differ between two moments or revisions", "past.differences:show_diff", _add_diff),
+    Command("watch", "print changes as they happen", "watch:watch", _add_watch),
+    Command("history", "show who changed keys, and when", "past.history:show_history", _add_history, _finish_history),
+    Command("diff", "show how keys differ between two moments or revisions", "past.diff:show_diff", _add_diff),
 )

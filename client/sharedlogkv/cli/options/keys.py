@@ -17,7 +17,8 @@ def add_consistency(command: Parser) -> None:
 
 
 def _add_read(command: Parser) -> None:
-    command.add_argument("--revision", type=types.parse_number, help="read the state at this past revision")
+    summary = f"read the state at this point in the past: {scopes.POINT_FORMS}"
+    command.add_argument("--at", "--revision", **scopes.POINT, help=summary)
     add_consistency(command)
 
 

@@ -1,1 +1,1 @@
-"""A store at a past revision or moment, and the command `diff`."""
+"""A store at a past revision or moment, its changes, and the commands `history` and `diff`."""

@@ -1,20 +1,15 @@
-"""The differences between two states of a prefix, and the command `diff`."""
+"""The differences between two states of a prefix."""
 
-import collections
 import contextlib
-from argparse import Namespace
 from collections.abc import AsyncGenerator, AsyncIterator
 from dataclasses import dataclass
-from datetime import UTC, datetime
 from typing import Any, Final, Literal, TypeAlias
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.excerpts import format_values, format_visibly
-from sharedlogkv.cli.past.states import State, open_states
-from sharedlogkv.cli.points import describe_point
-from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.past.states import State
 from sharedlogkv.cli.terminal.text import format_duration
-from sharedlogkv.client import Item, Store
+from sharedlogkv.client import Item
 from sharedlogkv.client.model import Json, build_member, parse_item, parse_member
 
 Kind: TypeAlias = Literal["created", "changed", "deleted"]
@@ -74,17 +69,6 @@ class CountedState:
             yield page
 
 
-def describe_keys(prefix: bytes) -> str:
-    """Return the words for the keys with a prefix."""
-    return f"the keys with the prefix '{format_visibly(prefix)}'" if prefix else "all keys"
-
-
-def describe_no_match(prefix: bytes, first: int, second: int) -> str:
-    """Return the message about a prefix that has no keys at two revisions."""
-    hint = "; a prefix is plain text, without wildcards" if b"*" in prefix else ""
-    return f"no key begins with '{format_visibly(prefix)}' at revision {first} or {second}{hint}"
-
-
 async def compare_states(before: State, after: State) -> AsyncIterator[Difference]:
     """Yield the differences in the order of the keys. A key that was written again with its old value has none."""
     async with contextlib.aclosing(_read_keys(before)) as olds, contextlib.aclosing(_read_keys(after)) as news:
@@ -106,24 +90,3 @@ async def _read_keys(state: State) -> AsyncGenerator[tuple[bytes, Json], None]:
     async for page in state.read_items():
         for item in page:
             yield parse_member(item, "key"), item
-
-
-async def show_diff(store: Store, arguments: Namespace) -> None:
-    """Run `slkv diff`."""
-    counts = collections.Counter[Kind]()
-    async with open_states(store.transport, arguments.scope.name, [arguments.first, arguments.second]) as states:
-        before, after = map(CountedState, states)
-        async for difference in compare_states(before, after):
-            counts[difference.kind] += 1
-            if arguments.output == "json":
-                streams.write_json(difference.build_json())
-            else:
-                streams.write_lines([difference.format_line()])
-    summary = f"{counts['created']:,} created, {counts['changed']:,} changed, {counts['deleted']:,} deleted"
-    if before.revision > after.revision:
-        streams.note("--from is later than --to, so the lines show the changes in reverse")
-    if arguments.scope.name and not before.keys and not after.keys:
-        streams.note(describe_no_match(arguments.scope.name, before.revision, after.revision))
-    if isinstance(arguments.first, datetime):
-        streams.note(f"--from is {describe_point(arguments.first, before.revision, now=datetime.now(UTC))}")
-    streams.note(f"from revision {before.revision} to {after.revision}: {summary}")

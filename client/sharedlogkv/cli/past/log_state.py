@@ -1,22 +1,17 @@
 """Rebuilds a past state from the changes that `GET /v1/past` sends. A temporary file keeps the memory constant."""
 
-import asyncio
 import contextlib
 import json
 from collections.abc import AsyncIterator, Iterator
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
-import aiohttp
-
-from sharedlogkv.cli.errors import CommandFailed
-from sharedlogkv.cli.points import Point, format_moment
+from sharedlogkv.cli.past.scans import encode_point, open_database, read_scan
+from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
-from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_duration
-from sharedlogkv.client import Unavailable
-from sharedlogkv.client.errors import build_error
-from sharedlogkv.client.messages import OpenBody, Request
+from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import PAGE_ITEMS, Json, parse_member
 from sharedlogkv.client.transport import Transport
 
@@ -27,8 +22,6 @@ PAGE_BYTES: Final = 1 << 20
 CLOCK_TOLERANCE_SECONDS: Final = 60
 
 _SCHEMA: Final = """
-    PRAGMA journal_mode = OFF;
-    PRAGMA cache_size = -32768;
     CREATE TABLE items (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
     CREATE TABLE leases (name BLOB PRIMARY KEY, document TEXT) WITHOUT ROWID;
     CREATE TABLE expiries (lease TEXT PRIMARY KEY, time TEXT) WITHOUT ROWID;
@@ -76,23 +69,22 @@ class LogState:
 
 @contextlib.asynccontextmanager
 async def open_log_state(
-    transport: Transport, prefix: bytes, point: Point, *, consistency: str | None
+    transport: Transport, scope: Scope, point: Point, *, consistency: str | None
 ) -> AsyncIterator[LogState]:
-    """Yield the state of a prefix at `point`. Raises `HistoryGone` if it is out of reach."""
-    import sqlite3  # noqa: PLC0415 -- some builds of Python lack it, and other commands must work there
+    """Yield the state of the keys in `scope` at `point`. Raises `HistoryGone` if it is out of reach."""
+    query = {"prefix": scope.name or None, "end": scope.end, "at": encode_point(point), "consistency": consistency}
+    with open_database(_SCHEMA) as database:
+        began = datetime.now(UTC)
+        last_line = await _apply_changes(database, transport, Request("GET", "/v1/past", query))
+        if isinstance(point, datetime) and consistency == "linearizable" and "newestTime" in last_line:
+            _note_clock(datetime.fromisoformat(last_line["newestTime"]), began)
+        yield LogState(database, int(last_line["revision"]))
 
-    at = format_moment(point, timespec="milliseconds") if isinstance(point, datetime) else point
-    request = Request("GET", "/v1/past", {"prefix": prefix or None, "at": at, "consistency": consistency})
-    try:
-        with contextlib.closing(sqlite3.connect("")) as database:  # SQLite deletes this file by itself
-            database.executescript(_SCHEMA)
-            began = datetime.now(UTC)
-            last_line = await _apply_changes(database, transport, request)
-            if isinstance(point, datetime) and consistency == "linearizable" and "newestTime" in last_line:
-                _note_clock(datetime.fromisoformat(last_line["newestTime"]), began)
-            yield LogState(database, int(last_line["revision"]))
-    except sqlite3.OperationalError as error:
-        raise CommandFailed(f"can't use a temporary file: {error}; set TMPDIR to a folder with room") from error
+
+async def find_revision(transport: Transport, scope: Scope, moment: datetime) -> int:
+    """Return the store's revision at a moment, by the log. Raises `HistoryGone` if it is out of reach."""
+    async with open_log_state(transport, scope, moment, consistency="eventual") as state:
+        return state.revision
 
 
 def _note_clock(newest: datetime, now: datetime) -> None:
@@ -105,42 +97,16 @@ def _note_clock(newest: datetime, now: datetime) -> None:
 
 async def _apply_changes(database: "sqlite3.Connection", transport: Transport, request: Request) -> Json:
     """Keep the last change of each key and lease in `database`. Return the last line, which has the revision."""
-    answer = await transport.open_stream(request)
-    assert answer.rest is not None
-    with contextlib.closing(answer), show_phase("reading the log", answer.json()["end"], "offset") as advance:
-        position = 0
-        async for line in _read_lines(answer.rest, transport.timeout_seconds):
-            if "error" in line:
-                raise build_error(line["error"]["status"], line["error"])
-            if "revision" in line:
-                return line
+    async with contextlib.aclosing(read_scan(transport, request)) as lines:
+        while "revision" not in (line := await anext(lines)):
             items = [(parse_member(each, "key"), _encode(each, "version")) for each in line["items"]]
             leases = [(each["id"].encode(), _encode(each, "ttl")) for each in line["leases"]]
             database.executemany("INSERT OR REPLACE INTO items VALUES (?, ?)", items)
             database.executemany("INSERT OR REPLACE INTO leases VALUES (?, ?)", leases)
             database.executemany("INSERT OR REPLACE INTO expiries VALUES (:id, :time)", line.get("expiries", ()))
-            advance(line["position"] - position)
-            position = line["position"]
-    raise Unavailable("the replica stopped while it read the log; repeat the command")
+    return line
 
 
 def _encode(change: Json, member: str) -> str | None:
     """Return the JSON of a change; None for a deletion, which lacks `member`."""
     return json.dumps(change) if member in change else None
-
-
-async def _read_lines(body: OpenBody, timeout_seconds: float) -> AsyncIterator[Json]:
-    parts: list[bytes] = []  # of an incomplete line
-    while True:
-        try:
-            async with asyncio.timeout(timeout_seconds):
-                chunk = await body.content.readany()
-        except (aiohttp.ClientError, OSError) as error:
-            raise Unavailable(f"reading the log failed: {str(error) or 'the replica is silent'}") from error
-        if not chunk:
-            return
-        *ends, rest = chunk.split(b"\n")
-        for end in ends:
-            yield json.loads(b"".join([*parts, end]))
-            parts = []
-        parts.append(rest)

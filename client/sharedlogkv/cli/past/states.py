@@ -1,4 +1,4 @@
-"""Reads the keys of a prefix as they were at one revision, page by page, while the store goes on changing.
+"""Reads the keys of a prefix, or one key, as they were at one revision, page by page, while the store goes on changing.
 
 A replica's history in memory is the quick source. The log has what the history lacks, and alone knows moments.
 """
@@ -13,6 +13,7 @@ from typing import Final, Protocol, Self
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.points import Point
+from sharedlogkv.cli.scope import Scope
 from sharedlogkv.client import Forbidden, HistoryGone, Refused
 from sharedlogkv.client.messages import Answer, Query, Request
 from sharedlogkv.client.model import Json, parse_member
@@ -79,38 +80,36 @@ class ListedState:
 
     transport: Transport
     path: str
-    prefix: bytes
+    scope: Scope
     revision: int
 
     async def read_items(self) -> AsyncIterator[list[Json]]:
         """See `State`."""
         last_key = b""
-        query = {"prefix": self.prefix or None, "revision": self.revision, "consistency": "eventual"}
+        query = {**_select(self.scope), "revision": self.revision, "consistency": "eventual"}
         try:
             async for page in read_pages(self.transport, self.path, query):
                 if items := page["items"]:
                     last_key = parse_member(items[-1], "key")
                     yield items
         except HistoryGone:
-            async with open_log_state(self.transport, self.prefix, self.revision, consistency="eventual") as state:
+            async with open_log_state(self.transport, self.scope, self.revision, consistency="eventual") as state:
                 async for items in state.read_items(after=last_key):
                     yield items
 
 
 @contextlib.asynccontextmanager
-async def open_states(
-    transport: Transport, prefix: bytes, points: Sequence[Point | None]
-) -> AsyncIterator[list[State]]:
-    """Yield the states of a prefix at `points`. None is the present."""
-    present = await Present.ask(transport, LIST_PATH, {"prefix": prefix or None, "limit": 1})
+async def open_states(transport: Transport, scope: Scope, points: Sequence[Point | None]) -> AsyncIterator[list[State]]:
+    """Yield the states of the keys in `scope` at `points`. None is the present."""
+    present = await Present.ask(transport, LIST_PATH, {**_select(scope), "limit": 1})
     states: list[State] = []
     async with contextlib.AsyncExitStack() as stack:
         for point in points:
             present.require_reached(point)
             if point is None or isinstance(point, int):
-                states.append(ListedState(transport, LIST_PATH, prefix, present.revision if point is None else point))
+                states.append(ListedState(transport, LIST_PATH, scope, present.revision if point is None else point))
             else:
-                opening = open_log_state(transport, prefix, point, consistency=present.consistency)
+                opening = open_log_state(transport, scope, point, consistency=present.consistency)
                 states.append(await stack.enter_async_context(opening))
         yield states
 
@@ -134,8 +133,14 @@ async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIter
             await asyncio.sleep(min(written_at - began, _MAX_PAUSE_SECONDS))
 
 
+def _select(scope: Scope) -> Query:
+    return {"prefix": scope.name or None, "end": scope.end}
+
+
 async def _get(transport: Transport, path: str, query: Query) -> Answer:
     answer = await transport.call(Request("GET", path, query))
     if "SLKV-Filter" in answer.headers:
+        if query.get("end") is not None:
+            raise Forbidden("the user may not read this key")
         raise Forbidden("the user may read only a part of the prefix; choose a prefix that it may read as a whole")
     return answer

@@ -3,7 +3,7 @@
 import itertools
 import re
 import unicodedata
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
 MISSING: Final = "-"
@@ -58,13 +58,22 @@ def shorten(text: str, limit: int) -> str:
 def format_table(rows: Sequence[Sequence[object]]) -> list[str]:
     """Return the lines of a table with aligned columns. Cells are escaped, and None is shown as `MISSING`."""
     cells = [[MISSING if cell is None else escape_text(str(cell)) for cell in row] for row in rows]
-    widths = [max(map(_display_width, column)) for column in itertools.zip_longest(*cells, fillvalue="")]
-    return [
-        _GAP.join(
-            cell + " " * (width - _display_width(cell)) for cell, width in zip(row, widths, strict=False)
-        ).rstrip()
-        for row in cells
-    ]
+    widths = measure_columns(cells)
+    return [format_row(row, widths) for row in cells]
+
+
+def measure_columns(rows: Iterable[Sequence[str]]) -> list[int]:
+    """Return the width of each column. The cells must be escaped."""
+    widths: list[int] = []
+    for row in rows:
+        widths = list(map(max, itertools.zip_longest(widths, map(_display_width, row), fillvalue=0)))
+    return widths
+
+
+def format_row(cells: Sequence[str], widths: Sequence[int]) -> str:
+    """Return one line of a table. The cells must be escaped."""
+    padded = (cell + " " * (width - _display_width(cell)) for cell, width in zip(cells, widths, strict=False))
+    return _GAP.join(padded).rstrip()
 
 
 def _display_width(text: str) -> int:

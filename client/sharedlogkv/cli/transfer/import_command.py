@@ -30,7 +30,7 @@ async def run_import(store: Store, arguments: Namespace) -> None:
         planner = ImportPlanner(
             plan, source, prunes=arguments.prune, with_leases=arguments.with_leases, value_limit_bytes=limit_bytes
         )
-        async with open_states(store.transport, scope.name, [None]) as (present,):
+        async with open_states(store.transport, scope, [None]) as (present,):
             await planner.compare(present)
         execution = Execution(store, plan, arguments, allowance, present.revision)
         _show(execution, source, scope)

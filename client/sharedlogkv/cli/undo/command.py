@@ -13,6 +13,7 @@ from sharedlogkv.cli.plans.allowance import Allowance
 from sharedlogkv.cli.plans.execution import FIRST_REVISION, Execution
 from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.points import describe_point
+from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.undo.leases import LeaseRules
 from sharedlogkv.client import HistoryGone, Store
 from sharedlogkv.client.transport import Transport
@@ -41,11 +42,11 @@ async def undo(store: Store, arguments: Namespace) -> None:
 async def _fill(plan: Plan, transport: Transport, arguments: Namespace) -> tuple[CountedState, CountedState]:
     """Fill the plan, and return the wanted and the present state."""
     async with contextlib.AsyncExitStack() as stack:
-        opening = open_states(transport, arguments.scope.name, [arguments.to, arguments.until, None])
+        opening = open_states(transport, arguments.scope, [arguments.to, arguments.until, None])
         past, until, now = await stack.enter_async_context(opening)
         if arguments.until is not None and past.revision > until.revision:
             raise CommandFailed("--until is before --to", ExitStatus.USAGE)
-        expiries = _Expiries(stack, transport, arguments.scope.name, past)
+        expiries = _Expiries(stack, transport, arguments.scope, past)
         rules = LeaseRules(transport, expiries.find, with_leases=arguments.with_leases)
         wanted, present = CountedState(past), CountedState(now)
         writes = compare_states(present, wanted)
@@ -77,11 +78,11 @@ async def _leave_out_later(
 class _Expiries:
     """The expiries in a state. Only the log has them, so it is read at the first question if it was not read yet."""
 
-    def __init__(self, stack: contextlib.AsyncExitStack, transport: Transport, prefix: bytes, state: State) -> None:
+    def __init__(self, stack: contextlib.AsyncExitStack, transport: Transport, scope: Scope, state: State) -> None:
         self._stack = stack
         self._log_state = state if isinstance(state, LogState) else None
         self._opening = (
-            None if self._log_state else open_log_state(transport, prefix, state.revision, consistency="eventual")
+            None if self._log_state else open_log_state(transport, scope, state.revision, consistency="eventual")
         )
 
     async def find(self, lease: str) -> datetime | None:
