@@ -10,7 +10,7 @@ from typing import Any, Final
 from sharedlogkv import __version__
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli import completion, serve
-from sharedlogkv.cli.options import backups, changes, keys, plans, programs, scopes
+from sharedlogkv.cli.options import backups, changes, export, keys, plans, programs, scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.local import add_local_commands
 from sharedlogkv.commit import add_version_option
@@ -29,7 +29,7 @@ KUBECTL_OPTIONS: Final = {
 """The options that `kubectl slkv` passes to kubectl, in addition to `--namespace`."""
 
 COMMANDS: Final = {
-    command.name: command for family in (keys, changes, plans, programs, backups) for command in family.COMMANDS
+    command.name: command for family in (keys, changes, plans, export, programs, backups) for command in family.COMMANDS
 }
 """The commands that both programs have, in the order of `--help`."""
 

@@ -7,13 +7,16 @@ from typing import IO, Final
 
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES
 from sharedlogkv.cli.backup.header import FORMAT
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.transfer.collector import BadSource
 from sharedlogkv.cli.transfer.formats.env import ASSIGNMENT
 from sharedlogkv.cli.transfer.formats.text import find_encoding
+from sharedlogkv.inputs.typed import parse_path
 
 _ENV_NAME: Final = re.compile(r"\.env([._-].*)?|.*\.env|.*\.env\.[^.]*|env\.[^.]*", re.IGNORECASE)
 _OTHER_SUFFIXES: Final = frozenset({".yaml", ".yml", ".toml", ".ini", ".properties", ".xml", ".hcl", ".conf", ".cfg"})
 """Some of these look like `.env` files, but have other rules for quotes, comments and escapes."""
+_FILE_SUFFIXES: Final = frozenset({".txt", ".csv", ".jsonl", ".gz", ".tgz", ".tar", ".zip", ".slkv", ".db"})
 _BACKUP_NAME: Final = re.compile(r"[^.].*\.slkv(\.gz)?")
 _BACKUP_START: Final = re.compile(rb'\x1f\x8b|\{\s*"format":\s*"%s"|SLKVLOG' % FORMAT.encode())
 _ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xfd7zXZ|BZh[1-9]1AY|\x28\xb5\x2f\xfd|.{257}ustar", re.DOTALL)
@@ -23,7 +26,7 @@ _FIRST_STATEMENT: Final = re.compile(r"(?:\s++|(?:#|//).*+)*+")
 _ONE_KEY: Final = "to store the file as one key, run `slkv put KEY < FILE`, or import its folder"
 
 
-def recognise_name(path: str) -> str | None:
+def _recognise_name(path: str) -> str | None:
     """Return `json` or `env` if a file's name says so, and `other` for a format that is not supported."""
     name = PurePath(path)
     if name.suffix.lower() == ".json":
@@ -33,10 +36,21 @@ def recognise_name(path: str) -> str | None:
     return "env" if _ENV_NAME.fullmatch(name.name) else None
 
 
+def recognise_target(target: str) -> str:
+    """Return the format for an export. A name that does not look like that of a file is a folder."""
+    if target.endswith("/") or parse_path(target).is_dir():
+        return "folder"
+    by_name = _recognise_name(target)
+    if by_name == "other" or (by_name is None and PurePath(target).suffix.lower() in _FILE_SUFFIXES):
+        advice = "name a .json or .env file, add --format, or end a folder's name with /"
+        raise CommandFailed(f"an export can't have the format that the name {target} says; {advice}", ExitStatus.USAGE)
+    return by_name or "folder"
+
+
 def recognise_file(file: IO[bytes], name: str) -> str:
     """Return the format of a file. Raises `BadSource` with a remedy if it has none of the formats."""
     file.seek(0)
-    head, by_name = file.read(HEAD_BYTES), recognise_name(name)
+    head, by_name = file.read(HEAD_BYTES), _recognise_name(name)
     if _BACKUP_START.match(head):
         return "backup"  # its reader knows what to say about a store's log and other gzip files
     if head[16:20] == _BOLT_MAGIC:

@@ -27,6 +27,11 @@ class Spool:
     def __contains__(self, key: bytes) -> bool:
         return self._database.execute("SELECT 1 FROM entries WHERE key = ?", (key,)).fetchone() is not None
 
+    def has_prefix(self, prefix: bytes) -> bool:
+        """Return whether a key begins with `prefix`."""
+        row = self._database.execute("SELECT min(key) FROM entries WHERE key >= ?", (prefix,)).fetchone()
+        return row[0] is not None and bool(row[0].startswith(prefix))
+
     def add(self, key: bytes, value: bytes = b"", origin: str = "") -> bool:
         """Add a key. Return False, and change nothing, if it exists."""
         row = key, origin.encode(errors="surrogateescape"), value

@@ -1,0 +1,217 @@
+"""The command `export`. It reads all keys of one revision and checks them, and only then writes to its target."""
+
+import contextlib
+import os
+import re
+import stat
+from argparse import Namespace
+from collections.abc import Callable, Iterable, Iterator
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from sharedlogkv.cli import results
+from sharedlogkv.cli.backup.locations import Location
+from sharedlogkv.cli.backup.partial_files import replace_file
+from sharedlogkv.cli.backup.storage import LocalStorage
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.excerpts import format_visibly
+from sharedlogkv.cli.past.states import State, open_states
+from sharedlogkv.cli.plans.question import require_consent
+from sharedlogkv.cli.points import describe_point
+from sharedlogkv.cli.scope import Scope, as_folder
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import count_progress
+from sharedlogkv.cli.terminal.text import escape_text, format_count
+from sharedlogkv.cli.transfer.collector import quote
+from sharedlogkv.cli.transfer.folders.target import open_folder_target
+from sharedlogkv.cli.transfer.formats import consul, env, json_object
+from sharedlogkv.cli.transfer.recognition import recognise_target
+from sharedlogkv.cli.transfer.spool import Spool, open_spool
+from sharedlogkv.client import Store
+from sharedlogkv.client.model import parse_member
+from sharedlogkv.inputs.typed import parse_path
+
+_WRITERS: Final = {"json": json_object.write, "env": env.write, "consul": consul.write}
+_OBSTACLES: Final = {"env": env.find_obstacle, "consul": consul.find_obstacle}
+_URL: Final = re.compile(r"[A-Za-z][A-Za-z0-9+]*://")
+_OUTPUT_BYTES: Final = 1 << 16
+_LOG_MAGIC: Final = b"SLKVLOG"
+
+
+class _Outcome(NamedTuple):
+    """Numbers of files. `written` includes `replaced`."""
+
+    written: int
+    replaced: int = 0
+    deleted: int = 0
+
+
+async def run_export(store: Store, arguments: Namespace) -> None:
+    """Run `slkv export`."""
+    if _URL.match(arguments.target):
+        raise CommandFailed("the target must be on this machine; export to `-`, and upload that", ExitStatus.USAGE)
+    is_output = Location(LocalStorage(), arguments.target).is_standard_output
+    with _explain_errors(arguments.target):
+        format_name = _choose_format(arguments, is_output=is_output)
+    scope = Scope(as_folder(arguments.prefix or b""), is_prefix=True)
+    with open_spool() as items:
+        async with open_states(store.transport, scope.name, [arguments.at]) as (state,):
+            await _read_keys(state, scope, format_name, items)
+        point = describe_point(arguments.at or state.revision, state.revision, now=datetime.now(UTC))
+        if not items:
+            raise CommandFailed(f"nothing was written: {scope.describe_no_match(f'at {point}')}", ExitStatus.NOT_FOUND)
+        if is_output:
+            _write_output(items, format_name, is_dry_run=arguments.dry_run)
+            return
+        with _explain_errors(arguments.target):
+            path = parse_path(arguments.target)
+            is_folder = format_name == "folder"
+            outcome = _write_folder(items, path, arguments) if is_folder else _write_file(items, format_name, arguments)
+        what = f"{format_count(len(items), 'key')} of {point} to {escape_text(arguments.target)}"
+        line = f"{'Would export' if arguments.dry_run else 'Exported'} {what}: {_describe(outcome)}."
+        document = {"target": arguments.target, "format": format_name, "revision": state.revision, "keys": len(items)}
+        files = {f"{name}Files": count for name, count in outcome._asdict().items()}
+        results.show(arguments, [line], document | files | {"dryRun": arguments.dry_run})
+
+
+def _describe(outcome: _Outcome) -> str:
+    counts = {"new": outcome.written - outcome.replaced, "replaced": outcome.replaced, "deleted": outcome.deleted}
+    return ", ".join(format_count(count, f"{kind} file") for kind, count in counts.items() if count) or "no change"
+
+
+def _choose_format(arguments: Namespace, *, is_output: bool) -> str:
+    format_name: str = arguments.format or ("json" if is_output else recognise_target(arguments.target))
+    path, problem = parse_path(arguments.target), None
+    if format_name == "folder" and (is_output or (path.exists() and not path.is_dir())):
+        problem = f"{arguments.target} is not a folder; name a folder, or add --format json, env or consul"
+    elif format_name != "folder" and not is_output and (arguments.target.endswith("/") or path.is_dir()):
+        problem = f"{arguments.target} is a folder; for --format {format_name}, name a file"
+    elif format_name != "folder" and arguments.prune:
+        problem = "--prune is for a folder; a file is always written as a whole"
+    if problem:
+        raise CommandFailed(problem, ExitStatus.USAGE)
+    return format_name
+
+
+async def _read_keys(state: State, scope: Scope, format_name: str, items: Spool) -> None:
+    """Fill `items` with the names that the format has. Raises `CommandFailed` if it can't hold all keys."""
+    start, find_obstacle = 0 if format_name == "consul" else len(scope.name), _OBSTACLES.get(format_name)
+    first_refusal, refused, leased = "", 0, 0
+    with count_progress() as advance:
+        async for page in state.read_items():
+            for item in page:
+                key, value = parse_member(item, "key"), parse_member(item, "value")
+                if find_obstacle is not None and (obstacle := find_obstacle(key[start:], value)):
+                    first_refusal, refused = first_refusal or f"the key {quote(key)}: {obstacle}", refused + 1
+                items.add(key[start:], value)
+                leased += bool(item.get("lease"))
+                advance()
+    if refused:
+        others = f" (nor {format_count(refused - 1, 'other key')})" if refused > 1 else ""
+        problem = f"nothing was written, because the format {format_name} can't hold {first_refusal}{others}"
+        raise CommandFailed(f"{problem}; a folder or a JSON file holds every key")
+    if leased:
+        streams.note(f"the export lacks the leases of {format_count(leased, 'key')}; an import would make them last")
+
+
+def _render(items: Spool, format_name: str, advance: Callable[[], None]) -> Iterator[bytes]:
+    """Yield the content of a file, in parts that end between characters."""
+
+    def read_items() -> Iterator[tuple[bytes, bytes]]:
+        for item in items.read_items():
+            yield item
+            advance()
+
+    part = bytearray()
+    for piece in _WRITERS[format_name](read_items()):
+        part += piece
+        if len(part) >= _OUTPUT_BYTES:
+            yield bytes(part)
+            part.clear()
+    yield bytes(part)
+
+
+def _write_output(items: Spool, format_name: str, *, is_dry_run: bool) -> None:
+    if is_dry_run:
+        streams.note(f"would export {format_count(len(items), 'key')}")
+    elif streams.is_terminal():
+        for part in _render(items, format_name, lambda: None):
+            streams.write("\n".join(map(escape_text, part.decode().split("\n"))).encode())
+    else:
+        with count_progress(len(items)) as advance:
+            for part in _render(items, format_name, advance):
+                streams.write(part)
+
+
+def _write_file(items: Spool, format_name: str, arguments: Namespace) -> _Outcome:
+    """Write a file in one step, or to a pipe. Only the owner may read a new file, and a replaced one keeps its mode."""
+    path = parse_path(arguments.target)
+    present = path.stat() if path.exists() else None
+    is_regular = present is not None and stat.S_ISREG(present.st_mode)
+    is_loss = is_regular and present is not None and present.st_size > 0
+    if is_loss:
+        if _has_content(path, _render(items, format_name, lambda: None)):
+            return _Outcome(0)
+        _ask([(os.fsencode(arguments.target), b"~")], arguments)
+    if not arguments.dry_run:
+        opening = replace_file(path.resolve()) if present is None or is_regular else path.open("wb")
+        with opening as file, count_progress(len(items)) as advance:
+            if present is not None and is_regular:
+                os.fchmod(file.fileno(), present.st_mode & 0o777)
+            file.writelines(_render(items, format_name, advance))
+    return _Outcome(1, replaced=int(is_loss))
+
+
+def _has_content(path: Path, parts: Iterable[bytes]) -> bool:
+    with path.open("rb") as file:
+        if file.read(len(_LOG_MAGIC)) == _LOG_MAGIC:
+            raise CommandFailed(f"{path} is the log of a store; name another file", ExitStatus.CONDITION_FAILED)
+        file.seek(0)
+        return all(file.read(len(part)) == part for part in parts) and not file.read(1)
+
+
+def _write_folder(items: Spool, path: Path, arguments: Namespace) -> _Outcome:
+    with open_folder_target(path, is_dry_run=arguments.dry_run) as target:
+        with count_progress(len(items)) as advance:
+            target.stage(items.read_items(descending=True), advance)
+        target.compare(prunes=arguments.prune)
+        if target.losses:
+            _ask(target.losses.read_items(), arguments)
+        if not arguments.dry_run:
+            try:
+                with count_progress(target.written) as advance:
+                    target.commit(advance)
+            finally:
+                if target.is_half_done:
+                    streams.note(f"{arguments.target} is incomplete, and `import` refuses it; repeat the export")
+        if target.stale:
+            streams.note(f"{arguments.target} also has files that belong to no key; --prune deletes them")
+        replaced = sum(sign == b"~" for _, sign in target.losses.read_items())
+        return _Outcome(target.written, replaced, len(target.losses) - replaced)
+
+
+def _ask(losses: Iterable[tuple[bytes, bytes]], arguments: Namespace) -> None:
+    """Show the files that would be lost, and return if the command may go on."""
+    if arguments.output != "json":
+        streams.write_lines(["Plan to replace (~) or delete (-) these files:"])
+    for path, sign in losses:
+        line = f"{sign.decode()} {format_visibly(path)}"
+        if arguments.output != "json":
+            streams.write_lines([line])
+        elif not arguments.yes:
+            streams.note(line)
+    if not arguments.yes and not arguments.dry_run:
+        require_consent()
+
+
+@contextlib.contextmanager
+def _explain_errors(target: str) -> Iterator[None]:
+    try:
+        yield
+    except BrokenPipeError:
+        raise
+    except OSError as error:
+        status = ExitStatus.ACCESS_DENIED if isinstance(error, PermissionError) else ExitStatus.FAILED
+        place = os.fsdecode(error.filename) if isinstance(error.filename, bytes) else target
+        raise CommandFailed(f"can't write {place}: {error.strerror}", status) from error

@@ -1,0 +1,199 @@
+"""`slkv export` with a real replica, and the way back through `slkv import`."""
+
+import asyncio
+import errno
+import fcntl
+import json
+import os
+import stat
+from typing import NamedTuple
+
+import pytest
+
+from sharedlogkv.cli.__main__ import run
+from sharedlogkv.cli.errors import ExitStatus, Signalled
+from sharedlogkv.cli.transfer.folders.writer import FolderWriter
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.support.mock_s3 import BUCKET, mock_s3
+from tests.support.replica.http import serving_in_a_thread
+from tests.support.transfer import build_odd_items, put_items, read_names, read_tree, write_tree
+
+
+class Result(NamedTuple):
+    """The end of a command."""
+
+    status: int
+    output: str
+    notes: str
+
+
+@pytest.fixture(scope="module")
+def url():
+    with serving_in_a_thread(write_mode=WriteMode.LEADER) as service:
+        url = f"http://127.0.0.1:{service.server.port}"
+        asyncio.run(put_items(url, b"app", {b"/a": b"1", b"/db/host": b"h", b"le": b"not below app/"}))
+        yield url
+
+
+@pytest.fixture
+def slkv(url, capfd):
+    return lambda *words: Result(run(list(map(str, words)), {"SLKV_URL": url}), *capfd.readouterr())
+
+
+@pytest.fixture
+def export(slkv):
+    return lambda target, *words: slkv("export", target, "--prefix", "app", *words)
+
+
+def mode_of(path):
+    return stat.S_IMODE(path.stat().st_mode)
+
+
+def test_odd_keys_come_back_from_a_folder_and_from_json(slkv, url, tmp_path):
+    items = build_odd_items(150, 1)
+    asyncio.run(put_items(url, b"odd/", items))
+    for name in ("folder", "file.json"):
+        assert slkv("export", tmp_path / name, "--prefix", "odd").status == 0
+        assert slkv("import", tmp_path / name, "--prefix", name, "--yes").status == 0
+        assert asyncio.run(read_names(url, f"{name}/".encode())) == items
+    assert sorted(path.name for path in tmp_path.iterdir()) == ["file.json", "folder"]
+
+
+def test_a_new_folder_is_private_and_a_second_export_changes_nothing(export, tmp_path):
+    target = tmp_path / "new/out"
+    assert export(target, "--dry-run").output.endswith("2 new files.\n")
+    assert not list(tmp_path.iterdir())
+    document = json.loads(export(target, "-o", "json").output)
+    assert (document["keys"], document["writtenFiles"], document["format"]) == (2, 2, "folder")
+    assert read_tree(target) == {"a": b"1", "db/host": b"h"}
+    assert [mode_of(target / name) for name in ("", "a", "db")] == [0o700, 0o600, 0o700]
+    inode = (target / "a").stat().st_ino
+    assert export(target).output.endswith("no change.\n")
+    assert ((target / "a").stat().st_ino, sorted(path.name for path in target.iterdir())) == (inode, ["a", "db"])
+
+
+def test_a_checkout_loses_no_file_unasked_and_never_its_git(export, tmp_path):
+    git = {".git/HEAD": b"ref", "module/.git": b"gitdir"}
+    files = git | {"a": b"edited", "old/x": b"stale", "db/port": b"stale"}
+    write_tree(tmp_path, files)
+    (tmp_path / "a").chmod(0o755)
+    refused = export(tmp_path, "--prune")
+    assert (refused.status, refused.output.splitlines()[1:]) == (ExitStatus.USAGE, ["~ a", "- db/port", "- old/x"])
+    assert export(tmp_path, "--prune", "--dry-run").status == 0
+    assert (read_tree(tmp_path), (tmp_path / ".slkv-unfinished").exists()) == (files, False)
+    assert "--prune deletes them" in export(tmp_path, "--yes").notes
+    assert (read_tree(tmp_path), mode_of(tmp_path / "a")) == (files | {"a": b"1", "db/host": b"h"}, 0o755)
+    assert export(tmp_path, "--prune", "--yes").output.endswith("2 deleted files.\n")
+    assert (read_tree(tmp_path), (tmp_path / "old").exists()) == (git | {"a": b"1", "db/host": b"h"}, False)
+
+
+def test_links_in_the_target_are_replaced_and_never_followed(export, tmp_path):
+    outside = {"file": b"mine", "folder/host": b"mine", "folder/files/x": b"mine"}
+    write_tree(tmp_path / "outside", outside)
+    links = {"a": "../outside/file", **dict.fromkeys(["db", "stale", ".slkv-unfinished"], "../outside/folder")}
+    target = write_tree(tmp_path / "out", links)
+    assert export(target).status == ExitStatus.USAGE
+    assert export(target, "--prune", "--yes").status == 0
+    assert read_tree(target) == {"a": b"1", "db/host": b"h"}
+    (target / "a").unlink()
+    (target / "a").hardlink_to(tmp_path / "outside/file")
+    assert export(target, "--yes").status == 0
+    assert read_tree(tmp_path / "outside") == outside
+
+
+def test_a_folder_in_the_place_of_a_file_needs_prune_and_must_be_no_checkout(export, tmp_path):
+    write_tree(tmp_path, {"a/sub/x": b"", "a/sub/.git": b""})
+    assert "let --prune delete it" in export(tmp_path, "--yes").notes
+    assert "has a git checkout" in export(tmp_path, "--yes", "--prune").notes
+    (tmp_path / "a/sub/.git").unlink()
+    assert read_tree(tmp_path) == {"a/sub/x": b""}
+    assert export(tmp_path, "--yes", "--prune").status == 0
+    assert read_tree(tmp_path) == {"a": b"1", "db/host": b"h"}
+
+
+def test_an_export_that_is_interrupted_early_leaves_nothing(export, tmp_path, monkeypatch):
+    def add_and_interrupt(*arguments):
+        add(*arguments)
+        raise Signalled(2)
+
+    add = FolderWriter.add
+    monkeypatch.setattr(FolderWriter, "add", add_and_interrupt)
+    with pytest.raises(Signalled):
+        export(tmp_path / "out")
+    assert not list(tmp_path.iterdir())
+
+
+def test_a_half_written_folder_is_refused_as_a_source_until_an_export_ends(slkv, export, tmp_path, monkeypatch):
+    def fail_at_host(source, name, **options):
+        if name == b"host":
+            raise OSError(errno.ENOSPC, "No space left on device")
+        rename(source, name, **options)
+
+    rename = os.rename
+    with monkeypatch.context() as patch:
+        patch.setattr(os, "rename", fail_at_host)
+        assert "db/host: No space left" in export(tmp_path).notes
+    (tmp_path / "a").write_text("edited")
+    assert export(tmp_path).status == ExitStatus.USAGE
+    assert "has not finished" in slkv("import", tmp_path, "--prefix", "app", "--prune", "--yes").notes
+    assert export(tmp_path, "--yes").status == 0
+    assert "Nothing to import" in slkv("import", tmp_path, "--prefix", "app", "--prune", "--yes").output
+
+
+def test_two_exports_do_not_share_a_folder(export, tmp_path):
+    descriptor = os.open(tmp_path, os.O_RDONLY)
+    fcntl.flock(descriptor, fcntl.LOCK_EX)
+    assert "another export writes to" in export(tmp_path).notes
+    os.close(descriptor)
+
+
+def test_a_file_is_private_and_is_replaced_only_on_request(export, tmp_path):
+    path, content = tmp_path / "app.json", '{\n  "a": "1",\n  "db/host": "h"\n}\n'
+    assert (export(path).status, path.read_text(), mode_of(path)) == (0, content, 0o600)
+    assert export(path).output.endswith("no change.\n")
+    path.write_text(content + "edited")
+    path.chmod(0o640)
+    assert (export(path).status, path.read_text()) == (ExitStatus.USAGE, content + "edited")
+    assert (export(path, "--yes").status, path.read_text(), mode_of(path)) == (0, content, 0o640)
+    path.write_bytes(b"SLKVLOG1")
+    assert "is the log of a store" in export(path, "--yes").notes
+
+
+def test_each_format_goes_to_the_output(slkv, export):
+    assert json.loads(export("-").output) == {"a": "1", "db/host": "h"}
+    assert json.loads(export("-", "--format", "consul").output)[0] == {"key": "app/a", "flags": 0, "value": "MQ=="}
+    assert slkv("export", "-", "--format", "env", "--prefix", "app/db").output == "host=h\n"
+
+
+@pytest.mark.parametrize(
+    ("target", "words", "status", "message"),
+    [
+        (".env", [], ExitStatus.FAILED, "can't hold the key 'app/db/host'"),
+        ("out", ["--prefix", "ap", "--prune", "--yes"], ExitStatus.NOT_FOUND, "no key begins with 'ap/'"),
+        ("app.yaml", [], ExitStatus.USAGE, "name a .json or .env file"),
+        ("app.json", ["--prune"], ExitStatus.USAGE, "--prune is for a folder"),
+        ("out/", ["--format", "json"], ExitStatus.USAGE, "is a folder"),
+        ("-", ["--format", "folder"], ExitStatus.USAGE, "is not a folder"),
+        ("s3://bucket/a.json", [], ExitStatus.USAGE, "must be on this machine"),
+    ],
+)
+def test_a_refusal_writes_nothing(export, tmp_path, monkeypatch, target, words, status, message):
+    monkeypatch.chdir(tmp_path)
+    result = export(target, *words)
+    assert (result.status, result.output, list(tmp_path.iterdir())) == (status, "", [])
+    assert message in result.notes
+
+
+def test_a_past_state_is_exported_and_leases_are_mentioned(slkv):
+    revision = json.loads(slkv("put", "past/a", "old", "-o", "json").output)["version"]
+    slkv("put", "past/a", "new", "--ttl", "1h")
+    assert slkv("export", "-", "--prefix", "past", "--at", revision)[1:] == ('{\n  "a": "old"\n}\n', "")
+    assert "lacks the leases of 1 key" in slkv("export", "-", "--prefix", "past").notes
+
+
+def test_a_prefix_comes_back_from_a_backup_in_s3(slkv, url):
+    with mock_s3():
+        assert slkv("backup", f"s3://{BUCKET}/backups/").status == 0
+        result = slkv("import", f"s3://{BUCKET}/backups", "--from-prefix", "app", "--prefix", "back", "--yes")
+    assert result.status == 0, result.notes
+    assert asyncio.run(read_names(url, b"back/")) == {b"a": b"1", b"db/host": b"h"}
