@@ -13,6 +13,7 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.contents import fill, read_contents, with_store
 from tests.support.replica.http import LOOPBACK, serving_in_a_thread
 from tests.support.replica.led_store import HTTP_PORT, LONG_TIMEOUTS, running_store
+from tests.support.replica.times import strip_times
 from tests.support.waiting import wait_until
 
 KEYS = 2500
@@ -106,7 +107,12 @@ def test_a_restore_on_kafka_outlasts_a_kill_and_a_failover(slkv, backup, kafka_c
             assert read_contents(url_of(replica)) == contents
         url = url_of(leader)
         revision = with_store(url, lambda client: client.put("new", "value")).revision
-        assert slkv(url, "history").output.split()[4:] == [str(revision), "put", "new", "value"]
+        assert strip_times(slkv(url, "history", "--limit", 1).output).split()[4:] == [
+            str(revision),
+            "put",
+            "new",
+            "value",
+        ]
         saved = slkv(url, "backup", tmp_path / "backup", "--at", revision - 1, "-o", "json").json()
         assert saved["keys"] == KEYS + 1
         assert "out of reach" in slkv(url, "diff", "--from", 100).notes

@@ -15,6 +15,7 @@ from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.contents import read_values, take_moment, with_store
 from tests.support.replica.http import LOOPBACK, serving
+from tests.support.replica.times import strip_times
 
 
 def put(url, key, value):
@@ -153,7 +154,7 @@ def test_the_retention_counts_by_the_clock_of_the_log_and_a_difference_is_pointe
     compact_all(broker)
     revision = put(url, "a", "3")
     put(url, "a", "4")
-    assert slkv(url, "diff", "--from", revision).output == "~ a   3 -> 4\n"
+    assert strip_times(slkv(url, "diff", "--from", revision).output) == "~ a   3 -> 4\n"
     ahead_seconds += 601
     put(url, "a", "5")
     assert slkv(url, "diff", "--from", revision).status == ExitStatus.HISTORY_GONE

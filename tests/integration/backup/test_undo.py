@@ -23,6 +23,7 @@ from tests.support.log.memory import Fault
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ
 from tests.support.replica.contents import fill, read_values, take_moment, with_store
+from tests.support.replica.times import strip_times
 from tests.support.waiting import wait_until
 
 
@@ -48,9 +49,10 @@ def test_a_diff_lists_the_keys_whose_values_differ(start_store, slkv, history_by
     lines = ["~ app/changed   old -> new", r"+ app/created   \xff", "- app/deleted   old"]
     for start in (first, moment):
         result = slkv(url, "diff", "--prefix", "app/", "--from", start, "--to", second)
-        assert result.output.splitlines() == lines
+        assert strip_times(result.output).splitlines() == lines
         assert f"from revision {first} to {second}: 1 created, 1 changed, 1 deleted" in result.notes
-    documents = [json.loads(line) for line in slkv(url, "diff", "--from", first, "-o", "json").output.splitlines()]
+    output = strip_times(slkv(url, "diff", "--from", first, "-o", "json").output)
+    documents = [json.loads(line) for line in output.splitlines()]
     assert [each["key"] for each in documents] == [
         "app/changed",
         "app/created",

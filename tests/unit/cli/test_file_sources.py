@@ -25,9 +25,19 @@ JSON = r"""{
   "db": {"host": "x", "pool": {"size": 5}}, "db/port": "5432", "raw": {"$base64": "/w=="}, "$base64:/w==": ""
 }"""
 JSON_ITEMS = {
-    b"text": "Größe \U0001f600\n".encode(), b"price": b"1.50", b"big": b"12345678901234567890123",
-    b"small": b"-1E-07", b"on": b"true", b"none": b"null", b"list": b'[1.0,\n {"a": "]"}]', b"nothing": b"{}",
-    b"db/host": b"x", b"db/pool/size": b"5", b"db/port": b"5432", b"raw": b"\xff", b"\xff": b"",
+    b"text": "Größe \U0001f600\n".encode(),
+    b"price": b"1.50",
+    b"big": b"12345678901234567890123",
+    b"small": b"-1E-07",
+    b"on": b"true",
+    b"none": b"null",
+    b"list": b'[1.0,\n {"a": "]"}]',
+    b"nothing": b"{}",
+    b"db/host": b"x",
+    b"db/pool/size": b"5",
+    b"db/port": b"5432",
+    b"raw": b"\xff",
+    b"\xff": b"",
 }
 ENV = r'''# Größe
 
@@ -49,10 +59,20 @@ REFERENCE=${HOME}/x
 spring.profile-name=it's
 PLAIN="one two"'''
 ENV_ITEMS = {
-    b"PLAIN": b"one two", b"SPACED": b"x", b"EMPTY": b"", b"COMMENTED": b"", b"COLOUR": b"#fff", b"export": b"1",
-    b"URL": b"http://h/?a=b#c", b"PATH_OF_WINDOWS": rb"C:\new\temp", b"SINGLE": b'a "b" \\n $HOME # c\\',
-    b"DOUBLE": b"a 'b' \"c\"\n\t\\ $HOME # d", b"PATTERN": rb"^\d+$", b"REFERENCE": b"${HOME}/x",
-    b"PEM": b"-----BEGIN-----\n# inside\n-----END-----", b"spring.profile-name": b"it's",
+    b"PLAIN": b"one two",
+    b"SPACED": b"x",
+    b"EMPTY": b"",
+    b"COMMENTED": b"",
+    b"COLOUR": b"#fff",
+    b"export": b"1",
+    b"URL": b"http://h/?a=b#c",
+    b"PATH_OF_WINDOWS": rb"C:\new\temp",
+    b"SINGLE": b'a "b" \\n $HOME # c\\',
+    b"DOUBLE": b"a 'b' \"c\"\n\t\\ $HOME # d",
+    b"PATTERN": rb"^\d+$",
+    b"REFERENCE": b"${HOME}/x",
+    b"PEM": b"-----BEGIN-----\n# inside\n-----END-----",
+    b"spring.profile-name": b"it's",
 }
 CONSUL = """[
 \t{"key": "app/", "flags": 0, "value": ""},
