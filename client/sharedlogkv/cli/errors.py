@@ -30,7 +30,7 @@ class CommandFailed(Exception):
 
 
 class CommandExited(Exception):
-    """The command of `slkv lock` has ended with this status. `slkv` ends with it too, without a message."""
+    """The command of `slkv lock` or `run` has ended with this status. `slkv` ends with it too, without a message."""
 
     def __init__(self, status: int) -> None:
         self.status = status

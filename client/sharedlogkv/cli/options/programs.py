@@ -1,14 +1,24 @@
 """The commands that run another program."""
 
 import argparse
+import re
+import signal
 from collections.abc import Sequence
-from typing import Final
+from typing import Any, Final
 
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
+from sharedlogkv.cli.scope import as_folder
+from sharedlogkv.inputs.typed import parse_path
 
 LOCK_TTL_SECONDS: Final = 15
+MAX_PAUSE_FACTOR: Final = 10
+
+_RUN_RULES: Final = (
+    "The command does not start without its settings. Then it keeps the last usable ones while the store is away, a "
+    "value can't be passed on, or the prefix has no keys. Signals reach it, and its exit status is that of slkv."
+)
 
 
 def _add_lock(command: Parser) -> None:
@@ -39,6 +49,67 @@ def _finish_lock(arguments: argparse.Namespace, words: Sequence[str]) -> None:
     _find_program(arguments, words, is_required=arguments.cron_seconds is not None)
 
 
+def _add_run(command: Parser) -> None:
+    summary = "the keys below PREFIX become variables: with app/, the key app/db/host or app/db-host sets DB_HOST"
+    scopes.add_prefix(command, summary=summary, is_required=True)
+    _add_program(command, form="run --prefix PREFIX")
+    command.epilog = _RUN_RULES
+    add = command.add_argument
+    summary = (
+        "give the keys as files in this folder instead; all change at once, and other files in it stay as they are"
+    )
+    add(
+        "--dir", dest="folder", metavar="FOLDER", type=lambda text: parse_path(types.parse_location(text)), help=summary
+    )
+    summary = "after a change: `restart` the command (default), `none`, or with --dir send it a signal such as HUP"
+    add("--on-change", metavar="ACTION", type=_parse_action, default="restart", help=summary)
+    duration: dict[str, Any] = {"metavar": "DURATION", "type": types.parse_duration}
+    summary = "act when no key has changed for this time (default: %(default)ss)"
+    add("--pause", dest="pause_seconds", **duration, default=1, help=summary)
+    summary = f"act after this time even if the changes go on (default: {MAX_PAUSE_FACTOR} times --pause)"
+    add("--max-pause", dest="max_pause_seconds", **duration, help=summary)
+    summary = "time between SIGTERM and SIGKILL in a restart (default: %(default)ss)"
+    add("--grace", dest="grace_seconds", **duration, default=10, help=summary)
+    summary = (
+        "let keys set these variables, as in PORT,'JAVA_*'. Otherwise a key sets no variable that is already set, "
+        "and none that steers loaders, interpreters, shells, proxies or TLS, such as PATH and LD_PRELOAD"
+    )
+    add("--allow", dest="allowed", metavar="NAMES", type=_parse_names, action="extend", default=[], help=summary)
+    add("--keep-case", action="store_true", help="do not turn the names of variables into upper case")
+    add("--allow-empty", action="store_true", help="start and restart the command even if the prefix has no keys")
+    summary = "let the command inherit SLKV_TOKEN, SLKV_TOKEN_FILE, SLKV_CERT_FILE and SLKV_KEY_FILE"
+    add("--pass-credentials", action="store_true", help=summary)
+
+
+def _parse_action(text: str) -> str | signal.Signals:
+    if text.lower() in ("restart", "none"):
+        return text.lower()
+    number = signal.Signals.__members__.get("SIG" + text.upper().removeprefix("SIG"))
+    if number is None or number in (signal.SIGKILL, signal.SIGSTOP):
+        raise argparse.ArgumentTypeError(f"{text!r} must be restart, none, or a signal to handle, such as HUP or USR1")
+    return number
+
+
+def _parse_names(text: str) -> list[str]:
+    names = text.replace(",", " ").split()
+    if not names or not all(re.fullmatch(r"[A-Za-z0-9_*?]+", name) for name in names):
+        raise argparse.ArgumentTypeError(f"{text!r} must be names of variables, not of keys, such as DB_HOST or 'DB_*'")
+    return names
+
+
+def _finish_run(arguments: argparse.Namespace, words: Sequence[str]) -> None:
+    _find_program(arguments, words, is_required=True)
+    if sum(word.partition("=")[0] == "--prefix" for word in words[: words.index("--")]) > 1:
+        raise UsageError("--prefix is given twice; for two prefixes, let one `slkv run` start another")
+    if isinstance(arguments.on_change, signal.Signals) and arguments.folder is None:
+        raise UsageError("a signal needs --dir, because the variables of a running process can't change")
+    if arguments.folder is not None and (arguments.allowed or arguments.keep_case):
+        raise UsageError("--allow and --keep-case are for variables, and with --dir the keys set none")
+    if arguments.max_pause_seconds is None:
+        arguments.max_pause_seconds = MAX_PAUSE_FACTOR * arguments.pause_seconds
+    arguments.prefix = as_folder(arguments.prefix)
+
+
 def _add_program(command: Parser, *, form: str, default: str = "") -> None:
     summary = f"after `--`: the command and its arguments{default}"
     command.add_argument("program", metavar="COMMAND", nargs="*", default=[], help=summary)
@@ -55,5 +126,12 @@ def _find_program(arguments: argparse.Namespace, words: Sequence[str], *, is_req
 
 
 COMMANDS: Final = (
+    Command(
+        "run",
+        "run a command with the keys of a prefix as variables or files, and restart it when they change",
+        "run.command:run_with_settings",
+        _add_run,
+        _finish_run,
+    ),
     Command("lock", "run a command while holding a lock", "lock:run_with_lock", _add_lock, _finish_lock),
 )

@@ -78,8 +78,9 @@ def write_json(document: object) -> None:
 
 
 def note(message: str) -> None:
-    """Write one line to standard error."""
-    print(f"slkv: {escape_text(message)}", file=sys.stderr)
+    """Write one line to standard error. A failure is ignored, so that a full log can't end a command's work."""
+    with contextlib.suppress(OSError):
+        print(f"slkv: {escape_text(message)}", file=sys.stderr)
 
 
 @contextlib.contextmanager

@@ -1,0 +1,145 @@
+"""Starts the command of `slkv run`, and restarts or signals it after changes.
+
+The command never starts without its settings. Once it runs, no fault of the store and no bad key ends it: it keeps the
+last settings that were usable. `slkv` ends when the command does, and leaves restarts after a crash to its supervisor.
+"""
+
+import asyncio
+import contextlib
+import logging
+import math
+import os
+import signal
+from argparse import Namespace
+from typing import Final
+
+from sharedlogkv.cli.errors import CommandExited, CommandFailed
+from sharedlogkv.cli.process_group import ProcessGroup
+from sharedlogkv.cli.run.bursts import Bursts
+from sharedlogkv.cli.run.folder import Folder
+from sharedlogkv.cli.run.settings import Settings
+from sharedlogkv.cli.run.variables import Variables, remove_credentials
+from sharedlogkv.cli.signal_relay import SignalRelay
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count, shorten
+from sharedlogkv.client import Store
+
+CHECK_SECONDS: Final = 5.0
+"""Interval of the checks that no key triggers. A disk may have room again, or the store may be away."""
+
+RELOAD_SECONDS: Final = 5.0
+"""A command that dies of the signal for a change within this time is restarted."""
+
+_RELOAD_SIGNALS: Final = (signal.SIGHUP, signal.SIGUSR1, signal.SIGUSR2)
+
+
+async def run_with_settings(store: Store, arguments: Namespace) -> None:
+    """Carry out `slkv run`.
+
+    Raises:
+        CommandFailed: the settings are not usable at the start, or the command can't be started.
+        CommandExited: the command has ended with a status other than 0.
+        Signalled: a signal has arrived while no command ran.
+    """
+    relay = SignalRelay(reload_signals=_RELOAD_SIGNALS)
+    bursts = Bursts(arguments.pause_seconds, arguments.max_pause_seconds)
+    async with contextlib.AsyncExitStack() as stack:
+        stack.enter_context(relay.handle_signals())
+        following = await stack.enter_async_context(contextlib.AsyncExitStack())
+        mirror = await following.enter_async_context(store.mirror(arguments.prefix, on_change=lambda _: bursts.add()))
+        target = _build_target(arguments)
+        if isinstance(target, Folder):
+            stack.callback(target.close)
+        settings = Settings(mirror, target, prefix=arguments.prefix, allows_empty=arguments.allow_empty)
+        settings.update()
+        if not _follows_changes(arguments):
+            await following.aclose()
+        with streams.hide_log(below=logging.WARNING):  # An outage must not fill the command's log with retries.
+            status = await _Supervisor(settings, bursts, relay, arguments).run()
+    if status:
+        raise CommandExited(status)
+
+
+def _follows_changes(arguments: Namespace) -> bool:
+    return arguments.on_change != "none" or arguments.folder is not None
+
+
+def _build_target(arguments: Namespace) -> Folder | Variables:
+    inherited = dict(os.environ) if arguments.pass_credentials else remove_credentials(os.environ)
+    if arguments.folder is not None:
+        return Folder(arguments.folder, inherited)
+    return Variables(
+        inherited, arguments.program, prefix=arguments.prefix, allowed=arguments.allowed, keeps_case=arguments.keep_case
+    )
+
+
+class _Supervisor:
+    def __init__(self, settings: Settings, bursts: Bursts, relay: SignalRelay, arguments: Namespace) -> None:
+        self._settings = settings
+        self._bursts = bursts
+        self._relay = relay
+        self._arguments = arguments
+        self._signalled_at = -math.inf
+        self._problem = ""
+
+    async def run(self) -> int:
+        """Return the exit status of the last command."""
+        grace_seconds = self._arguments.grace_seconds
+        while True:
+            with self._relay.start(self._arguments.program, self._settings.target.environ) as command:
+                if not await self._needs_restart(command):
+                    return await self._relay.wait(command, grace_seconds)
+                await command.end(grace_seconds)
+                if self._relay.is_stopping:
+                    return await command.wait()
+
+    async def _needs_restart(self, command: ProcessGroup) -> bool:
+        """Return True when the command must start again, and False when it has ended for good."""
+        loop, self._signalled_at = asyncio.get_running_loop(), -math.inf
+        async with asyncio.TaskGroup() as tasks:
+            ending, following = tasks.create_task(command.wait()), tasks.create_task(self._follow(command))
+            await asyncio.wait([ending, following], return_when=asyncio.FIRST_COMPLETED)
+            ending.cancel()
+            following.cancel()
+        if self._relay.is_stopping or ending.cancelled():
+            return not self._relay.is_stopping
+        # The command may have been too young to handle the signal, or it is a shell around the server.
+        is_recent = loop.time() - self._signalled_at < RELOAD_SECONDS
+        if is_recent and ending.result() == 128 + self._arguments.on_change:
+            streams.note(f"restarting the command, because it has died of {self._arguments.on_change.name}")
+            return True
+        return False
+
+    async def _follow(self, command: ProcessGroup) -> None:
+        """Pass on changes, and return if one needs a restart."""
+        action = self._arguments.on_change
+        if not _follows_changes(self._arguments):
+            await asyncio.Event().wait()
+        while True:
+            is_due = await self._bursts.wait(CHECK_SECONDS) or self._problem or self._settings.has_new_rights
+            self._settings.note_staleness()
+            if not is_due or self._relay.is_stopping or not (change := self._update()):
+                continue
+            if action == "restart":
+                streams.note(f"{change}; restarting the command")
+                return
+            if action == "none":
+                streams.note(change)
+            else:
+                streams.note(f"{change}; sending {action.name}")
+                command.signal_command(action)
+                self._signalled_at = asyncio.get_running_loop().time()
+
+    def _update(self) -> str:
+        """Apply the present keys if they are usable. Return the words for the change, or an empty text without one."""
+        try:
+            names = self._settings.update()
+        except CommandFailed as error:
+            if str(error) != self._problem:
+                streams.note(f"the command keeps its settings: {error}")
+            self._problem = str(error)
+            return ""
+        if self._problem:
+            streams.note("the keys are usable again")
+            self._problem = ""
+        return f"{format_count(len(names), 'setting')} changed ({shorten(', '.join(names), 200)})" if names else ""

@@ -1,0 +1,319 @@
+"""`slkv run` with real commands, against a replica on the test's event loop."""
+
+import asyncio
+import contextlib
+import os
+import pty
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+import pytest_asyncio
+
+from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.connection import parse_connection
+from sharedlogkv.cli.errors import CommandExited, CommandFailed, ExitStatus
+from sharedlogkv.cli.run.command import run_with_settings
+from sharedlogkv.client import Delete, Put, Store, Unavailable
+from tests.integration.client.client_stores import leading, proxied, refusing_url, url_of
+from tests.support.eventually import eventually
+from tests.support.replica.access import build_policy, build_user, token_of
+from tests.support.replica.cli import build_environ, list_examples, run_in_one_shell
+from tests.support.replica.everyday import read_recipe
+from tests.support.tcp_proxy import tcp_proxy
+
+pytestmark = pytest.mark.asyncio
+
+SERVER = 'echo "start $A"; exec sleep 100'
+
+
+@pytest_asyncio.fixture
+async def replica():
+    async with leading() as started:
+        yield started
+
+
+@pytest_asyncio.fixture
+async def store(replica):
+    async with Store(url_of(replica), bearer_token=token_of("admin")) as opened:
+        replica.set_policy(build_policy(build_user("admin", "admin"), open=True))
+        await opened.put("app/a", "1")
+        yield opened
+
+
+class Output:
+    """The lines of the commands, and the notes of `slkv`."""
+
+    def __init__(self, folder: Path, capsys) -> None:
+        self.folder = folder
+        self.file = folder / "output"
+        self.file.touch()
+        self._capsys = capsys
+        self._notes = ""
+
+    def read_notes(self) -> str:
+        self._notes += self._capsys.readouterr().err
+        return self._notes
+
+    async def expect(self, *lines: str) -> None:
+        await eventually(lambda: self.file.read_text().count("\n") >= len(lines), timeout_seconds=60)
+        assert tuple(self.file.read_text().splitlines()) == lines
+
+    async def expect_note(self, text: str) -> None:
+        await eventually(lambda: text in self.read_notes(), timeout_seconds=60, what=text)
+
+
+@pytest.fixture
+def output(tmp_path, capsys, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.delenv("A", raising=False)
+    return Output(tmp_path, capsys)
+
+
+@contextlib.asynccontextmanager
+async def running(url, script, *options, prefix="app"):
+    """Run `slkv run` as a task. The script's output goes to the file `output`."""
+    words = ["run", "--url", url, "--prefix", prefix, "--pause", "0", *options]
+    arguments = parse_arguments([*words, "--", "sh", "-c", f"exec >> output; {script}"], {}, is_plugin=False)
+    async with parse_connection(arguments, {}).build_store() as client:
+        task = asyncio.create_task(run_with_settings(client, arguments))
+        try:
+            yield task
+        finally:
+            task.cancel()
+            with contextlib.suppress(asyncio.CancelledError, CommandExited):
+                await task
+
+
+@contextlib.asynccontextmanager
+async def started(url, *words, **settings):
+    """Run a program that calls `slkv`."""
+    environ = build_environ(SLKV_URL=url)
+    process = await asyncio.create_subprocess_exec(*words, env=environ, stdout=subprocess.PIPE, **settings)
+    try:
+        yield process
+    finally:
+        if process.returncode is None:
+            process.kill()
+        await process.communicate()
+
+
+def is_alive(pid: str) -> bool:
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return "zombie" not in Path(f"/proc/{pid}/status").read_text()
+    return False
+
+
+async def test_the_recipe_works_as_written(replica, output):
+    commands, expected = zip(*list_examples(read_recipe("Give settings to a process"), of_plugin=False), strict=True)
+    printed = await asyncio.to_thread(run_in_one_shell, commands, build_environ(SLKV_URL=url_of(replica)))
+    assert [text.strip() for text in printed] == [text.strip() for text in expected]
+
+
+async def test_only_a_usable_change_of_a_variable_restarts_the_command(replica, store, output):
+    async with running(url_of(replica), SERVER):
+        await output.expect("start 1")
+        no_change = [Delete("app/a"), Put("app/A", "1"), Put("app/db/", ""), Put("apple", "1"), Put("app/path", "/")]
+        await store.transaction(then=no_change)
+        await output.expect_note("'app/path' is left out")
+        for value, note in (("\0", "zero byte"), ("x" * 200_000, "200,000 bytes")):
+            await store.transaction(then=[Put("app/A", "bad"), Put("app/b", value)])
+            await output.expect_note(note)
+        await store.transaction(then=[Put("app/A", "s3cret"), Delete("app/b")])
+        await output.expect("start 1", "start s3cret")
+        assert "1 setting changed (A); restarting the command" in output.read_notes()
+        assert "s3cret" not in output.read_notes()
+
+
+async def test_the_old_command_may_finish_before_the_new_one_starts(replica, store, output):
+    script = """trap 'echo stopping; until test -e done; do sleep 0.01; done; echo stopped; exit 9' TERM
+        echo "start $A"; test $A = 2 && exit 3; while :; do sleep 0.01; done"""
+    async with running(url_of(replica), script, "--grace", "100") as task:
+        await output.expect("start 1")
+        await store.put("app/a", "2")
+        await output.expect("start 1", "stopping")
+        (output.folder / "done").touch()
+        with pytest.raises(CommandExited) as exited:
+            await task
+        await output.expect("start 1", "stopping", "stopped", "start 2")
+        assert exited.value.status == 3
+
+
+async def test_a_restart_kills_what_ignores_sigterm_after_the_grace_time(replica, store, output):
+    script = f"trap '' TERM; sleep 100 & echo $$ $! > pids$A; {SERVER}"
+    async with running(url_of(replica), script, "--grace", "0.05"):
+        await output.expect("start 1")
+        await store.put("app/a", "2")
+        await output.expect("start 1", "start 2")
+        await eventually(
+            lambda: not any(map(is_alive, (output.folder / "pids1").read_text().split())), timeout_seconds=60
+        )
+
+
+async def test_a_signal_tells_only_the_command_that_its_files_have_changed(replica, store, output):
+    script = """sleep 100 & echo $! > child; trap 'echo "$(cat d/a) $(ls d)"' HUP
+        echo "start $A"; while :; do sleep 0.01; done"""
+    await store.put("app/gone", "")
+    async with running(url_of(replica), script, "--dir", "d", "--on-change", "HUP"):
+        await output.expect("start ")
+        await store.transaction(then=[Put("app/a", "2"), Delete("app/gone")])
+        await output.expect("start ", "2 a")
+        assert is_alive((output.folder / "child").read_text().strip())
+
+
+async def test_a_command_that_dies_of_the_signal_is_restarted(replica, store, output):
+    async with running(url_of(replica), "cat d/a; echo; exec sleep 100", "--dir", "d", "--on-change", "USR1"):
+        await output.expect("1")
+        await store.put("app/a", "2")
+        await output.expect("1", "2")
+
+
+async def test_files_can_change_without_a_restart_or_a_signal(replica, store, output):
+    script = 'echo start; until test "$(cat d/a)" = 2; do sleep 0.01; done'
+    async with running(url_of(replica), script, "--dir", "d", "--on-change", "none") as task:
+        await output.expect("start")
+        await store.put("app/a", "2")
+        await task
+        await output.expect("start")
+
+
+@pytest.mark.parametrize(("options", "seen"), [((), "none"), (("--pass-credentials",), "token")])
+async def test_the_command_gets_the_token_only_on_request(replica, store, output, monkeypatch, options, seen):
+    monkeypatch.setenv("SLKV_TOKEN", "token")
+    async with running(url_of(replica), "echo ${SLKV_TOKEN-none}", *options) as task:
+        await task
+        await output.expect(seen)
+
+
+async def test_the_command_outlasts_an_outage_and_a_lost_history(output, monkeypatch):
+    monkeypatch.setattr("sharedlogkv.cli.run.command.CHECK_SECONDS", 0.01)
+    async with leading(history_bytes=100_000) as replica, Store(url_of(replica)) as store, proxied(replica) as way:
+        proxy, url = way
+        await store.put("app/a", "1")
+        async with running(url, SERVER):
+            await output.expect("start 1")
+            proxy.is_closing = True
+            proxy.cut()
+            await store.put("app/a", "2")
+            for _ in range(10):
+                await store.put("other", bytes(50_000))
+            with monkeypatch.context() as patch:
+                patch.setattr("sharedlogkv.cli.run.settings.STALE_SECONDS", 0)
+                await output.expect_note("the store has not confirmed the keys")
+            proxy.is_closing = False
+            await output.expect("start 1", "start 2")
+            await output.expect_note("the store confirms the keys again")
+
+
+async def test_the_command_keeps_its_settings_while_a_new_store_at_the_address_is_empty(replica, store, output):
+    async with tcp_proxy() as proxy, leading() as other, Store(url_of(other)) as new_store:
+        url = f"http://127.0.0.1:{await proxy.port_to('127.0.0.1', replica.server.port)}"
+        async with running(f"{url},{url_of(other)}", SERVER, "--timeout", "600"):
+            await output.expect("start 1")
+            proxy.is_closing = True
+            proxy.cut()
+            await output.expect_note("keeps its settings: no key begins with 'app/'")
+            await new_store.put("app/a", "restored")
+            await output.expect("start 1", "start restored")
+
+
+async def test_a_change_that_could_not_be_written_is_tried_again(replica, store, output, monkeypatch):
+    monkeypatch.setattr("sharedlogkv.cli.run.command.CHECK_SECONDS", 0.01)
+    async with running(url_of(replica), "echo $(cat d/*); exec sleep 100", "--dir", "d"):
+        await output.expect("1")
+        (output.folder / "d/b").write_text("theirs")
+        await store.put("app/b", "2")
+        await output.expect_note("d/b is in the way")
+        (output.folder / "d/b").unlink()
+        await output.expect("1", "12")
+
+
+async def test_an_empty_prefix_can_be_allowed(replica, store, output):
+    async with running(url_of(replica), SERVER, "--allow-empty"):
+        await output.expect("start 1")
+        await store.delete("app/a")
+        await output.expect("start 1", "start ")
+
+
+async def test_the_command_outlasts_a_refused_a_rotated_and_a_narrowed_token(replica, store, output, caplog):
+    def allow(name, prefix):
+        replica.set_policy(build_policy(build_user("admin", "admin"), build_user(name, "read", prefix=prefix)))
+
+    await store.put("app/b", "1")
+    allow("first", "app/")
+    (output.folder / "token").write_text(token_of("first"))
+    async with running(url_of(replica), SERVER, "--token-file", "token"):
+        await output.expect("start 1")
+        allow("second", "app/b")
+        await eventually(lambda: "unauthenticated" in caplog.text, timeout_seconds=60)
+        (output.folder / "token").write_text(token_of("second"))
+        await output.expect_note("keeps its settings: the user's rights have changed")
+        await store.put("app/a", "2")
+        allow("second", "app/")
+        await output.expect("start 1", "start 2")
+
+
+@pytest.mark.parametrize(
+    ("prefix", "status", "advice"),
+    [("none/", ExitStatus.NOT_FOUND, "pass --allow-empty"), ("app/", ExitStatus.FAILED, "--dir gives keys as files")],
+)
+async def test_the_command_does_not_start_without_usable_settings(replica, store, output, prefix, status, advice):
+    await store.put("app/binary", b"\0")
+    with pytest.raises(CommandFailed, match=advice) as failed:
+        async with running(url_of(replica), SERVER, prefix=prefix) as task:
+            await task
+    assert (failed.value.status, output.file.read_text()) == (status, "")
+
+
+async def test_the_command_does_not_start_while_the_store_is_away(output):
+    with refusing_url() as url, pytest.raises(Unavailable):
+        async with running(url, SERVER, "--timeout", "0.05") as task:
+            await task
+    assert output.file.read_text() == ""
+
+
+async def test_sigterm_during_a_restart_starts_no_new_command(replica, store, output):
+    script = """trap 'trap "exit 5" TERM; echo stopping' TERM; echo "start $A"; while :; do sleep 0.01; done"""
+    async with running(url_of(replica), script, "--grace", "100") as task:
+        await output.expect("start 1")
+        await store.put("app/a", "2")
+        await output.expect("start 1", "stopping")
+        os.kill(os.getpid(), signal.SIGTERM)
+        with pytest.raises(CommandExited) as exited:
+            await task
+        await output.expect("start 1", "stopping")
+        assert exited.value.status == 5
+
+
+async def test_a_restarted_command_and_its_children_end_with_a_killed_slkv(replica, store):
+    words = "slkv", "run", "--prefix", "app/", "--pause", "0", "--", "sh", "-c", "sleep 100 & echo $A; wait"
+    async with started(url_of(replica), *words) as slkv, asyncio.timeout(60):
+        assert await slkv.stdout.readline() == b"1\n"
+        await store.put("app/a", "2")
+        assert await slkv.stdout.readline() == b"2\n"
+        slkv.kill()
+        assert await slkv.stdout.read() == b""  # `sleep` would keep the pipe open
+
+
+async def test_each_command_can_read_the_terminal_and_the_shell_gets_it_back(replica, store):
+    script = """slkv run --prefix app/ --pause 0 -- sh -c 'read line; echo $A $line; test $A = 2 || exec sleep 100'
+        read line; echo shell $line"""
+    keyboard, terminal = pty.openpty()
+    with os.fdopen(keyboard, "wb", buffering=0) as keys, os.fdopen(terminal) as stdin:
+        keys.write(b"x\ny\nz\n")
+        words = "setsid", "--ctty", "--wait", "sh", "-c", script
+        async with started(url_of(replica), *words, stdin=stdin) as shell, asyncio.timeout(60):
+            assert await shell.stdout.readline() == b"1 x\n"
+            await store.put("app/a", "2")
+            assert (await shell.stdout.read(), await shell.wait()) == (b"2 y\nshell z\n", 0)
+
+
+async def test_as_process_1_it_reaps_orphans_and_passes_sigterm_on(replica, store):
+    script = """trap 'exit 4' TERM; orphan=$(sleep 100 > /dev/null & echo $!); kill -9 $orphan
+        while kill -0 $orphan 2> /dev/null; do sleep 0.01; done
+        echo reaped by $PPID; kill $PPID; while :; do sleep 0.01; done"""
+    container = "unshare", "--map-root-user", "--pid", "--fork", "--kill-child"
+    words = *container, "slkv", "run", "--prefix", "app/", "--", "sh", "-c", script
+    async with started(url_of(replica), *words) as slkv, asyncio.timeout(60):
+        assert (await slkv.stdout.read(), await slkv.wait()) == (b"reaped by 1\n", 4)

@@ -1,0 +1,138 @@
+"""The parts of `slkv run` that need no store: its options, the variables, and the pause for bursts."""
+
+import asyncio
+import os
+import shlex
+import signal
+import subprocess
+
+import pytest
+
+from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.run.bursts import Bursts
+from sharedlogkv.cli.run.variables import Variables
+from tests.support import virtual_time
+
+
+def build_environ(values, inherited=None, **settings):
+    variables = Variables(inherited or {}, ["true"], prefix=b"app/", **settings)
+    variables.apply(values)
+    return variables.environ
+
+
+@pytest.mark.parametrize("key", [b"db/host", b"db-host", b"db.host", b"DB_HOST", b"db host", b"db=host"])
+def test_each_spelling_of_a_key_sets_the_same_variable(key):
+    assert build_environ({key: b"a=\n\xff"}) == {"DB_HOST": os.fsdecode(b"a=\n\xff")}
+
+
+def test_the_case_can_be_kept():
+    assert build_environ({b"db/Host": b"", b"DB_HOST": b"2"}, keeps_case=True) == {"db_Host": "", "DB_HOST": "2"}
+
+
+def test_two_keys_may_share_a_variable_only_with_one_value():
+    assert build_environ({b"db/host": b"1", b"DB_HOST": b"1"}) == {"DB_HOST": "1"}
+    with pytest.raises(CommandFailed, match="'app/DB_HOST' and 'app/db/host' both set DB_HOST"):
+        build_environ({b"db/host": b"1", b"DB_HOST": b"2"})
+
+
+DANGEROUS = b"""PATH path ld/preload ld.audit LD-LIBRARY-PATH DYLD_INSERT_LIBRARIES GCONV_PATH GLIBC_TUNABLES LOCPATH
+    PYTHONPATH PYTHONWARNINGS PERL5OPT RUBYOPT node/options JAVA_TOOL_OPTIONS _JAVA_OPTIONS JDK_JAVA_OPTIONS JAVA_OPTS
+    CLASSPATH DOTNET_STARTUP_HOOKS PHPRC LUA_INIT BASH_ENV BASH_FUNC_ls%% ENV IFS PS4 SHELLOPTS CDPATH HOME TMPDIR
+    XDG_CONFIG_HOME GIT_SSH_COMMAND PAGER http_proxy https/proxy NO_PROXY HOSTALIASES SSL_CERT_FILE REQUESTS_CA_BUNDLE
+    NODE_EXTRA_CA_CERTS SSLKEYLOGFILE OPENSSL_CONF npm_config_script_shell slkv/url SLKV_TOKEN""".split()
+
+
+@pytest.mark.parametrize("keeps_case", [False, True])
+def test_no_key_steers_a_loader_an_interpreter_a_shell_a_proxy_or_tls(keeps_case, capsys):
+    assert build_environ(dict.fromkeys(DANGEROUS, b"secret"), keeps_case=keeps_case) == {}
+    notes = capsys.readouterr().err
+    assert (notes.count("pass --allow"), "secret" in notes) == (len(DANGEROUS), False)
+
+
+def test_common_settings_are_not_protected():
+    names = b"PORT HOST DB_PATH DB_USER NODE_ENV APP_ENV LDAP_URL LOG_LEVEL TZ LANG DB_OPTIONS GIT_SHA AWS_REGION"
+    assert set(build_environ(dict.fromkeys(names.split(), b"1"))) == set(names.decode().split())
+
+
+def test_a_variable_that_is_already_set_or_protected_needs_to_be_allowed(capsys):
+    values, inherited = {b"port": b"2", b"mode": b"2", b"java/opts": b"2", b"path": b"2"}, {"PORT": "1", "MODE": "1"}
+    environ = build_environ(values, inherited, allowed=["port", "JAVA_*"])
+    assert environ == {"PORT": "2", "MODE": "1", "JAVA_OPTS": "2"}
+    assert "'app/mode' is left out: MODE is already set; to set it, pass --allow MODE" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize("key", [b"", "pa\N{LATIN SMALL LETTER LONG S}s".encode(), b"a\0b", b"\xff", b"a\n"])
+def test_a_key_without_a_usable_name_is_left_out_and_told_once(key, capsys):
+    variables = Variables({}, [], prefix=b"app/")
+    assert [variables.apply({key: b"1", b"a": value}) for value in (b"1", b"1", b"2")] == [["A"], [], ["A"]]
+    assert (variables.environ, capsys.readouterr().err.count("is left out")) == ({"A": "2"}, 1)
+
+
+@pytest.mark.parametrize(
+    ("values", "problem"),
+    [
+        ({b"a": b"x\0"}, "'app/a' has a zero byte"),
+        ({b"a": b"x" * ((128 << 10) - 2)}, "'app/a' has 131,070 bytes"),
+        ({b"%d" % number: b"x" * 100_000 for number in range(70)}, "the system allows"),
+    ],
+)
+def test_values_that_no_process_can_get_leave_the_variables_as_they_were(values, problem):
+    variables = Variables({}, [], prefix=b"app/")
+    variables.apply({b"a": b"1"})
+    with pytest.raises(CommandFailed, match=problem):
+        variables.apply(values)
+    assert variables.environ == {"A": "1"}
+
+
+def test_the_largest_variables_that_are_accepted_can_start_a_process():
+    variables, values = Variables({}, ["/bin/true"], prefix=b""), {}
+    for size_bytes in ((128 << 10) - 6, 16384, 2048, 256):
+        with pytest.raises(CommandFailed, match="the system allows"):  # noqa: PT012 -- fills the variables
+            while True:
+                name = b"%04d" % len(values)
+                variables.apply(values | {name: b"x" * size_bytes})
+                values[name] = b"x" * size_bytes
+    subprocess.run(["/bin/true"], env=variables.environ, check=True)
+
+
+@pytest.mark.parametrize(
+    ("changes", "ends"), [([5], [7]), ([5, 6, 7.5, 20], [9.5, 22]), ([1 + 1.5 * n for n in range(12)], [11, 19.5])]
+)
+def test_a_burst_ends_after_a_pause_or_at_its_limit(changes, ends):
+    async def list_ends():
+        loop, bursts, seen = asyncio.get_running_loop(), Bursts(2, 10), []
+        for moment in changes:
+            loop.call_at(moment, bursts.add)
+        for _ in ends:
+            await bursts.wait()
+            seen.append(loop.time())
+        await bursts.wait(timeout_seconds=100)
+        return [*seen, loop.time()]
+
+    assert virtual_time.run(list_ends()) == [*ends, ends[-1] + 100]
+
+
+@pytest.mark.parametrize(
+    ("words", "advice"),
+    [
+        ("--prefix a ls -l", "after `--`: run --prefix PREFIX -- COMMAND"),
+        ("--prefix a", "after `--`"),
+        ("--prefix a --prefix=b -- true", "given twice"),
+        ("--prefix a --on-change HUP -- true", "a signal needs --dir"),
+        ("--prefix a --dir d --on-change KILL -- true", "a signal to handle"),
+        ("--prefix a --dir d --allow PATH -- true", "are for variables"),
+        ("--prefix a --allow db/host -- true", "not of keys"),
+    ],
+)
+def test_wrong_options_get_advice(words, advice, capsys):
+    with pytest.raises(SystemExit, match="2"):
+        parse_arguments(["run", *words.split()], {}, is_plugin=False)
+    assert advice in capsys.readouterr().err.splitlines()[-1]
+
+
+def test_the_plugin_takes_the_same_options_and_the_command_keeps_its_words():
+    words = shlex.split("run shop --prefix app --dir d --on-change sigusr1 --pause 2 -- a --prefix -- b")
+    arguments = parse_arguments(words, {}, is_plugin=True)
+    assert (arguments.store, arguments.prefix, arguments.program) == ("shop", b"app/", words[-4:])
+    assert (arguments.on_change, arguments.max_pause_seconds) == (signal.SIGUSR1, 20)
