@@ -1,5 +1,6 @@
 """The entry points of `slkv` and `kubectl-slkv`: signals, error messages and the exit status."""
 
+import argparse
 import logging
 import os
 import signal
@@ -52,7 +53,7 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
                 serve(**address, log=arguments.log, options=options)
             elif arguments.command == "completion":
                 show_completion_script(arguments.shell)
-            else:
+            elif is_plugin or arguments.command != "get" or not _try_plain_get(words, arguments, environ):
                 if is_process:
                     quick_start.import_client()
                 from sharedlogkv.cli.dispatch import run_command  # noqa: PLC0415 -- only these commands need aiohttp
@@ -64,6 +65,12 @@ def run(words: Sequence[str], environ: Mapping[str, str], *, is_plugin: bool = F
     except CommandExited as exited:
         return exited.status
     return ExitStatus.OK
+
+
+def _try_plain_get(words: Sequence[str], arguments: argparse.Namespace, environ: Mapping[str, str]) -> bool:
+    from sharedlogkv.cli.quick_get import try_plain_get  # noqa: PLC0415 -- `--help` need not wait for TLS
+
+    return try_plain_get(words, arguments, environ)
 
 
 def _check_kafka(words: Sequence[str], environ: Mapping[str, str]) -> int:
