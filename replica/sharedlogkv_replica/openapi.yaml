@@ -59,10 +59,13 @@ paths:
         - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/revision"
         - $ref: "#/components/parameters/format"
+        - $ref: "#/components/parameters/metadata"
       responses:
         "200":
           description: The value.
           headers: &value-headers
+            SLKV-Time: {$ref: "#/components/headers/Time"}
+            SLKV-User: {$ref: "#/components/headers/User"}
             SLKV-Lease: {$ref: "#/components/headers/Lease"}
             Date: {$ref: "#/components/headers/Date"}
             ETag: {$ref: "#/components/headers/ETag"}
@@ -108,6 +111,7 @@ paths:
         - $ref: "#/components/parameters/wait"
         - $ref: "#/components/parameters/revision"
         - $ref: "#/components/parameters/format"
+        - $ref: "#/components/parameters/metadata"
       responses:
         "200":
           description: The value exists.
@@ -1049,6 +1053,13 @@ components:
       schema:
         type: string
         enum: [json]
+    metadata:
+      name: metadata
+      in: query
+      description: Add the headers `SLKV-Time` and `SLKV-User`.
+      schema:
+        type: boolean
+        default: false
     ttl:
       name: ttl
       in: query
@@ -1094,7 +1105,7 @@ components:
     previous:
       name: previous
       in: query
-      description: Add to each event the value and version that it replaced.
+      description: Add to each event the value that it replaced, with its version, time and user.
       schema:
         type: boolean
         default: false
@@ -1114,6 +1125,13 @@ components:
     Lease:
       description: The id of the lease. Absent if the key has none.
       schema: {$ref: "#/components/schemas/LeaseId"}
+    Time:
+      description: With `metadata=true`, the time of the key's last change, if it is known.
+      schema: {$ref: "#/components/schemas/ChangeTime"}
+    User:
+      description: With `metadata=true`, the user of the key's last change, percent-encoded, if there is one.
+      schema:
+        type: string
     Date:
       description: When the answer was made (RFC 9110).
       required: true
@@ -1195,7 +1213,9 @@ components:
           type: string
           pattern: "^[A-Za-z0-9._-]+$"
     Item:
-      description: One key; `keyBase64` and `valueBase64` (RFC 4648 section 4) where the bytes are not UTF-8.
+      description: |
+        One key; `keyBase64` and `valueBase64` (RFC 4648 section 4) where the bytes are not UTF-8. In the result of a
+        transaction, it has no `time` and no `user`.
       type: object
       required: [version]
       additionalProperties: false
@@ -1215,6 +1235,8 @@ components:
           type: integer
           minimum: 0
         lease: {$ref: "#/components/schemas/LeaseId"}
+        time: {$ref: "#/components/schemas/ChangeTime"}
+        user: {$ref: "#/components/schemas/ChangeUser"}
       allOf:
         - oneOf:
             - required: [key]
@@ -1423,6 +1445,15 @@ components:
     Revision:
       type: integer
       minimum: 0
+    ChangeTime:
+      description: When the change was made, by the log's clock, in UTC. Absent if it is unknown.
+      type: string
+      format: date-time
+      pattern: '^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$'
+    ChangeUser:
+      description: The user who made the change. Absent if its record names none.
+      type: string
+      minLength: 1
     Duration:
       description: Seconds, or a time with units, such as `500ms` or `1m30s`.
       type: string
@@ -1566,8 +1597,8 @@ components:
                 items: {$ref: "#/components/schemas/Item"}
     WatchLine:
       description: |
-        The first line has `complete`. A transaction has `events`. A progress line has `revision`, and also
-        `stalenessMs` once the watch has caught up. A line with `error` is the last one.
+        The first line has `complete`. A transaction has `events`, `time` and `user`. A progress line has
+        `revision`, and also `stalenessMs` once the watch has caught up. A line with `error` is the last one.
       type: object
       additionalProperties: false
       properties:
@@ -1581,6 +1612,8 @@ components:
           description: The client has every write that was acknowledged more than this time ago. Null if unknown.
           type: [integer, "null"]
           minimum: 0
+        time: {$ref: "#/components/schemas/ChangeTime"}
+        user: {$ref: "#/components/schemas/ChangeUser"}
         events:
           type: array
           minItems: 1
@@ -1613,6 +1646,8 @@ components:
             valueBase64: {$ref: "#/components/schemas/Base64"}
             version: {$ref: "#/components/schemas/Revision"}
             lease: {$ref: "#/components/schemas/LeaseId"}
+            time: {$ref: "#/components/schemas/ChangeTime"}
+            user: {$ref: "#/components/schemas/ChangeUser"}
     Problem:
       description: A problem document (RFC 9457).
       type: object

@@ -232,7 +232,7 @@ def test_a_recount_finds_every_flipped_bit_in_a_block_that_changes_a_read() -> N
         else:
             assert list(store.scan(b"", None)) == contents == [(key, store.get(key)) for key, _ in contents]
         members[number] = intact
-    assert found > 50
+    assert found > 40  # the other bits are of times and users
 
 
 @pytest.mark.parametrize("seed", range(5))

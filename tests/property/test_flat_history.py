@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 from sharedlogkv_replica.core.changes import history_index
 from sharedlogkv_replica.core.changes.event_list import CHUNK_EVENTS, Selection
 from sharedlogkv_replica.core.changes.history import History, revision_of_event
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, PackedOrigin
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES
 from sharedlogkv_replica.core.storage.store import Event
@@ -22,7 +23,8 @@ KEYS = st.binary(min_size=1, max_size=2) | st.sampled_from([b"\x00", b"\xff" * 3
 VALUES = st.binary(max_size=3) | st.sampled_from([255, 256, INLINE_VALUE_BYTES, INLINE_VALUE_BYTES + 1, 70_000]).map(
     bytes
 )
-CHANGES = st.tuples(KEYS, st.none() | VALUES, st.none() | st.tuples(st.just(b"1 1 1"), VALUES))
+ORIGINS = st.sampled_from([NO_PACKED_ORIGIN, b"123456ada", b"654321" + b"u" * 256])
+CHANGES = st.tuples(KEYS, st.none() | VALUES, st.none() | st.tuples(st.just(b"1 1 1"), VALUES, ORIGINS), ORIGINS)
 STEPS = st.one_of(
     st.tuples(st.just("add"), st.lists(st.lists(CHANGES, max_size=6), max_size=4)),
     st.tuples(st.just("add"), st.lists(st.lists(CHANGES, min_size=1, max_size=2), min_size=1, max_size=8)),
@@ -56,7 +58,7 @@ def test_the_history_has_the_events_of_a_plain_list(chunk_events: int, steps: li
     for action, argument in steps:
         if action == "add":
             numbered = enumerate(argument, history.revision + 1)
-            batch = [(key, b"%d 1 2" % at, value, old) for at, changes in numbered for key, value, old in changes]
+            batch = [(key, b"%d 1 2" % at, *rest) for at, changes in numbered for key, *rest in changes]
             history.add(batch, Revision(history.revision + len(argument)))
             model += batch
         elif action == "forget":
@@ -86,7 +88,7 @@ def test_the_index_finds_the_events_of_ranges_while_the_history_grows_and_drops(
     with patch.object(history_index, "BLOCK_EVENTS", random.choice((5, 64, 1024))):
         for revision in range(1, 20):
             added = [bytes([random.randrange(40)]) for _ in range(random.randint(1, 40))]
-            history.add([(key, b"%d" % revision, b"", None) for key in added], Revision(revision))
+            history.add([(key, b"%d" % revision, b"", None, NO_PACKED_ORIGIN) for key in added], Revision(revision))
             keys += added
             history.forget_through(Revision(max(0, revision - random.randint(1, 10))))
             index.trim()
@@ -97,6 +99,10 @@ def test_the_index_finds_the_events_of_ranges_while_the_history_grows_and_drops(
             assert [number for found, _ in blocks for number in found] == expected
 
 
+def origin(number: int) -> PackedOrigin:
+    return PackedOrigin(number.to_bytes(6) + b"alice")
+
+
 def write(keys: int, value_bytes: int, count: int, shared: dict[int, bytes]) -> Iterator[Event]:
     """Yield the events of a map that shares only its large values. `shared` has the present ones."""
     for number in range(count):
@@ -104,8 +110,10 @@ def write(keys: int, value_bytes: int, count: int, shared: dict[int, bytes]) -> 
         old = shared.get(at) or bytes(value_bytes)
         if value_bytes > INLINE_VALUE_BYTES:
             shared[at] = value
-        previous = None if number < keys else (b"%d 1000000 2" % (1_000_000 + number - keys), old)
-        yield b"key/%016d" % at, b"%d 1000000 3" % (1_000_000 + number), value, previous
+        previous = (
+            None if number < keys else (b"%d 1000000 2" % (1_000_000 + number - keys), old, origin(number - keys))
+        )
+        yield b"key/%016d" % at, b"%d 1000000 3" % (1_000_000 + number), value, previous, origin(number)
 
 
 @pytest.mark.parametrize("value_bytes", [0, 100, INLINE_VALUE_BYTES, INLINE_VALUE_BYTES + 1, 5000])
@@ -128,7 +136,7 @@ def test_the_size_is_a_close_upper_bound_of_the_memory(keys: int, count: int, va
 
 
 @pytest.mark.parametrize(
-    ("keys", "value_bytes", "limit_bytes"), [(10, 100, 275), (100_000, 100, 155), (10, 2048, 2200), (100_000, 2048, 72)]
+    ("keys", "value_bytes", "limit_bytes"), [(10, 100, 301), (100_000, 100, 168), (10, 2048, 2226), (100_000, 2048, 85)]
 )
 def test_an_event_takes_little_beside_its_bytes(keys: int, value_bytes: int, limit_bytes: int) -> None:
     history, count = History(), 4 * CHUNK_EVENTS

@@ -18,7 +18,8 @@ from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES, Histor
 from sharedlogkv_replica.core.changes.history_check import HistoryCheck
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
-from sharedlogkv_replica.core.records import Offset, Revision
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
+from sharedlogkv_replica.core.records import Offset, Origin, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker, build_rev, revision_of
 from sharedlogkv_replica.core.snapshot.history import HistorySink, HistorySource
 from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES
@@ -45,11 +46,12 @@ class Replica:
     def write(self, random: Random, transactions: int) -> None:
         for _ in range(transactions):
             revision, events = Revision(self.history.revision + 1), list[Event]()
+            origin = Origin(f"user-{revision % 3}", revision, revision)
             for key in random.sample(KEYS, random.choice((1, 1, 3))):
                 old, value = self.store.get(key), random.randbytes(random.choice((0, 20, INLINE_VALUE_BYTES + 1)))
                 deletes = old is not None and random.random() < 0.2
                 rev = build_rev(revision, old and old[0], deletes=deletes)
-                self.store.apply([(Offset(0), key, None if deletes else value, rev)], events)
+                self.store.apply([(Offset(0), key, None if deletes else value, rev)], events, [origin])
             self.history.add(events, revision)
             self.history.deletions.add(events)
             self.history.trim()
@@ -160,17 +162,17 @@ def test_a_wrong_event_is_found_although_its_checksum_is_right(seed: int, fault:
     donor.write(random, 40)
     events = donor.events
     at = random.choice([at for at, event in enumerate(events) if event[3] is not None])
-    key, rev, value, previous = events[at]
+    key, rev, value, previous, origin = events[at]
     assert previous is not None
     match fault:
         case "omits" | "repeats":
             events[at : at + 1] *= 0 if fault == "omits" else 2
         case "key":
-            events[at] = (b"other", rev, value, previous)
+            events[at] = (b"other", rev, value, previous, origin)
         case "value":
-            events[at] = (key, rev, b"wrong", previous)
+            events[at] = (key, rev, b"wrong", previous, origin)
         case "previous":
-            events[at] = (key, rev, value, (previous[0], b"wrong"))
+            events[at] = (key, rev, value, (previous[0], b"wrong", previous[2]), origin)
         case _:
             events.insert(0, events.pop(at))
     donor.forge(events)
@@ -182,7 +184,11 @@ def test_a_wrong_event_is_found_although_its_checksum_is_right(seed: int, fault:
 @pytest.mark.parametrize("place", ["bytes", "large previous value"])
 def test_a_flipped_bit_at_the_donor_is_not_passed_on(place: str, is_trimmed: bool) -> None:
     donor, large = Replica(4), bytearray(INLINE_VALUE_BYTES + 1)
-    donor.history.add([(b"key", b"%d" % number, None, (b"1", bytes(large))) for number in range(2, 6)], Revision(5))
+    events = [
+        (b"key", b"%d" % number, None, (b"1", bytes(large), NO_PACKED_ORIGIN), NO_PACKED_ORIGIN)
+        for number in range(2, 6)
+    ]
+    donor.history.add(events, Revision(5))
     assert len(donor.donate().events) == 4
     chunk = donor.history.events.copy_chunks()[0][0]
     large[7] = 1
@@ -249,7 +255,7 @@ def garble_with_checksum(chunk: Chunk, data: bytes) -> None:
 @pytest.mark.parametrize("garbled", [b"\xc1\x01", b"\xc4\x01x"])
 def test_a_malformed_chunk_gives_no_answer_with_a_hole(garbled: bytes) -> None:
     donor = Replica(2)
-    donor.history.add([(b"key", b"%d" % number, None, None) for number in range(1, 8)], Revision(7))
+    donor.history.add([(b"key", b"%d" % number, None, None, NO_PACKED_ORIGIN) for number in range(1, 8)], Revision(7))
     chunk = donor.history.events.copy_chunks()[0][1]
     garble_with_checksum(chunk, chunk._data.replace(b"\xc4\x013", garbled))
     receiver = donor.donate()

@@ -114,9 +114,10 @@ def lie(pieces: list[bytes], random: Random) -> list[bytes]:
 
 
 def describe_verified(replica: SteppedState) -> list[object]:
-    """Return the part of the state that a digest vouches for."""
+    """Return the part of the state that a digest vouches for. Times and users are not in it."""
     state = replica.describe()
     del state["store"]["leases"]["orphans"]  # compaction removes the ends of leases
+    state["store"]["_map"] = [(key, found[:2], is_found) for key, found, is_found in state["store"]["_map"][0]]
     names = ("store", "accounts", "urls", "restore", "ownership", "lost", "compact_revision", "term")
     return [*(state[name] for name in names), state["revisions"]["revision"], state["leaders"]["current_term"]]
 

@@ -9,11 +9,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, PackedOrigin
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
 from sharedlogkv_replica.core.storage import blocks
 from sharedlogkv_replica.core.storage.bounds import Bounds
 from sharedlogkv_replica.core.storage.bulk_loader import RUN_WEIGHT, BulkLoader
-from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES, Versioned, key_at
+from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES, WithOrigin, key_at
 from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK, hash_entry
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
@@ -25,7 +26,7 @@ GROUP_BLOCKS = 6
 LONGEST_REV = b" ".join([b"9" * 18] * 3 + [b"f" * 16])
 VALUE_SIZES = (0, 1, 4, 100, 255, 256, INLINE_VALUE_BYTES, INLINE_VALUE_BYTES + 1, 70_000)
 
-Model = dict[bytes, Versioned]
+Model = dict[bytes, WithOrigin]
 
 
 def draw_key(random: Random) -> bytes:
@@ -51,23 +52,25 @@ def write_series(random: Random, target: SortedMap | BulkLoader, model: Model) -
         if value is None:
             assert target.pop(key) == model.pop(key, None)
         else:
-            assert target.put(key, rev, value) == model.get(key)
-            model[key] = rev, value
+            origin = PackedOrigin(random.randbytes(6) + random.choice([b"", b"ada", b"%d" % random.randrange(400)]))
+            assert target.put(key, rev, value, origin) == model.get(key)
+            model[key] = rev, value, origin
         assert len(target) == len(model)
 
 
 def check_reads(random: Random, actual: SortedMap, model: Model) -> None:
     items = sorted(model.items())
     assert len(actual) == len(model)
-    assert list(actual.scan(b"", None)) == items
-    assert all(actual.get(key) == found for key, found in items)
+    assert list(actual.scan_with_origins(b"", None)) == items
+    assert all(actual.get_with_origin(key) == found and actual.get(key) == found[:2] for key, found in items)
     for _ in range(10):
         start, end = random.choice([b"", draw_key(random), draw_key(random)]), random.choice([None, draw_key(random)])
         expected = [item for item in items if start <= item[0] and (end is None or item[0] < end)]
-        assert list(actual.scan(start, end)) == expected
+        assert list(actual.scan_with_origins(start, end)) == expected
+        assert list(actual.scan(start, end)) == [(key, found[:2]) for key, found in expected]
         assert list(actual.scan_keys(start, end)) == [key for key, _ in expected]
         assert actual.count(start, end) == len(expected)
-        assert actual.get(start) == model.get(start)
+        assert actual.get_with_origin(start) == model.get(start)
         assert actual.first_key(start) == next((key for key, _ in items if key >= start), None)
 
 
@@ -85,7 +88,8 @@ def check_invariants(actual: SortedMap, model: Model, block_entries: int) -> Non
     for group in groups:
         assert (GROUP_BLOCKS // 3 if len(groups) > 1 else 1) <= len(group.blocks) <= GROUP_BLOCKS
         assert group.key_count == sum(len(blocks.unpack(block)) for block in group.blocks)
-    assert len(actual.codec) == sum(len(value) > INLINE_VALUE_BYTES for _, value in model.values())
+    assert actual.codec.count_large() == sum(len(value) > INLINE_VALUE_BYTES for _, value, _ in model.values())
+    assert len(actual.codec.users) == len({origin[6:] for _, _, origin in model.values()} - {b""})
 
 
 @given(SEEDS)
@@ -132,7 +136,7 @@ def test_a_loaded_map_behaves_like_a_sorted_dict(seed: int, block_entries: int, 
         write_series(random, loader, model)
     while loader.move_slice():
         assert len(loader) == len(model)
-    assert loader.hash_sum == sum(hash_entry(key, *found) for key, found in model.items()) & HASH_MASK
+    assert loader.hash_sum == sum(hash_entry(key, *found[:2]) for key, found in model.items()) & HASH_MASK
     for _ in range(2):
         check_reads(random, actual, model)
         check_invariants(actual, model, block_entries)
@@ -144,7 +148,7 @@ def test_a_load_needs_no_memory_for_replaced_and_deleted_entries(is_queue: bool)
     loader, live_keys, value = BulkLoader(SortedMap(), RUN_WEIGHT // 8), 300, bytes(100)
     with tracing_memory():
         for number in range(15 * live_keys):
-            loader.put(b"%020d" % (number if is_queue else number % live_keys), b"1", value)
+            loader.put(b"%020d" % (number if is_queue else number % live_keys), b"1", value, NO_PACKED_ORIGIN)
             if is_queue:
                 loader.pop(b"%020d" % (number - live_keys))
         used_bytes, _ = tracemalloc.get_traced_memory()
@@ -154,7 +158,7 @@ def test_a_load_needs_no_memory_for_replaced_and_deleted_entries(is_queue: bool)
 
 def test_a_large_value_is_shared_and_not_copied() -> None:
     actual, value = SortedMap(), bytes(INLINE_VALUE_BYTES + 1)
-    actual.put(b"key", b"1", value)
+    actual.put(b"key", b"1", value, NO_PACKED_ORIGIN)
     reads = [actual.get(b"key"), next(actual.scan(b"", None))[1], actual.pop(b"key")]
     assert all(found is not None and found[1] is value for found in reads)
 
@@ -162,7 +166,7 @@ def test_a_large_value_is_shared_and_not_copied() -> None:
 def test_a_cleared_map_is_freed_in_slices() -> None:
     actual, garbage = SortedMap(3, GROUP_BLOCKS), Garbage()
     for number in range(10_000):
-        actual.put(b"%d" % number, b"1", b"")
+        actual.put(b"%d" % number, b"1", b"", NO_PACKED_ORIGIN)
     actual.clear(garbage)
     garbage.free_slice()
     assert garbage

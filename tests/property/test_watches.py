@@ -32,12 +32,12 @@ from sharedlogkv_replica.core.changes.event_list import EventList
 from sharedlogkv_replica.core.changes.feeds import Changes, Ranges, Watch
 from sharedlogkv_replica.core.changes.history import DEFAULT_LIMIT_BYTES
 from sharedlogkv_replica.core.records import START, Position, Revision
-from sharedlogkv_replica.core.revisions import FOREIGN_REV
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, revision_of
 from sharedlogkv_replica.core.snapshot.history import HistorySink, HistorySource
 from sharedlogkv_replica.errors import HistoryGone, NotReady
 from sharedlogkv_replica.replication.state import history_recorder
 from tests.property.store_model import KEYS
-from tests.property.written_log import WrittenLog
+from tests.property.written_log import WrittenLog, origin_at
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import BreakingLog
@@ -191,10 +191,12 @@ class Client:
         assert self.world.scenario.has_short_lag or not self.changed_keys(line.revision - 1), place
         assert sorted(event[0] for event in line.events) == sorted(self.changed_keys(line.revision)), place
         before, after = log.state_at(self.revision), log.state_at(line.revision)
-        for key, rev, value, previous in line.events:
+        for key, rev, value, previous, origin in line.events:
+            assert origin == origin_at(revision_of(rev)), place
             assert (None if value is None else (rev, value)) == after.get(key), place
             if self.with_previous and key not in self.world.uncertain_keys:
-                assert previous == before.get(key), place
+                assert (previous and previous[:2]) == before.get(key), place
+                assert previous is None or key in log.foreign_keys or previous[2] == origin_at(revision_of(previous[0]))
 
     def changed_keys(self, revision: int) -> set[bytes]:
         """Return the watched keys that have changed after the client's revision, up to `revision`."""

@@ -69,11 +69,11 @@ class VariedLog(WrittenLog):
             key = b"%b%d" % ((b"a/k", b"\x00k", b"k")[number % 3], number)
             previous = self._revs.pop(key, None)
             if previous is not None and random.random() < 0.4:
-                entries.append(Entry(key, None, build_rev(Revision(self.revision), previous, deletes=True)))
+                entries.append(self._build_entry(key, None, build_rev(Revision(self.revision), previous, deletes=True)))
                 continue
             lease = self._draw_lease() if random.random() < 0.3 else NO_LEASE
             self._revs[key] = build_rev(Revision(self.revision), previous, lease=lease)
-            entries.append(Entry(key, random.randbytes(random.choice(self._value_sizes)), self._revs[key]))
+            entries.append(self._build_entry(key, random.randbytes(random.choice(self._value_sizes)), self._revs[key]))
         self._append(entries)
 
     def write_leases(self, count: int = 3) -> None:

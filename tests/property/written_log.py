@@ -16,13 +16,20 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
 )
 from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS, derive_store_id
-from sharedlogkv_replica.core.records import Entry, Offset, Revision
+from sharedlogkv_replica.core.packed_origins import PackedOrigin, pack_origin, time_of, user_of
+from sharedlogkv_replica.core.records import Entry, Offset, Origin, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.core.storage.store import Versioned
 from tests.property.store_model import KEYS, ModelValue
 from tests.support.log.memory import MemoryBroker
 
 State: TypeAlias = dict[bytes, Versioned]
+
+
+def origin_at(revision: int) -> PackedOrigin:
+    """Return the origin that `WrittenLog` gives a change. New users appear all the time, and some changes have none."""
+    user = ("", "ada", f"user-{revision}")[revision % 3]
+    return pack_origin(Origin(user, 1 + revision % 10**12, 0))
 
 
 class TrueTransaction(NamedTuple):
@@ -162,9 +169,14 @@ class WrittenLog:
             if value is not None:
                 self._keys[key] = new
             rev = new.stored[0] if new.created == new.revision else b"%d %d %d" % new[1:4]
-            entries.append(Entry(key, value, rev if self.is_led else None))
+            entries.append(self._build_entry(key, value, rev if self.is_led else None))
         self._commit(list(changes))
         return entries
+
+    def _build_entry(self, key: bytes, value: bytes | None, rev: bytes | None) -> Entry:
+        """Return a record with the origin of the present revision."""
+        origin = origin_at(self.revision)
+        return Entry(key, value, rev, user_of(origin).encode(), time_of(origin))
 
     def _commit(self, keys: list[bytes]) -> None:
         state = {key: self._keys[key].stored for key in sorted(self._keys)}

@@ -155,7 +155,7 @@ class _Observer:
             return
         self._watcher.mark_sent()
         for event in events:
-            key, rev, value, _ = event
+            key, rev, value, _, _ = event
             if value is None and key == self._leader_key:
                 self._read_again()
                 return

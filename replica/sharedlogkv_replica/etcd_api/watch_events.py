@@ -9,6 +9,7 @@ from typing import Final, final
 from sharedlogkv_replica.core.changes.feeds import Changes
 from sharedlogkv_replica.core.changes.history import revision_of_event
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.core.storage.store import Event
 from sharedlogkv_replica.etcd_api.encoding import encode_deleted_key, encode_key_value, encode_number, encode_prefix
@@ -56,7 +57,7 @@ def count_copied_bytes(changes: list[Changes], options: int) -> int:
     """Return the approximate memory that `encode_events` needs."""
     size_bytes = 0
     for each in changes:
-        for key, _, value, previous in each.events:
+        for key, _, value, previous, _ in each.events:
             size_bytes += _count_copied(key, value or b"")
             if options & WITH_PREVIOUS and previous is not None:
                 size_bytes += _count_copied(key, previous[1])
@@ -97,11 +98,11 @@ def encode_events(changes: list[Changes], options: int) -> EncodedEvents:
 
 
 def _encode_event(event: Event, *, with_previous: bool) -> list[bytes]:
-    key, rev, value, previous = event
+    key, rev, value, previous, _ = event
     if value is None:
         parts = [_IS_DELETE, encode_deleted_key(_KV_FIELD, key, revision_of_event(event))]
         if previous is None:  # only a foreign record had the key; clients expect a previous value of each deletion
-            previous = FOREIGN_REV, b""
+            previous = FOREIGN_REV, b"", NO_PACKED_ORIGIN
     else:
         parts = _encode_item(_KV_FIELD, key, rev, value)
     if with_previous and previous is not None:

@@ -89,7 +89,8 @@ class BackupEndpoints:
         page = self._service.reads.list_keys(request, query)
         if isinstance(page, KeyPageQuery):
             return self._defer_keys(request, page)
-        document: JsonObject = {"revision": page.revision, "items": [describe_whole_item(*item) for item in page.items]}
+        items = [describe_whole_item(key, rev, value) for key, rev, value, _ in page.items]
+        document: JsonObject = {"revision": page.revision, "items": items}
         if page.last is not None:
             document["cursor"] = listing.encode_cursor(page.revision, page.last)
         return self._render(document)

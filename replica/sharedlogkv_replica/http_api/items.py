@@ -3,7 +3,9 @@
 import base64
 from typing import Final, TypeAlias
 
+from sharedlogkv_replica.core.packed_origins import PackedOrigin, time_of, user_of
 from sharedlogkv_replica.core.revisions import lease_of, revision_of
+from sharedlogkv_replica.core.times import format_time
 
 JsonObject: TypeAlias = dict[str, object]
 
@@ -28,6 +30,16 @@ def add_value(document: JsonObject, rev: bytes, value: bytes) -> JsonObject:
     document["version"] = revision_of(rev)
     if lease_id := lease_of(rev):
         document["lease"] = lease_id
+    return document
+
+
+def add_origin(document: JsonObject, origin: PackedOrigin) -> JsonObject:
+    """Add `time` and `user`, as far as they are known, to `document`, and return it."""
+    time_ms, user = time_of(origin), user_of(origin)
+    if time_ms:
+        document["time"] = format_time(time_ms)
+    if user:
+        document["user"] = user
     return document
 
 

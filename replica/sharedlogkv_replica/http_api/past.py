@@ -21,6 +21,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.changes.past_scan import ScanStep, ScanTarget
 from sharedlogkv_replica.core.lease.lease_records import decode_lease, parse_lease_key
 from sharedlogkv_replica.core.records import LogRecord, Revision
+from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.errors import printable
 from sharedlogkv_replica.http_api import listing, read_options
 from sharedlogkv_replica.http_api.backup_items import describe_lease, describe_whole_item
@@ -31,7 +32,7 @@ from sharedlogkv_replica.http_api.watch import JSON_LINES_TYPE, NO_BUFFERING
 from sharedlogkv_replica.http_server.messages import Answer, Request, Response
 from sharedlogkv_replica.http_server.problems import RequestRefused, refuse_fields, report_error
 from sharedlogkv_replica.http_server.urls import parse_query
-from sharedlogkv_replica.service.past import PastRead, format_time
+from sharedlogkv_replica.service.past import PastRead
 from sharedlogkv_replica.service.service import Service
 
 PROGRESS_SECONDS: Final = 1.0

@@ -20,7 +20,7 @@ from sharedlogkv_replica.service.reads import Lookup
 from sharedlogkv_replica.service.service import Service
 
 _LISTING_PARAMETERS: Final = read_options.PARAMETERS | listing.PARAMETERS
-_VALUE_PARAMETERS: Final = read_options.PARAMETERS | {"format", "revision", "wait"}
+_VALUE_PARAMETERS: Final = read_options.PARAMETERS | {"format", "metadata", "revision", "wait"}
 
 
 @final

@@ -1,11 +1,15 @@
-"""Header lines that describe the state behind a response: token, version (ETag), lease and lag.
+"""Header lines that describe the state behind a response: token, version (ETag), lease, origin and lag.
 
 The token of a response is never older than the token of its request. So a client can always send the latest token that
 it received, whatever the status was, and never sees older data than before.
 """
 
+from urllib.parse import quote
+
+from sharedlogkv_replica.core.packed_origins import PackedOrigin, time_of, user_of
 from sharedlogkv_replica.core.reads.token import Token, parse_token
 from sharedlogkv_replica.core.records import LeaseId, Revision
+from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.errors import InvalidToken
 from sharedlogkv_replica.service.state import StoreState
 
@@ -46,6 +50,14 @@ def lag_header(state: StoreState) -> bytes:
 def lease_header(lease_id: LeaseId) -> bytes:
     """Return the lease of a key; nothing for `NO_LEASE`."""
     return b"SLKV-Lease: %b\r\n" % lease_id.encode() if lease_id else b""
+
+
+def origin_headers(origin: PackedOrigin) -> bytes:
+    """Return the time and the user of a key's last change, as far as they are known. The user is percent-encoded."""
+    time_ms, user = time_of(origin), user_of(origin)
+    time_line = f"SLKV-Time: {format_time(time_ms)}\r\n" if time_ms else ""
+    user_line = f"SLKV-User: {quote(user, safe=':@/')}\r\n" if user else ""
+    return (time_line + user_line).encode("ascii")
 
 
 def etag_header(version: Revision, *, is_weak: bool = False) -> bytes:

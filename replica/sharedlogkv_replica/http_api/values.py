@@ -10,10 +10,10 @@ import orjson
 from sharedlogkv.inputs.saved import to_utf8
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import lease_of, revision_of
-from sharedlogkv_replica.core.storage.store import Versioned
+from sharedlogkv_replica.core.storage.store import WithOrigin
 from sharedlogkv_replica.http_api.items import JSON_TYPE
 from sharedlogkv_replica.http_api.preconditions import parse_version
-from sharedlogkv_replica.http_api.state_headers import etag_header, lease_header
+from sharedlogkv_replica.http_api.state_headers import etag_header, lease_header, origin_headers
 from sharedlogkv_replica.http_server.messages import Request, Response
 from sharedlogkv_replica.http_server.problems import problem
 from sharedlogkv_replica.http_server.urls import parse_choice
@@ -35,10 +35,11 @@ _BYTES_TYPES: Final = frozenset({b"*/*", b"application/*", b"application/octet-s
 
 @dataclass(frozen=True, slots=True)
 class Formats:
-    """The formats in which a client accepts a value."""
+    """The formats in which a client accepts a value. With `metadata`, it also wants the time and the user."""
 
     json: bool = False
     raw: bool = True
+    metadata: bool = False
 
 
 def accepted_types(request: Request) -> set[bytes]:
@@ -52,11 +53,13 @@ def accepted_types(request: Request) -> set[bytes]:
 
 
 def parse_formats(request: Request, parameters: Mapping[str, bytes]) -> Formats:
-    """Return the formats that `format` or `Accept` ask for. Raises `RequestRefused` if `format` is not valid."""
+    """Return the formats that the parameters or `Accept` ask for. Raises `RequestRefused` for an invalid parameter."""
+    metadata = parse_choice(parameters, "metadata", ("true", "false")) == "true"
     if parse_choice(parameters, "format", ("json",)):
-        return Formats(json=True, raw=False)
+        return Formats(json=True, raw=False, metadata=metadata)
     types = accepted_types(request)
-    return Formats(json=True, raw=bool(types & _BYTES_TYPES)) if b"application/json" in types else Formats()
+    is_json = b"application/json" in types
+    return Formats(json=is_json, raw=not is_json or bool(types & _BYTES_TYPES), metadata=metadata)
 
 
 def weak_version(value: bytes) -> Revision:
@@ -64,7 +67,7 @@ def weak_version(value: bytes) -> Revision:
     return Revision(FIRST_WEAK_VERSION + int.from_bytes(hashlib.blake2b(value, digest_size=7).digest(), "big"))
 
 
-def is_known_version(request: Request, found: Versioned | None) -> bool:
+def is_known_version(request: Request, found: WithOrigin | None) -> bool:
     """Return whether `If-None-Match` names the version of a key, or the weak tag of its value."""
     if found is None:
         return MISSING_VERSION in _known_versions(request)
@@ -95,11 +98,13 @@ def _known_tags(request: Request) -> list[bytes]:
     return [tag.strip() for tag in request.headers.get(b"if-none-match", b"").split(b",")]
 
 
-def render_value(request: Request, found: Versioned, formats: Formats, *, is_foreign: bool, state: bytes) -> Response:
+def render_value(request: Request, found: WithOrigin, formats: Formats, *, is_foreign: bool, state: bytes) -> Response:
     """Return the response for a key that exists. `state` has the token and the lag."""
-    rev, value = found
+    rev, value, origin = found
     version = weak_version(value) if is_foreign else revision_of(rev)
     headers = state + etag_header(version, is_weak=is_foreign) + lease_header(lease_of(rev))
+    if formats.metadata:
+        headers += origin_headers(origin)
     if request.headers and _names_version(request, version):
         return Response(304, FRESHNESS + headers)
     if formats.json:

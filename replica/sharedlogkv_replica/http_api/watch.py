@@ -3,7 +3,7 @@
 | line | when |
 |---|---|
 | `{"revision":7,"complete":true}` | first |
-| `{"revision":8,"events":[...]}` | for each transaction with a key in the range |
+| `{"revision":8,"time":"...","user":"...","events":[...]}` | for each transaction with a key in the range |
 | `{"revision":8}` | at regular intervals while the watch catches up and finds no event |
 | `{"revision":9,"stalenessMs":730}` | when the watch has first caught up with the map, and then at regular intervals |
 | `{"error":{...}}` | last, if the watch can't continue |

@@ -15,8 +15,9 @@ import orjson
 from sharedlogkv_replica.core.changes.feeds import Changes, Feed, sent_bytes
 from sharedlogkv_replica.core.changes.history import History
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
+from sharedlogkv_replica.core.packed_origins import TIME_BYTES, PackedOrigin, time_of, user_of
 from sharedlogkv_replica.core.storage.store import Event
-from sharedlogkv_replica.http_api.items import JsonObject, add_value, describe_key
+from sharedlogkv_replica.http_api.items import JsonObject, add_origin, add_value, describe_key
 from sharedlogkv_replica.http_api.watch_options import WatchOptions
 from sharedlogkv_replica.service.watch_cache import Encoded, EncodedCache, Name
 
@@ -73,7 +74,7 @@ class PieceCache:
 
 def frame(changes: Changes, start: int, end: int, options: WatchOptions) -> tuple[bytes, bytes]:
     """Return the bytes of the line before and after its events from the index `start` up to `end`."""
-    before = b"," if start else b'{"revision":%d,"events":[' % changes.revision
+    before = b"," if start else _begin_line(changes)
     if options.is_event_stream and not start:
         before = b"id: %d\ndata: %b" % (changes.revision, before)
     if end < len(changes.events):
@@ -91,6 +92,21 @@ def encode_notice(line: JsonObject, options: WatchOptions) -> bytes:
     return b"event: progress\nid: %b\ndata: %b\n\n" % (orjson.dumps(line["revision"]), text)
 
 
+def _begin_line(changes: Changes) -> bytes:
+    """Return the bytes of a line before its first event."""
+    head = add_origin({"revision": changes.revision}, _find_origin(changes))
+    return orjson.dumps(head)[:-1] + b',"events":['
+
+
+def _find_origin(changes: Changes) -> PackedOrigin:
+    """Return the origin of a transaction. Merged revisions have the latest time, and no user if they differ."""
+    if changes.first_revision == changes.revision:
+        return changes.events[0][4]
+    origins = {event[4] for event in changes.events}
+    latest = max(origins, key=time_of)
+    return latest if len(set(map(user_of, origins))) == 1 else PackedOrigin(latest[:TIME_BYTES])
+
+
 def _encode_run(changes: Changes, start: int, options: WatchOptions) -> Piece:
     """Return a piece with the events from `start` on, as long as they are small together."""
     events, with_previous = changes.events, options.with_previous
@@ -103,10 +119,12 @@ def _encode_run(changes: Changes, start: int, options: WatchOptions) -> Piece:
 
 
 def _describe_event(event: Event, with_previous: bool) -> JsonObject:
-    key, rev, value, previous = event
+    key, rev, value, previous, _ = event
     document = {"type": "delete" if value is None else "put", **describe_key(key)}
     if value is not None:
         add_value(document, rev, value)
     if with_previous:
-        document["previous"] = None if previous is None else add_value({}, *previous)
+        document["previous"] = (
+            None if previous is None else add_origin(add_value({}, previous[0], previous[1]), previous[2])
+        )
     return document

@@ -21,7 +21,7 @@ _RESPONSE_HEADERS: Final = (
     b"Access-Control-Allow-Credentials: true\r\n"
     b"Access-Control-Expose-Headers: "
     b"ETag, Idempotency-Replayed, Location, Retry-After, "
-    b"SLKV-Filter, SLKV-Lag-Ms, SLKV-Lease, SLKV-Token, WWW-Authenticate\r\n"
+    b"SLKV-Filter, SLKV-Lag-Ms, SLKV-Lease, SLKV-Time, SLKV-Token, SLKV-User, WWW-Authenticate\r\n"
 )
 _PREFLIGHT_HEADERS: Final = (
     b"Access-Control-Allow-Methods: %b\r\n"

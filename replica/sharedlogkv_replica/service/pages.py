@@ -2,15 +2,18 @@
 
 import itertools
 from dataclasses import dataclass, replace
-from typing import Final
+from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.access.authorization import Action, Caller, allowed_ranges, key_end
 from sharedlogkv_replica.core.changes.past_view import PastView
 from sharedlogkv_replica.core.lease.leases import Leases
+from sharedlogkv_replica.core.packed_origins import PackedOrigin
 from sharedlogkv_replica.core.records import LEASE_ID_DIGITS, LeaseId, Revision
 from sharedlogkv_replica.core.storage.store import Store
-from sharedlogkv_replica.core.writes.branches import Item
 from sharedlogkv_replica.service.permissions import is_admin
+
+PageItem: TypeAlias = tuple[bytes, bytes, bytes, PackedOrigin]
+"""Key, header `slkv-rev`, value and origin."""
 
 PAGE_BYTES: Final = 1 << 20  # limit for keys and values; a page has at least one item, whatever its size
 MAX_SKIPPED_KEYS: Final = 2000  # keys that were created after the revision of the page
@@ -41,7 +44,7 @@ class KeyPage:
     """The `items` of one page at `revision`. The next page begins after the key `last`; None if there is no more."""
 
     revision: Revision
-    items: list[Item]
+    items: list[PageItem]
     last: bytes | None
 
 
@@ -70,19 +73,19 @@ def scan_keys(
     Keys that `caller` may not read are not scanned, so they affect neither the items nor the end of the page.
     """
     ranges = allowed_ranges(caller, Action.READ, query.start, query.end)
-    items: list[Item] = []
+    items: list[PageItem] = []
     size = skipped = 0
-    for key, found in itertools.chain.from_iterable(store.scan_visible(start, end) for start, end in ranges):
+    for key, found in itertools.chain.from_iterable(itertools.starmap(store.scan_visible_with_origins, ranges)):
         if found is None:
             skipped += 1
             if skipped < MAX_SKIPPED_KEYS:
                 continue
             return KeyPage(revision, items, key) if items else replace(query, start=key_end(key), revision=revision)
-        rev, value = found
+        rev, value, origin = found
         size += len(key) + len(value)
         if len(items) == query.limit or (items and size > PAGE_BYTES):
             return KeyPage(revision, items, items[-1][0])
-        items.append((key, rev, value))
+        items.append((key, rev, value, origin))
     return KeyPage(revision, items, None)
 
 

@@ -7,7 +7,6 @@ the replica needs no memory for the state.
 import contextlib
 import math
 from collections.abc import AsyncGenerator, Iterator
-from datetime import UTC, datetime
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
@@ -15,6 +14,7 @@ from sharedlogkv_replica.core.access.authorization import Action, KeyRange
 from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
 from sharedlogkv_replica.core.shares import Pool
+from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.errors import HistoryGone, LogTruncated, LogUnavailable, Overloaded, PastOutOfReach
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.replica import Replica
@@ -203,8 +203,3 @@ def _split(batch: Batch) -> Iterator[Batch]:
             yield batch.part(first, end, Position(offset + 1))
             first, size_bytes = end, 0
     yield Batch(records[first:], batch.position, batch.timestamp_ms, batch.origins[first:], batch.ends_with_damage)
-
-
-def format_time(time_ms: int) -> str:
-    """Return a time in the format of RFC 3339."""
-    return datetime.fromtimestamp(time_ms / 1000, UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -16,7 +16,7 @@ from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
-from sharedlogkv_replica.core.storage.store import Versioned
+from sharedlogkv_replica.core.storage.store import Versioned, WithOrigin
 from sharedlogkv_replica.errors import Overloaded, WaitTimeout
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.replication.state.singleflight import RETRY_PAUSE_SECONDS
@@ -44,11 +44,11 @@ class Lookup(NamedTuple):
     """The result of reading one key.
 
     Attributes:
-        found: header and value; None if the key does not exist.
+        found: header, value and origin; None if the key does not exist.
         is_foreign: True if another program has written the key, and it has no revision yet.
     """
 
-    found: Versioned | None
+    found: WithOrigin | None
     is_foreign: bool
 
 
@@ -174,7 +174,7 @@ class Reads:
     def get(self, call: Call, key: bytes) -> Lookup:
         """Read the present value of a key. Raises `AccessDenied` if the caller may not read it."""
         self._guard.require(call, Action.READ, (key, key_end(key)))
-        return Lookup(self._store.get(key), key in self._foreign)
+        return Lookup(self._store.get_with_origin(key), key in self._foreign)
 
     def get_at(self, call: Call, key: bytes, revision: Revision) -> Lookup | None:
         """Read a key at a revision that the map has reached. This is long work: after None, call it again.
@@ -190,7 +190,7 @@ class Reads:
         store = self._replica.past_views.at(revision, tenant_of(call.require_caller()))
         if store is None:
             return None
-        found = store.get_visible(key)
+        found = store.get_visible_with_origin(key)
         return Lookup(found, found is not None and found[0] == FOREIGN_REV)
 
     def require_past(self, revision: Revision) -> None:

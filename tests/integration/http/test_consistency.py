@@ -1,6 +1,7 @@
 """Consistency levels, their defaults, and the lag in every response."""
 
 import asyncio
+from unittest.mock import ANY
 
 import pytest
 
@@ -39,7 +40,7 @@ async def test_a_bounded_read_sees_what_was_acknowledged_before_its_bound_and_wr
             service.broker.append([Entry(b"a", b"%d" % number)])
             assert (await client.ask("GET", f"/v1/kv/a{BOUNDED}&max_lag_ms=0")).body == b"%d" % number
         listed = await client.ask("GET", f"/v1/kv{BOUNDED}&max_lag_ms=0")
-        assert listed.json == {"revision": 50, "items": [{"key": "a", "value": "49", "version": 50}]}
+        assert listed.json == {"revision": 50, "items": [{"key": "a", "value": "49", "version": 50, "time": ANY}]}
         assert service.broker.end == 50
 
 

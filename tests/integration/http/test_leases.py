@@ -2,6 +2,7 @@
 
 import asyncio
 import time
+from unittest.mock import ANY
 
 import pytest
 
@@ -39,7 +40,7 @@ async def test_reads_name_the_lease_of_a_key(client: Client) -> None:
         reply = await client.ask("GET", f"/v1/kv/a{query}")
         assert (reply.header("slkv-lease"), reply.header("etag")) == (lease, '"2"')
     item = {"key": "a", "value": "1", "version": 2, "lease": lease}
-    assert (await client.ask("GET", "/v1/kv")).json["items"] == [item]
+    assert (await client.ask("GET", "/v1/kv")).json["items"] == [{**item, "time": ANY}]
     read = await client.transact({"if": [{"key": "a", "lease": lease}], "then": [{"get": "a"}]})
     assert read.json["results"] == [{"items": [item]}]
 

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+from unittest.mock import ANY
 
 import pytest
 
@@ -42,7 +43,8 @@ async def test_a_hundred_thousand_keys_are_listed_by_pages() -> None:
         client = await service.connect(read_limit_bytes=1 << 20)
         listed = items(await pages(client, "limit=1000"))
         assert listed == [
-            {"key": f"key-{number:06d}", "value": f"v{number}", "version": number + 1} for number in range(100_000)
+            {"key": f"key-{number:06d}", "value": f"v{number}", "version": number + 1, "time": ANY}
+            for number in range(100_000)
         ]
 
 
@@ -78,9 +80,9 @@ async def test_bytes_that_are_no_text_are_listed_in_base64() -> None:
         assert reply.header("content-type") == "application/json"
         encoded = {name: base64.b64encode(raw).decode() for name, raw in [("k", b"\xff/\x80"), ("v", b"\xfe")]}
         assert items([reply]) == [
-            {"key": "t", "value": "", "version": 3},
-            {"key": "text", "valueBase64": base64.b64encode(b"\xed\xa0\x80").decode(), "version": 2},
-            {"keyBase64": encoded["k"], "valueBase64": encoded["v"], "version": 1},
+            {"key": "t", "value": "", "version": 3, "time": ANY},
+            {"key": "text", "valueBase64": base64.b64encode(b"\xed\xa0\x80").decode(), "version": 2, "time": ANY},
+            {"keyBase64": encoded["k"], "valueBase64": encoded["v"], "version": 1, "time": ANY},
         ]
 
 

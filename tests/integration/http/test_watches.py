@@ -2,6 +2,7 @@
 
 import asyncio
 import socket
+from unittest.mock import ANY
 
 import orjson
 import pytest
@@ -59,10 +60,10 @@ async def test_a_watch_from_now_gets_one_line_for_each_transaction(leader: Servi
     key = {"type": "put", "keyBase64": "/w=="}
     first, second = await watch.transactions(until=4)
     assert first["events"] == [
-        {"type": "delete", "key": "a", "previous": {"value": "old", "version": 2}},
+        {"type": "delete", "key": "a", "previous": {"value": "old", "version": 2, "time": ANY}},
         {**key, "valueBase64": "/g==", "version": 3, "lease": lease, "previous": None},
     ]
-    previous = {"valueBase64": "/g==", "version": 3, "lease": lease}
+    previous = {"valueBase64": "/g==", "version": 3, "lease": lease, "time": first["time"]}
     assert second["events"] == [{**key, "value": "line\nbreak", "version": 4, "previous": previous}]
 
 
@@ -185,7 +186,7 @@ async def test_server_sent_events_resume_by_their_id(leader: Service, client: Cl
     assert watch.head.header("content-type") == SSE
     assert await read_event(watch) == ("progress", "2", {"revision": 2, "complete": True})
     event = {"type": "put", "key": "a", "value": "3\n\nevent: problem\r", "version": 3}
-    assert await read_event(watch) == ("message", "3", {"revision": 3, "events": [event]})
+    assert await read_event(watch) == ("message", "3", {"revision": 3, "time": ANY, "events": [event]})
     assert (await read_event(watch))[:2] == ("progress", "3")
 
 
@@ -309,7 +310,7 @@ async def test_with_a_short_compaction_lag_one_line_has_the_difference_across_a_
         service.broker.compact()
         (line,) = await watch.transactions(until=4)
         events = {event["key"]: (event["value"], event["previous"]) for event in line["events"]}
-        assert events == {"a": ("4", {"value": "1", "version": 1}), "b": ("3", None)}
+        assert events == {"a": ("4", {"value": "1", "version": 1, "time": ANY}), "b": ("3", None)}
 
 
 async def test_a_new_replica_does_not_pass_off_a_compacted_log_as_history() -> None:

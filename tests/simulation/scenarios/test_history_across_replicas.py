@@ -1,6 +1,7 @@
 """Transactions, watches, snapshots and leases at the replicas of one store."""
 
 import asyncio
+from unittest.mock import ANY
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import Entry
@@ -71,7 +72,7 @@ async def test_a_foreign_record_gets_one_event_when_the_leader_rewrites_it(store
     revision = watch.revision + 1
     store.broker.append([Entry(b"foreign", b"1")])
     event = {"type": "put", "key": "foreign", "value": "1", "version": revision, "previous": None}
-    assert await watch.transactions(until=revision) == [{"revision": revision, "events": [event]}]
+    assert await watch.transactions(until=revision) == [{"revision": revision, "time": ANY, "events": [event]}]
     past = await (await follower.connect()).ask("GET", f"/v1/kv/foreign?revision={revision - 1}")
     assert (past.body, past.header("etag")) == (b"1", f'W/"{weak_version(b"1")}"')
 

@@ -34,9 +34,9 @@ async def test_a_wrong_history_begins_again_soon_after_the_start(store):
     revisions = [(await leader.ask("PUT", "/v1/kv/key", body=value)).revision for value in (b"a", b"b")]
     await asyncio.sleep(1)
     events = follower.app.replica.history.events
-    *earlier, (key, rev, value, (previous_rev, _)) = events.read(events.first, events.end)
+    *earlier, (key, rev, value, (previous_rev, _, previous_origin), origin) = events.read(events.first, events.end)
     events.clear()
-    events.extend([*earlier, (key, rev, value, (previous_rev, b"wrong"))])
+    events.extend([*earlier, (key, rev, value, (previous_rev, b"wrong", previous_origin), origin)])
 
     new, start = await join(store)
     assert start["donor"] == follower.name

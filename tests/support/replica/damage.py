@@ -10,8 +10,8 @@ from sharedlogkv_replica.core.storage.store import Store
 
 def flip_bit(store: Store, key: bytes) -> None:
     """Flip the last bit of a value, which must not be empty. Only a recount notices this, until the key is written."""
-    rev, value = store.get(key)
-    store._map.put(key, rev, value[:-1] + bytes([value[-1] ^ 1]))
+    rev, value, origin = store.get_with_origin(key)
+    store._map.put(key, rev, value[:-1] + bytes([value[-1] ^ 1]), origin)
 
 
 def misapply(store: Store, key: bytes) -> None:

@@ -13,14 +13,19 @@ _MARK = "--- end of command ---"
 _PLAIN = re.compile(r"slkv [\w /-]+\n")
 
 
-def check_curl(page, url):
-    """Check the `console` blocks of a page of the HTTP API against an empty store with a leader."""
+def check_curl(page, url, *, has_times=True):
+    """Check the `console` blocks of a page of the HTTP API against an empty store with a leader.
+
+    `has_times` is False for the page of a release whose items and watch lines had no member `time`.
+    """
 
     def comparable(output):
         """Return the lines without ids, times and the date, which differ from run to run."""
         text = re.sub(r"(SLKV-Token: )[\w-]{1,64}:", r"\1ID:", output.replace("\r", ""))
         text = re.sub(r"(SLKV-Lag-Ms: |stalenessMs.:|remainingSeconds.:)[\d.]+", r"\1N", text)
         text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", text)
+        text = re.sub(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", "TIME", text)
+        text = text if has_times else text.replace(',"time":"TIME"', "")
         return [line for line in text.strip("\n").split("\n") if not line.startswith("Date: ")]
 
     commands, expected = [], []

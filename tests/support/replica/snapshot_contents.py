@@ -107,7 +107,9 @@ def describe(value: object) -> object:
         return {name: describe(getattr(value, name)) for name in DECISIONS[type(value)].brought.split()}
     match value:
         case SortedMap():  # `get` uses the tags, and `scan` does not
-            return [(key, found, value.get(key) == found) for key, found in value.scan(b"", None)], len(value)
+            entries = value.scan_with_origins(b"", None)
+            listed = [(key, found, value.get_with_origin(key) == found) for key, found in entries]
+            return listed, len(value), len(value.codec.users)
         case KeyIndex():
             return list(value.scan(b"", None))
         case ShardedDict() | dict():

@@ -18,6 +18,7 @@ from sharedlogkv_replica.core.changes.feeds import (
 )
 from sharedlogkv_replica.core.changes.history import History, MergedRevisions
 from sharedlogkv_replica.core.changes.history_index import BLOCK_EVENTS
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.errors import HistoryGone
 from tests.unit.core.recorded_store import RecordedStore
@@ -102,7 +103,9 @@ def test_a_step_is_one_change_with_the_last_value_and_the_first_previous_entry_o
     for value in (b"1", b"2", b"3"):
         made.commit({b"a": value})
     made.history.add_merged(MergedRevisions(Revision(1), Revision(3), may_lack_records=True))
-    merged = Changes(Revision(2), Revision(3), [(b"a", b"3 1 3", b"3", (b"1", b"1"))])
+    merged = Changes(
+        Revision(2), Revision(3), [(b"a", b"3 1 3", b"3", (b"1", b"1", NO_PACKED_ORIGIN), NO_PACKED_ORIGIN)]
+    )
     assert made.feeds.read(Watch(made.feeds.open(A_KEYS), Revision(1), True, print)) == ([merged], 3)
 
 
@@ -123,7 +126,7 @@ def test_an_event_goes_to_the_open_feeds_of_its_key_in_whatever_order_they_are_c
             index.close(opened.pop(ranges))
             for key in (b"0", b"a", b"b", b"c", b"d", b"e"):
                 expected = {feed for feed in opened.values() if contains(feed.ranges, key)}
-                events = [(key, b"1", b"", None)]
+                events = [(key, b"1", b"", None, NO_PACKED_ORIGIN)]
                 history.add(events, 1)
                 assert index.add(events) == expected
         assert (index._index._root, len(index._index)) == (None, 0)

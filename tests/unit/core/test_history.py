@@ -5,6 +5,7 @@ import pytest
 from sharedlogkv_replica.core.changes.feeds import Watch
 from sharedlogkv_replica.core.changes.history import MergedRevisions, revision_of_event
 from sharedlogkv_replica.core.changes.past_view import MAX_VIEWS, STEP_EVENTS, PastViews
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.records import Offset, Revision
 from sharedlogkv_replica.core.storage.store import Event
 from sharedlogkv_replica.errors import HistoryGone
@@ -20,7 +21,7 @@ def content_at(views: PastViews, revision: int, start: bytes = b"", end: bytes |
 def test_a_full_history_drops_whole_transactions() -> None:
     made = RecordedStore()
     made.commit({b"a": bytes(100), b"b": bytes(100), b"c": bytes(100)})
-    made.history.limit_bytes = made.history.size_bytes + 300
+    made.history.limit_bytes = made.history.size_bytes + 400
     made.commit({b"d": b""})
     assert made.history.oldest_revision == 0
     made.commit({b"e": b""})
@@ -43,13 +44,13 @@ def test_the_size_of_the_history_counts_replaced_values_and_may_leave_no_room_fo
 @pytest.mark.parametrize(
     ("event", "is_verified"),
     [
-        ((b"k", b"5", b"v", None), True),
-        ((b"k", b"5 2 2", b"v", (b"2", b"old")), True),
-        ((b"k", b"5 2 1", None, (b"2", b"old")), True),
-        ((b"k", b"5 2 2", b"v", None), False),
-        ((b"k", b"5 2 3", b"v", (b"2", b"old")), False),
-        ((b"k", b"5", b"v", (b"2", b"old")), False),
-        ((b"k", b"5 2 1", None, None), False),
+        ((b"k", b"5", b"v", None, NO_PACKED_ORIGIN), True),
+        ((b"k", b"5 2 2", b"v", (b"2", b"old", NO_PACKED_ORIGIN), NO_PACKED_ORIGIN), True),
+        ((b"k", b"5 2 1", None, (b"2", b"old", NO_PACKED_ORIGIN), NO_PACKED_ORIGIN), True),
+        ((b"k", b"5 2 2", b"v", None, NO_PACKED_ORIGIN), False),
+        ((b"k", b"5 2 3", b"v", (b"2", b"old", NO_PACKED_ORIGIN), NO_PACKED_ORIGIN), False),
+        ((b"k", b"5", b"v", (b"2", b"old", NO_PACKED_ORIGIN), NO_PACKED_ORIGIN), False),
+        ((b"k", b"5 2 1", None, None, NO_PACKED_ORIGIN), False),
     ],
 )
 def test_previous_values_begin_after_an_event_whose_predecessor_is_missing(event: Event, is_verified: bool) -> None:
@@ -131,12 +132,12 @@ def test_watches_skip_a_foreign_record_also_as_the_previous_value_of_its_rewrite
     made = RecordedStore()
     made.commit({b"a": b"1"})
     write_foreign(made, b"a", b"foreign")
-    rewrite = (b"a", b"2", b"foreign", made.store.get(b"a"))
+    rewrite = (b"a", b"2", b"foreign", made.store.get_with_origin(b"a"), NO_PACKED_ORIGIN)
     made.history.add(made.history.convert_foreign([rewrite], [False]), Revision(2))
     found, _ = made.feeds.read(Watch(made.feeds.open(((b"", None),)), Revision(0), True, print))
     assert [changes.events for changes in found] == [
-        [(b"a", b"1", b"1", None)],
-        [(b"a", b"2", b"foreign", (b"1", b"1"))],
+        [(b"a", b"1", b"1", None, NO_PACKED_ORIGIN)],
+        [(b"a", b"2", b"foreign", (b"1", b"1", NO_PACKED_ORIGIN), NO_PACKED_ORIGIN)],
     ]
 
 

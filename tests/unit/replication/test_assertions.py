@@ -20,6 +20,7 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
 )
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.records import BARRIER, Batch, Entry
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
@@ -36,7 +37,7 @@ from tests.unit.replication.committer_bench import bench
 pytestmark = pytest.mark.asyncio
 
 LEASE = "694d77aa9e38260f"
-EVENT = (b"key", b"1", b"value", None)
+EVENT = (b"key", b"1", b"value", None, NO_PACKED_ORIGIN)
 
 
 def header(revision, **others):

@@ -18,6 +18,7 @@ from sharedlogkv_replica.core import control_records as control
 from sharedlogkv_replica.core.control_records import BatchHeader, Claim, ProducerIdentity, encode_control_record
 from sharedlogkv_replica.core.digests import Digest
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.records import START, Entry, lease_id_of
 from sharedlogkv_replica.core.snapshot import layout
 from sharedlogkv_replica.core.snapshot.layout import Section
@@ -213,14 +214,15 @@ def in_section(wanted, change):
     return lambda section, part: change(part) if section is wanted else part
 
 
-def replace_keys(*keys, rev=b"2"):
-    part = msgspec.msgpack.encode((b"".join(EntryCodec().encode(key, rev, b"") for key in keys), []))
+def replace_keys(*keys, rev=b"2", users=None):
+    entries = b"".join(EntryCodec().encode(key, rev, b"", NO_PACKED_ORIGIN) for key in keys)
+    part = msgspec.msgpack.encode((entries, [], [b""] * len(keys) if users is None else users))
     return in_section(Section.KEYS, lambda _: part)
 
 
 def hide_first_key(part):
-    entries, large_values = msgspec.msgpack.decode(part)
-    return msgspec.msgpack.encode((bytes([entries[0] ^ 1]) + entries[1:], large_values))
+    entries, *rest = msgspec.msgpack.decode(part)
+    return msgspec.msgpack.encode((bytes([entries[0] ^ 1]) + entries[1:], *rest))
 
 
 def replace_records(*entries):
@@ -252,7 +254,10 @@ LOSS = encode_control_record(control.LossReport(1 << 50))
         (replace_keys(b"a", b"a"), "out of order"),
         (replace_keys(b"\x00L", b"a"), "invalid"),
         (replace_keys(b"a", b"b", rev=b"2 x"), "invalid revision"),
-        (in_section(Section.KEYS, lambda _: msgspec.msgpack.encode((bytes(6), []))), "can't be decoded"),
+        (in_section(Section.KEYS, lambda _: msgspec.msgpack.encode((bytes(14), [], [b""]))), "can't be decoded"),
+        (replace_keys(b"a", users=[]), "can't be decoded"),
+        (replace_keys(b"a", users=[b"ada", b"bob"]), "can't be decoded"),
+        (replace_keys(b"a", users=[b"u" * 257]), "can't be decoded"),
         (in_section(Section.KEYS, hide_first_key), "can't be decoded"),
         (replace_records(Entry(b"key", b"")), "invalid"),
         (replace_records(LOSS, encode_control_record(control.LossReport(0))), "invalid"),
@@ -283,18 +288,18 @@ RECORDED_LOG = [
     Entry(b"small", b"value", b"2"),
     Entry(b"small", b"leased", b"3 2 2 000000000000000a"),
     Entry(b"large", b"v" * 600, b"4"),
-    Entry(b"deleted", b"v" * 700, b"4"),
+    Entry(b"deleted", b"v" * 700, b"4", b"ada"),
     Entry(b"deleted", None, b"5 4 1"),
     Entry(b"\x00T", b'{"term":1,"batch":2,"records":0,"revision":5,"requests":[[5,"id","fingerprint",true]]}'),
 ]
 
-CHECKSUMS_OF_LAYOUTS = {1: "32e2b25d89d8727e"}
+CHECKSUMS_OF_LAYOUTS = {1: "32e2b25d89d8727e", 2: "c4335c9ec7269fd5"}
 """The checksum of the snapshot of `RECORDED_LOG`. Add a line for a new version; never change a released one."""
 
 
 @in_loop
 def test_the_bytes_of_a_snapshot_change_only_with_the_version_of_the_layout():
-    broker = MemoryBroker()
+    broker = MemoryBroker(now_ms=lambda: 1_800_000_000_000)
     broker.log_id = "log"
     broker.append(RECORDED_LOG)
     donor = SteppedState(broker)

@@ -36,7 +36,7 @@ class Watcher:
         """Return the next changes, by revision."""
         self.is_ready.clear()
         found = self._watches.read(self.watch)
-        return {changes.revision: {key: value for key, _, value, _ in changes.events} for changes in found}
+        return {changes.revision: {key: value for key, _, value, *_ in changes.events} for changes in found}
 
     async def read_when_ready(self) -> dict[int, dict[bytes, bytes | None]]:
         await eventually(self.is_ready.is_set)

@@ -46,4 +46,5 @@ def test_slkv_of_the_release_works(release, url):
 @pytest.mark.parametrize("page", examples.CURL_PAGES)
 @each_release_with_revisions
 def test_the_curl_commands_of_the_release_work(release, page, url):
-    examples.check_curl(CORRECTED_EXAMPLE.sub("", read_page(release, page)), url)
+    text = CORRECTED_EXAMPLE.sub("", read_page(release, page))
+    examples.check_curl(text, url, has_times='"time":' in text)

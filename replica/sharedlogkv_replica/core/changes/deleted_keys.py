@@ -41,10 +41,10 @@ class DeletedKeys:
 
     def add(self, events: list[Event]) -> None:
         """Add the deletions among `events`. Their order does not matter, and a repeated one changes nothing."""
-        # As an `Event`, compiled code would visit all four objects of each tuple.
+        # As an `Event`, compiled code would visit all five objects of each tuple.
         for fields in cast("list[tuple[object, ...]]", events):
             if fields[2] is None:
-                key, rev, _, _ = cast("Event", fields)
+                key, rev, _, _, _ = cast("Event", fields)
                 self._add(key[:BOUND_BYTES], revision_of(rev))
         if len(self._spans) > 2 * self._max_spans:
             self._spans = self.merged(self._max_spans)

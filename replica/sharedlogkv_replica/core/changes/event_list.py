@@ -21,6 +21,7 @@ import msgspec
 from xxhash import xxh3_64_intdigest
 
 from sharedlogkv_replica.core.keys import is_user_key
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, PackedOrigin, is_packed_origin
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import is_rev, revision_of
 from sharedlogkv_replica.core.storage.entries import INLINE_VALUE_BYTES
@@ -35,10 +36,12 @@ UNDO_ONLY: Final = b" undo"
 _CHUNK_BYTES: Final = 600  # the objects of an empty chunk, and its entries in the lists of `EventList`
 _OFFSET_BYTES: Final = 4
 _POINTER_BYTES: Final = 9  # with the spare room of a list
-_TUPLE_BYTES: Final = 80
+_TUPLE_BYTES: Final = 96
 _BYTES_OBJECT_BYTES: Final = 56  # the headers of a bytes object and of its allocation
 
-_Stored: TypeAlias = tuple[bytes, bytes, bytes | int | None, tuple[bytes, bytes | int] | None]
+_Stored: TypeAlias = tuple[
+    bytes, bytes, bytes | int | None, tuple[bytes, bytes | int, PackedOrigin] | None, PackedOrigin
+]
 """An event of a sealed chunk. `_LARGE` stands for a large value."""
 
 _LARGE: Final = 0  # takes one byte
@@ -55,12 +58,12 @@ def _is_large(value: bytes) -> bool:
 
 def object_bytes(event: Event) -> int:
     """Return an upper bound of the memory of an event's objects, without its large values."""
-    key, rev, value, previous = event
-    size_bytes = _POINTER_BYTES + _TUPLE_BYTES + 2 * _BYTES_OBJECT_BYTES + len(key) + len(rev)
+    key, rev, value, previous, origin = event
+    size_bytes = _POINTER_BYTES + _TUPLE_BYTES + 3 * _BYTES_OBJECT_BYTES + len(key) + len(rev) + len(origin)
     if value is not None and not _is_large(value):
         size_bytes += _BYTES_OBJECT_BYTES + len(value)
     if previous is not None:
-        size_bytes += _TUPLE_BYTES + _BYTES_OBJECT_BYTES + len(previous[0])
+        size_bytes += _TUPLE_BYTES + 2 * _BYTES_OBJECT_BYTES + len(previous[0]) + len(previous[2])
         if not _is_large(previous[1]):
             size_bytes += _BYTES_OBJECT_BYTES + len(previous[1])
     return size_bytes
@@ -81,8 +84,10 @@ def _sum_large_previous(events: list[Event]) -> int:
 
 
 def _is_well_formed(event: Event) -> bool:
-    key, rev, _, previous = event
-    return is_user_key(key) and is_rev(rev.removesuffix(UNDO_ONLY)) and (previous is None or is_rev(previous[0]))
+    key, rev, _, previous, origin = event
+    if previous is not None and not (is_rev(previous[0]) and is_packed_origin(previous[2])):
+        return False
+    return is_user_key(key) and is_rev(rev.removesuffix(UNDO_ONLY)) and is_packed_origin(origin)
 
 
 def _packed_bytes(item: bytes) -> int:
@@ -172,17 +177,19 @@ class Chunk:
     def _seal(self, events: list[Event]) -> None:
         """Encode all events in one call, which is several times faster than a call for each. So compute the offsets."""
         stored, offsets, offset = list[object](events), [0], 0
-        for at, (key, rev, value, previous) in enumerate(events):
-            offset += 1 + _packed_bytes(key) + _packed_bytes(rev)
+        for at, (key, rev, value, previous, origin) in enumerate(events):
+            offset += 1 + _packed_bytes(key) + _packed_bytes(rev) + _packed_bytes(origin)
             offset += 1 if value is None or _is_large(value) else _packed_bytes(value)
-            offset += 1 if previous is None else 1 + _packed_bytes(previous[0])
+            offset += 1 if previous is None else 1 + _packed_bytes(previous[0]) + _packed_bytes(previous[2])
             if previous is not None:
                 offset += 1 if _is_large(previous[1]) else _packed_bytes(previous[1])
             offsets.append(offset)
             if (value is not None and _is_large(value)) or (previous is not None and _is_large(previous[1])):
                 new = None if value is None else self._store_value(value, 2 * at)
-                old = None if previous is None else (previous[0], self._store_value(previous[1], 2 * at + 1))
-                stored[at] = (key, rev, new, old)
+                old = (
+                    None if previous is None else (previous[0], self._store_value(previous[1], 2 * at + 1), previous[2])
+                )
+                stored[at] = (key, rev, new, old, origin)
         packed = _encode(stored)
         header_bytes = len(packed) - offset
         assert header_bytes == (1 if len(events) < 16 else 3), "the offsets are wrong"
@@ -235,12 +242,13 @@ class Chunk:
         return [self._restore(each, low + at) for at, each in enumerate(stored)]
 
     def _restore(self, stored: _Stored, at: int) -> Event:
-        key, rev, value, previous = stored
+        key, rev, value, previous, origin = stored
         return (
             key,
             rev,
             None if value is None else self._restore_value(value, 2 * at),
-            None if previous is None else (previous[0], self._restore_value(previous[1], 2 * at + 1)),
+            None if previous is None else (previous[0], self._restore_value(previous[1], 2 * at + 1), previous[2]),
+            origin,
         )
 
     def _restore_value(self, value: bytes | int, slot: int) -> bytes:
@@ -388,7 +396,8 @@ class EventList:
             chunk.is_trusted = True
             return chunk
         filler = self._sealed[at] = Chunk(chunk.first)
-        filler.extend([(b"?", b"%d%b" % (revision, UNDO_ONLY), None, None)] * (chunk.end - chunk.first), seals=True)
+        event: Event = (b"?", b"%d%b" % (revision, UNDO_ONLY), None, None, NO_PACKED_ORIGIN)
+        filler.extend([event] * (chunk.end - chunk.first), seals=True)
         self._sealed_bytes += filler.size_bytes - chunk.size_bytes
         self.damaged_through = max(self.damaged_through, revision)
         return filler

@@ -348,7 +348,7 @@ class _Collector:
 
 def sent_bytes(event: Event, with_previous: bool) -> int:
     """Return the approximate size of an event in a watch."""
-    key, _, value, previous = event
+    key, _, value, previous, _ = event
     previous_bytes = len(previous[1]) if with_previous and previous is not None else 0
     return _EVENT_JSON_BYTES + len(key) + len(value or b"") + previous_bytes
 
@@ -360,6 +360,6 @@ def _merge_events(changes: Changes) -> Changes:
     """
     merged: dict[bytes, Event] = {}
     for event in changes.events:
-        key, rev, value, _ = event
-        merged[key] = (key, rev, value, merged[key][3]) if key in merged else event
+        key, rev, value, _, origin = event
+        merged[key] = (key, rev, value, merged[key][3], origin) if key in merged else event
     return Changes(changes.first_revision, changes.revision, list(merged.values()))

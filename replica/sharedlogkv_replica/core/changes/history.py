@@ -43,7 +43,7 @@ from sharedlogkv_replica.core.changes.deletions import Deletions
 from sharedlogkv_replica.core.changes.event_list import CHUNK_EVENTS, UNDO_ONLY, Chunk, EventList
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_successor, revision_of
-from sharedlogkv_replica.core.storage.store import Event, Versioned
+from sharedlogkv_replica.core.storage.store import Event, WithOrigin
 from sharedlogkv_replica.errors import HistoryGone
 
 DEFAULT_LIMIT_BYTES: Final = 256 << 20
@@ -98,7 +98,7 @@ class History:
         self.events: Final = EventList(chunk_events)
         self.size_bytes = 0
         self.revision = self.oldest_revision = self.previous_unreliable_through = Revision(0)
-        self.hidden_by_foreign: Final[dict[bytes, Versioned | None]] = {}
+        self.hidden_by_foreign: Final[dict[bytes, WithOrigin | None]] = {}
         self.deletions = Deletions()
         self.restarts = 0
         self.merged: Final[list[MergedRevisions]] = []
@@ -173,7 +173,7 @@ class History:
         An undo-only event always fails the check, because a foreign record has no header that names its predecessor.
         """
         for event in reversed(events):
-            _, rev, value, previous = event
+            _, rev, value, previous, _ = event
             previous_rev = None if previous is None else previous[0]
             if is_undo_only(event) or not is_successor(rev, previous_rev, deletes=value is None):
                 self.previous_unreliable_through = max(self.previous_unreliable_through, revision_of(rev))
@@ -192,16 +192,17 @@ class History:
         last_revision = revision_of_event(self.events.get(self.events.end - 1)) if len(self.events) else 0
         revision = max(self.oldest_revision, last_revision)
         undo_only_rev = b"%d%b" % (revision, UNDO_ONLY)
-        for (key, rev, value, previous), foreign in zip(events, is_foreign, strict=True):
+        for (key, rev, value, previous, origin), foreign in zip(events, is_foreign, strict=True):
             if not foreign:
                 undo_only_rev = b"%d%b" % (revision_of(rev), UNDO_ONLY)
             if key in hidden:
-                converted.append((key, undo_only_rev, value, None if previous is None else (FOREIGN_REV, previous[1])))
+                replaced = None if previous is None else (FOREIGN_REV, previous[1], previous[2])
+                converted.append((key, undo_only_rev, value, replaced, origin))
             elif foreign:
-                converted.append((key, undo_only_rev, value, previous))
+                converted.append((key, undo_only_rev, value, previous, origin))
                 hidden[key] = previous
             if not foreign:
-                converted.append((key, rev, value, hidden.pop(key, previous)))
+                converted.append((key, rev, value, hidden.pop(key, previous), origin))
         return converted
 
     def trim(self, kept_after: int = KEEPS_NONE) -> None:

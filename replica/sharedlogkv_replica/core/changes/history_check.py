@@ -85,7 +85,7 @@ class HistoryCheck:
                 return
 
     def _add_event(self, event: Event) -> None:
-        key, rev, value, previous = event
+        key, rev, value, previous, _ = event
         revision, is_ordinary = revision_of(rev), not is_undo_only(event)
         self._room_bytes -= _ITEM_BYTES
         if self._next_event < self._end_event and not self._last_revision <= revision <= self._through:

@@ -10,13 +10,14 @@ Otherwise the views of many requests could push each other out of the cache befo
 import heapq
 import itertools
 from collections.abc import Iterator
+from operator import itemgetter
 from typing import Final, final
 
 from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.shares import NO_TENANT
 from sharedlogkv_replica.core.storage.key_index import KeyIndex
-from sharedlogkv_replica.core.storage.store import Store, Versioned
+from sharedlogkv_replica.core.storage.store import Store, Versioned, WithOrigin
 
 MAX_VIEWS: Final = 64
 _VIEW_KEY_BYTES: Final = 100  # all cached views together take about as much memory as the history may
@@ -50,7 +51,7 @@ class PastView:
         self._history = history
         self.revision = revision
         self._seen_events = 0  # the number of the next event to undo
-        self._changed: dict[bytes, Versioned | None] = {}  # the old values
+        self._changed: dict[bytes, WithOrigin | None] = {}  # the old values
         self._deleted = _SortedKeys()  # the view has them, and the map does not
         self._created = _SortedKeys()  # the map has them, and the view does not
 
@@ -71,7 +72,7 @@ class PastView:
         """Undo up to `STEP_EVENTS` further events."""
         events, first = self._history.events, self._find_first_new_event()
         end = min(first + STEP_EVENTS, events.end)
-        for key, _, value, previous in events.read(first, end):
+        for key, _, value, previous, _ in events.read(first, end):
             if self._changed.setdefault(key, previous) is None:
                 self._created.mark(key, is_member=value is not None)
             else:
@@ -80,7 +81,14 @@ class PastView:
 
     def get_visible(self, key: bytes) -> Versioned | None:
         """Return header and value of a key, as `Store.get_visible` does; None if it did not exist."""
-        return self._changed[key] if key in self._changed else self._store.get_visible(key)
+        if key not in self._changed:
+            return self._store.get_visible(key)
+        found = self._changed[key]
+        return None if found is None else (found[0], found[1])
+
+    def get_visible_with_origin(self, key: bytes) -> WithOrigin | None:
+        """Return the result of `get_visible` with the origin."""
+        return self._changed[key] if key in self._changed else self._store.get_visible_with_origin(key)
 
     def scan_visible(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, Versioned | None]]:
         """Yield the keys of a range with their values, as `Store.scan_visible` does.
@@ -88,9 +96,17 @@ class PastView:
         A key that was created later comes with None. There may be any number of them, so the caller must be able to
         stop among them.
         """
-        present = self._store.scan_keys(start, end)
-        for key, _ in itertools.groupby(heapq.merge(present, self._deleted.index.scan(start, end))):
+        for key in self._scan_keys(start, end):
             yield key, self.get_visible(key)
+
+    def scan_visible_with_origins(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, WithOrigin | None]]:
+        """Yield the results of `scan_visible` with their origins."""
+        for key in self._scan_keys(start, end):
+            yield key, self.get_visible_with_origin(key)
+
+    def _scan_keys(self, start: bytes, end: bytes | None) -> Iterator[bytes]:
+        merged = heapq.merge(self._store.scan_keys(start, end), self._deleted.index.scan(start, end))
+        return map(itemgetter(0), itertools.groupby(merged))
 
     def count(self, start: bytes, end: bytes | None) -> int:
         """Return the number of keys that a range had, without visiting them."""

@@ -31,7 +31,7 @@ from sharedlogkv_replica.core.changes.history import History, revision_of_event
 from sharedlogkv_replica.core.changes.history_index import HistoryIndex
 from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, revision_of
-from sharedlogkv_replica.core.storage.store import Event, Store, Versioned
+from sharedlogkv_replica.core.storage.store import Event, Store, WithOrigin
 
 STEP_KEYS: Final = 256
 """A step visits about this many keys of the map, and then as many events or blocks of the history."""
@@ -126,7 +126,7 @@ class _Check:
     def _run(self) -> Iterator[bool]:
         """Yield True after each step but the last."""
         if len(self._ranges) == 1 and self._ranges[0][1] == key_end(key := self._ranges[0][0]):
-            found = self._store.get_visible(key)
+            found = self._store.get_visible_with_origin(key)
             if found is not None:
                 self._note_write(key, found)
             if self.last_write is not None:
@@ -152,7 +152,7 @@ class _Check:
     def _scan_part(self, start: bytes, end: bytes | None, limit: int) -> tuple[int, bytes | None]:
         """Visit up to `limit` keys. Return their number, and the next key if there is one."""
         count = 0
-        for key, found in self._store.scan_visible(start, end):
+        for key, found in self._store.scan_visible_with_origins(start, end):
             if count == limit:
                 return count, key
             self._note_write(key, found)
@@ -165,7 +165,7 @@ class _Check:
         while True:
             room, first = STEP_KEYS, max(first, events.first)
             for numbers, block_end in self._index.search(self._ranges, first, max_new_blocks=1):
-                for key, rev, _, previous in events.read_each(numbers) if numbers else []:
+                for key, rev, _, previous, _ in events.read_each(numbers) if numbers else []:
                     self._note_change(revision_of(rev))
                     if previous is not None:
                         self._note_write(key, previous)
@@ -184,14 +184,14 @@ class _Check:
                 self._note_change(earlier)
                 self._note_unknown(min(earlier, self._point))  # the span may have had any number of earlier deletions
 
-    def _note_write(self, key: bytes, found: Versioned) -> None:
+    def _note_write(self, key: bytes, found: WithOrigin) -> None:
         revision, last = revision_of(found[0]), self.last_write
         if found[0] == FOREIGN_REV:
             self._note_unknown(self._point)
         elif revision > self._point:
             self._note_change(revision)
         elif last is None or revision > revision_of_event(last):
-            self.last_write = (key, found[0], found[1], None)
+            self.last_write = (key, found[0], found[1], None, found[2])
             if last is not None:
                 self._note_change(revision_of_event(last))
         elif key != last[0]:

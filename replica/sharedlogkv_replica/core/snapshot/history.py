@@ -23,10 +23,11 @@ import msgspec
 from sharedlogkv_replica.core.changes.deletions import KnownDeletions
 from sharedlogkv_replica.core.changes.event_list import Chunk, FlatChunk
 from sharedlogkv_replica.core.changes.history import History, MergedRevisions, is_undo_only
+from sharedlogkv_replica.core.packed_origins import is_packed_origin
 from sharedlogkv_replica.core.records import Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker, is_rev
 from sharedlogkv_replica.core.snapshot.layout import PART_BYTES
-from sharedlogkv_replica.core.storage.store import Store, Versioned
+from sharedlogkv_replica.core.storage.store import Store, WithOrigin
 from sharedlogkv_replica.errors import BadSnapshot
 
 _NUMBERED_VALUE_BYTES: Final = 120  # memory of an item of `HistorySource._numbers`
@@ -48,7 +49,7 @@ class _Head(msgspec.Struct, array_like=True):
     previous_unreliable_through: _Revision
     has_every_change: bool
     merged: list[tuple[_Revision, _Revision, bool]]
-    hidden_by_foreign: dict[bytes, Versioned | None]
+    hidden_by_foreign: dict[bytes, WithOrigin | None]
     deleted_spans: list[tuple[bytes, bytes, _Revision, _Revision]]
     beginning: _Revision
     known_after: _Revision
@@ -184,7 +185,8 @@ class HistorySink:
             all(span[0] <= span[1] for span in spans) and all(a[1] < b[0] for a, b in itertools.pairwise(spans)),
             "its deleted keys do not ascend",
         )
-        _require(all(is_rev(found[0]) for found in head.hidden_by_foreign.values() if found), "a header is malformed")
+        hidden = [found for found in head.hidden_by_foreign.values() if found]
+        _require(all(is_rev(rev) and is_packed_origin(rest) for rev, _, rest in hidden), "a header is malformed")
 
     def _add_items(self, items: list[_Item]) -> None:
         for item in items:

@@ -1,7 +1,8 @@
-"""The section `KEYS` of a snapshot (`layout.py`): the keys in byte order, with their headers and values.
+"""The section `KEYS` of a snapshot (`layout.py`): the keys in byte order, with their headers, values and origins.
 
-A part is a MessagePack array of two items: adjacent entries (`core/storage/entries.py`) as one string of bytes, and the
-large values of these entries. The numbers of large values belong to the donor's map, and are ignored.
+A part is a MessagePack array of three items: adjacent entries (`core/storage/entries.py`) as one string of bytes, the
+large values of these entries, and the user of each entry. The numbers of large values and of users belong to the
+donor's map, and are ignored.
 
 **The donor copies nothing.** It reads the live map from a cursor on. Before a key ahead of the cursor changes for the
 first time, its previous value is *preserved*. So a snapshot begins in constant time, and takes memory only for these:
@@ -23,19 +24,20 @@ from typing import Final, final
 import msgspec
 
 from sharedlogkv_replica.core.keys import is_user_key
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.records import LogRecord
 from sharedlogkv_replica.core.revisions import is_rev, lease_of
 from sharedlogkv_replica.core.snapshot.layout import PART_BYTES
-from sharedlogkv_replica.core.storage.entries import EntryCodec, check_entry, key_at, size_at
+from sharedlogkv_replica.core.storage.entries import EntryCodec, WithOrigin, check_entry, key_at, size_at
 from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
 from sharedlogkv_replica.core.storage.store import KEY_OVERHEAD_BYTES, Store
 from sharedlogkv_replica.errors import BadSnapshot
 
-_DECODER: Final = msgspec.msgpack.Decoder(tuple[bytes, list[bytes]])
+_DECODER: Final = msgspec.msgpack.Decoder(tuple[bytes, list[bytes], list[bytes]])
 
-_ENTRY_BYTES: Final = 14  # approximate size of an entry, beside its key and value
-_PRESERVED_BYTES: Final = 30  # the same for the memory of a preserved key
+_ENTRY_BYTES: Final = 30  # approximate size of an entry, beside its key and value
+_PRESERVED_BYTES: Final = 38  # the same for the memory of a preserved key
 _ABSENT: Final = b""  # as the header of a preserved key: it did not exist, and its value is the next key, if any
 
 _BLOCK_WEIGHT: Final = 2048
@@ -47,32 +49,38 @@ _PRESERVED_WEIGHT: Final = 512
 class _Part:
     """The part that is being written."""
 
-    __slots__ = ("_codec", "entries", "large_values", "weight")
+    __slots__ = ("_codec", "entries", "large_values", "users", "weight")
 
     def __init__(self) -> None:
         self._codec: Final = EntryCodec()  # for the preserved keys
         self.entries: Final[list[bytes]] = []
         self.large_values: Final[list[bytes]] = []
+        self.users: Final[list[bytes]] = []
         self.weight = 0
 
     def add_block(self, codec: EntryCodec, block: bytes, first_at: int, end_at: int) -> int:
-        """Add entries of a block until large values fill the part. Return where the added entries end."""
-        at = first_at if len(codec) else end_at
+        """Add entries of a block until large values and users fill the part. Return where the added entries end."""
+        at = first_at
         while at < end_at and self.weight < PART_BYTES:
-            self._add_large(codec.find_large(block, at))
+            self._add_references(codec, block, at)
             at += size_at(block, at)
         self.entries.append(block[first_at:at])
         self.weight += max(_BLOCK_WEIGHT, at - first_at)
         return at
 
-    def add_preserved(self, key: bytes, rev: bytes, value: bytes) -> None:
+    def add_preserved(self, key: bytes, found: WithOrigin) -> None:
         """Add a preserved key."""
-        entry = b"" if rev == _ABSENT else self._codec.encode(key, rev, value)
-        self.entries.append(entry)
-        self._add_large(self._codec.find_large(entry, 0) if entry else None)
+        entry = b"" if found[0] == _ABSENT else self._codec.encode(key, found[0], found[1], found[2])
+        if entry:
+            self.entries.append(entry)
+            self._add_references(self._codec, entry, 0)
         self.weight += max(_PRESERVED_WEIGHT, len(entry))
 
-    def _add_large(self, value: bytes | None) -> None:
+    def _add_references(self, codec: EntryCodec, data: bytes, at: int) -> None:
+        """Add the user and the large value of the entry that begins at `at`."""
+        user, value = codec.find_user(data, at), codec.find_large(data, at)
+        self.users.append(user)
+        self.weight += len(user)
         if value is not None:
             self.large_values.append(value)
             self.weight += len(value)
@@ -96,8 +104,9 @@ class KeySource:
             return
         for _, key, _, _ in records:
             if key is not None and key >= cursor and is_user_key(key) and self._preserved.get(key) is None:
-                rev, value = self._map.get(key) or (_ABSENT, self._map.first_key(key) or b"")
-                self._preserved.put(key, rev, value)
+                found = self._map.get_with_origin(key)
+                rev, value, origin = found or (_ABSENT, self._map.first_key(key) or b"", NO_PACKED_ORIGIN)
+                self._preserved.put(key, rev, value, origin)
                 self.pinned_bytes += _PRESERVED_BYTES + len(key) + len(value)
 
     def next_part(self) -> bytes | None:
@@ -113,7 +122,7 @@ class KeySource:
                 self._add_changed(part, changed_key)
             else:
                 break
-        return msgspec.msgpack.encode((b"".join(part.entries), part.large_values))
+        return msgspec.msgpack.encode((b"".join(part.entries), part.large_values, part.users))
 
     def _add_unchanged(self, part: _Part, start: bytes, end: bytes | None) -> bytes | None:
         """Add the live keys of a range. Return the first key for which the part has no room, or else `end`."""
@@ -128,8 +137,8 @@ class KeySource:
         """Add a preserved key, and move the cursor beyond it."""
         found = self._preserved.pop(key)
         assert found is not None, "the key is preserved"
-        rev, value = found
-        part.add_preserved(key, rev, value)
+        rev, value, _ = found
+        part.add_preserved(key, found)
         self.pinned_bytes -= _PRESERVED_BYTES + len(key) + len(value)
         if self._cursor == key:
             self._cursor = (value or None) if rev == _ABSENT else key + b"\x00"
@@ -150,10 +159,10 @@ class KeySink:
 
     def add(self, part: bytes) -> None:
         """See `Sink`. This is the hot loop of a start from a peer. It counts each key as `Store.apply` does."""
-        decoded: tuple[bytes, list[bytes]] = _DECODER.decode(part)
+        decoded: tuple[bytes, list[bytes], list[bytes]] = _DECODER.decode(part)
         store, last_key = self._store, self._last_key
         codec, has_quotas = store.sorted_map.codec, bool(store.quotas.all)
-        data = codec.adopt(decoded[0], decoded[1])
+        data = codec.adopt(decoded[0], decoded[1], decoded[2])
         at = count = data_bytes = hashes = 0
         while at < len(data):
             key, rev = check_entry(data, at)

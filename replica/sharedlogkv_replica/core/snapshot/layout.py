@@ -22,7 +22,7 @@ from xxhash import xxh3_64_digest
 
 from sharedlogkv_replica.errors import BadSnapshot
 
-LAYOUT_VERSION: Final = 1
+LAYOUT_VERSION: Final = 2
 """A replica loads only snapshots of its own version, and otherwise replays the log. Raise the version
 
 - when the bytes of a section change;

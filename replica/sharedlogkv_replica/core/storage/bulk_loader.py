@@ -13,9 +13,10 @@ No step handles more than two runs, so the time grows linearly, and no step is l
 from array import array
 from typing import TYPE_CHECKING, Final, final
 
+from sharedlogkv_replica.core.packed_origins import PackedOrigin
 from sharedlogkv_replica.core.storage import blocks
 from sharedlogkv_replica.core.storage.bounds import Bounds
-from sharedlogkv_replica.core.storage.entries import Versioned, key_at, size_at, tag_of
+from sharedlogkv_replica.core.storage.entries import WithOrigin, key_at, size_at, tag_of
 from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK
 from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
 from sharedlogkv_replica.core.storage.sorted_map import BLOCK_ENTRIES, SortedMap, divide
@@ -148,11 +149,11 @@ class BulkLoader:
         """Approximate memory of the runs beside their entries."""
         return len(_EMPTY_TABLE) * len(self._runs)
 
-    def put(self, key: bytes, rev: bytes, value: bytes) -> Versioned | None:
+    def put(self, key: bytes, rev: bytes, value: bytes, origin: PackedOrigin) -> WithOrigin | None:
         """See `SortedMap.put`."""
-        return self._write(key, self._target.codec.encode(key, rev, value))
+        return self._write(key, self._target.codec.encode(key, rev, value, origin))
 
-    def pop(self, key: bytes) -> Versioned | None:
+    def pop(self, key: bytes) -> WithOrigin | None:
         """See `SortedMap.pop`."""
         return self._write(key, b"")
 
@@ -170,7 +171,7 @@ class BulkLoader:
         for run in self._runs:
             garbage.add([run.pages, run.tail])
 
-    def _write(self, key: bytes, entry: bytes) -> Versioned | None:
+    def _write(self, key: bytes, entry: bytes) -> WithOrigin | None:
         assert len(self._runs) == len(self._bounds.keys), "a write came after `move_slice`"
         number = self._bounds.find(key)
         run = self._runs[number]

@@ -4,7 +4,7 @@ A running sum sees each entry only when it is written and when it is replaced. S
 between, and a recount finds it. `RunningSum` explains how a recount keeps up with the changes.
 
 The keys are read as a list reads them, and each one is also looked up as a client would. So the recount also notices
-damage to the blocks, tags and bounds that hides a key.
+damage to the blocks, tags and bounds that hides a key. No sum covers the time and the user of a key.
 """
 
 from collections.abc import Iterator
@@ -76,9 +76,9 @@ class Recount:
 
 
 def _hash_keys(store: Store, start: bytes) -> Iterator[_Hashed]:
-    for key, found in store.scan(start, None):
+    for key, found in store.sorted_map.scan_with_origins(start, None):
         lease_id = lease_of(found[0])
-        if store.get(key) != found or (lease_id and key not in (store.leases.keys.get(lease_id) or ())):
+        if store.get_with_origin(key) != found or (lease_id and key not in (store.leases.keys.get(lease_id) or ())):
             raise LookupError("a lookup or a lease misses a key")
         yield key, hash_entry(key, found[0], found[1]), len(found[1])
     if store.count(b"", None) != len(store):

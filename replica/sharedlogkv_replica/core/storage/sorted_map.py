@@ -12,9 +12,10 @@ Invariants:
 from collections.abc import Iterator
 from typing import Final, final
 
+from sharedlogkv_replica.core.packed_origins import PackedOrigin
 from sharedlogkv_replica.core.storage import blocks
 from sharedlogkv_replica.core.storage.bounds import Bounds
-from sharedlogkv_replica.core.storage.entries import EntryCodec, Versioned, key_at, size_at
+from sharedlogkv_replica.core.storage.entries import EntryCodec, Versioned, WithOrigin, key_at, size_at
 from sharedlogkv_replica.core.storage.garbage import Garbage, untrack
 
 BLOCK_ENTRIES: Final = 24  # a write copies its block, and each block costs about 130 bytes
@@ -36,7 +37,7 @@ class _Group:
 
 @final
 class SortedMap:
-    """Map from keys to headers and values.
+    """Map from keys to headers, values and origins.
 
     Args:
         block_entries: from 3 to 254.
@@ -68,6 +69,13 @@ class SortedMap:
         _, at = blocks.find(block, key)
         return None if at == blocks.NOT_FOUND else self.codec.decode(block, at)
 
+    def get_with_origin(self, key: bytes) -> WithOrigin | None:
+        """Return the result of `get` with the origin."""
+        group_number, number = self._locate(key)
+        block = self._groups[group_number].blocks[number]
+        _, at = blocks.find(block, key)
+        return None if at == blocks.NOT_FOUND else self.codec.decode_with_origin(block, at)
+
     def scan(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, Versioned]]:
         """Yield the keys from `start` (inclusive) to `end` (exclusive), with their headers and values.
 
@@ -77,6 +85,14 @@ class SortedMap:
             at = first_at
             while at < end_at:
                 yield key_at(block, at), self.codec.decode(block, at)
+                at += size_at(block, at)
+
+    def scan_with_origins(self, start: bytes, end: bytes | None) -> Iterator[tuple[bytes, WithOrigin]]:
+        """Yield the results of `scan` with their origins."""
+        for block, first_at, end_at in self.scan_blocks(start, end):
+            at = first_at
+            while at < end_at:
+                yield key_at(block, at), self.codec.decode_with_origin(block, at)
                 at += size_at(block, at)
 
     def scan_keys(self, start: bytes, end: bytes | None) -> Iterator[bytes]:
@@ -143,12 +159,12 @@ class SortedMap:
 
     # --- changing ---
 
-    def put(self, key: bytes, rev: bytes, value: bytes) -> Versioned | None:
-        """Set header and value of a key, and return the previous ones. See `EntryCodec.encode` for the limits."""
-        return self._write(key, self.codec.encode(key, rev, value))
+    def put(self, key: bytes, rev: bytes, value: bytes, origin: PackedOrigin) -> WithOrigin | None:
+        """Write a key, and return its previous header, value and origin. `EntryCodec.encode` has limits."""
+        return self._write(key, self.codec.encode(key, rev, value, origin))
 
-    def pop(self, key: bytes) -> Versioned | None:
-        """Remove a key, and return its header and value; None if it did not exist."""
+    def pop(self, key: bytes) -> WithOrigin | None:
+        """Remove a key, and return its header, value and origin; None if it did not exist."""
         return self._write(key, b"")
 
     def extend(self, entries: list[bytes]) -> None:
@@ -172,8 +188,8 @@ class SortedMap:
         self.codec.clear(garbage)
         self._bounds, self._groups, self._length = Bounds([b""]), [_Group([b""], [blocks.EMPTY])], 0
 
-    def _write(self, key: bytes, entry: bytes) -> Versioned | None:
-        """Replace the entry of `key`, and return the previous header and value. An empty `entry` deletes the key."""
+    def _write(self, key: bytes, entry: bytes) -> WithOrigin | None:
+        """Replace the entry of `key`, and return the previous one, decoded. An empty `entry` deletes the key."""
         group_number, number = self._locate(key)
         group = self._groups[group_number]
         block = group.blocks[number]

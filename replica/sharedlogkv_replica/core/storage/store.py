@@ -4,7 +4,7 @@ Only the thread of the event loop may use it. `sorted_map.py` holds the keys and
 small value, and a large value itself (`entries.py`).
 """
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY
@@ -12,10 +12,12 @@ from sharedlogkv_replica.core.digests import Sums
 from sharedlogkv_replica.core.keys import LeftOutRecords, is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX
 from sharedlogkv_replica.core.lease.leases import Leases
-from sharedlogkv_replica.core.records import LogRecord, Offset
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, PackedOrigin, pack_origin
+from sharedlogkv_replica.core.records import NO_ORIGIN, LogRecord, Offset, Origin
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, is_rev, lease_of
 from sharedlogkv_replica.core.storage.bulk_loader import BulkLoader
 from sharedlogkv_replica.core.storage.entries import Versioned as Versioned  # noqa: PLC0414 # a part of this interface
+from sharedlogkv_replica.core.storage.entries import WithOrigin as WithOrigin  # noqa: PLC0414 # as the next one
 from sharedlogkv_replica.core.storage.entry_hash import RunningSum, hash_entry
 from sharedlogkv_replica.core.storage.foreign_records import ForeignRecords
 from sharedlogkv_replica.core.storage.garbage import Garbage
@@ -23,8 +25,8 @@ from sharedlogkv_replica.core.storage.own_records import OwnRecords
 from sharedlogkv_replica.core.storage.quotas import Quota, Quotas
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
 
-Event: TypeAlias = tuple[bytes, bytes, bytes | None, Versioned | None]
-"""One change of the map: key, header `slkv-rev`, value (None for a deletion), and the previous header and value."""
+Event: TypeAlias = tuple[bytes, bytes, bytes | None, WithOrigin | None, PackedOrigin]
+"""One change of the map: key, header `slkv-rev`, value (None for a deletion), the replaced entry, and origin."""
 
 KEY_OVERHEAD_BYTES: Final = 300
 """Bytes that `max_bytes` counts for each key, beside the key and its value.
@@ -32,7 +34,7 @@ KEY_OVERHEAD_BYTES: Final = 300
 This map takes far less, but the number must not fall. Replicas of earlier releases need this much memory, and may
 follow the same log. A leader that counted less would accept more keys than they can hold."""
 
-_KEY_MEMORY_BYTES: Final = 30  # approximate memory that this map takes for each key, beside the key and its value
+_KEY_MEMORY_BYTES: Final = 38  # approximate memory that this map takes for each key, beside the key and its value
 
 LEASE_OVERHEAD_BYTES: Final = 600
 """Approximate memory that a lease takes, with its timer and its set of keys."""
@@ -131,18 +133,31 @@ class Store:
         found = self._sorted().get(key)
         return (FOREIGN_REV, found[1]) if found is not None and key in self.foreign.pending else found
 
-    def apply(self, records: Iterable[LogRecord], events: list[Event] | None = None) -> list[LogRecord]:
+    def get_with_origin(self, key: bytes) -> WithOrigin | None:
+        """Return the result of `get` with the origin."""
+        return self._sorted().get_with_origin(key)
+
+    def get_visible_with_origin(self, key: bytes) -> WithOrigin | None:
+        """Return the result of `get_visible` with the origin."""
+        found = self._sorted().get_with_origin(key)
+        return (FOREIGN_REV, found[1], found[2]) if found is not None and key in self.foreign.pending else found
+
+    def apply(
+        self, records: Iterable[LogRecord], events: list[Event] | None = None, origins: Sequence[Origin] = ()
+    ) -> list[LogRecord]:
         """Apply records in log order, and return the store's own records, except for leases.
 
         A value puts the key, and a null value deletes it. A record without a user key (`core/keys.py`) is only counted.
-        Each other record adds one event to `events`. This is the hot loop of a replay.
+        Each other record adds one event to `events`. `origins` has an item for each record, or is empty if they
+        are unknown. This is the hot loop of a replay.
         """
         data, loader, leases, key_sum = self._map, self._loader, self.leases, self.key_sum
         self.digests_at_headers.clear()
         has_quotas = bool(self.quotas.all)
         grown = skipped = uncounted = 0
+        origin, packed = NO_ORIGIN, NO_PACKED_ORIGIN
         reserved: list[LogRecord] = []
-        for record in records:
+        for at, record in enumerate(records):
             offset, key, value, rev = record
             if key is None or not is_user_key(key):
                 skipped += 1
@@ -151,14 +166,17 @@ class Store:
             if rev is None or not is_rev(rev):
                 rev = b"%d" % (offset + 1)
                 uncounted += 1
+            if origins and origins[at] is not origin:
+                origin = origins[at]
+                packed = pack_origin(origin)
             if loader is None:
-                old = data.pop(key) if value is None else data.put(key, rev, value)
+                old = data.pop(key) if value is None else data.put(key, rev, value, packed)
                 added = 0 if value is None else hash_entry(key, rev, value)
                 key_sum.add(key, added if old is None else added - hash_entry(key, old[0], old[1]))
             else:  # the loader hashes only the entries that remain
-                old = loader.pop(key) if value is None else loader.put(key, rev, value)
+                old = loader.pop(key) if value is None else loader.put(key, rev, value, packed)
             if events is not None:
-                events.append((key, rev, value, old))
+                events.append((key, rev, value, old, packed))
             if has_quotas:
                 self.quotas.add(key, entry_size(key, value) - (0 if old is None else entry_size(key, old[1])))
             if old is not None:
@@ -260,6 +278,11 @@ class Store:
         foreign = self.foreign.pending
         return _mark_foreign(self.scan(start, end), foreign) if foreign else self.scan(start, end)
 
+    def scan_visible_with_origins(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, WithOrigin]]:
+        """Return the results of `scan_visible` with their origins."""
+        entries, foreign = self._sorted().scan_with_origins(start, end), self.foreign.pending
+        return _mark_foreign_with_origins(entries, foreign) if foreign else entries
+
     def scan(self, start: bytes, end: bytes | None) -> Iterable[tuple[bytes, Versioned]]:
         """Return the keys from `start` (inclusive) to `end` (exclusive) in byte order, with their versions and values.
 
@@ -282,6 +305,13 @@ def _mark_foreign(
 ) -> Iterator[tuple[bytes, Versioned]]:
     for key, found in entries:
         yield key, (FOREIGN_REV, found[1]) if key in foreign else found
+
+
+def _mark_foreign_with_origins(
+    entries: Iterable[tuple[bytes, WithOrigin]], foreign: Container[bytes]
+) -> Iterator[tuple[bytes, WithOrigin]]:
+    for key, found in entries:
+        yield key, (FOREIGN_REV, found[1], found[2]) if key in foreign else found
 
 
 def entry_size(key: bytes, value: bytes | None) -> int:

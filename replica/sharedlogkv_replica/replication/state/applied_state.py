@@ -428,7 +428,7 @@ class AppliedState:
         events: list[Event] = []
         for snapshot in self.open_snapshots:
             snapshot.preserve(batch.records)
-        own_records = store.apply(batch.records, events)
+        own_records = store.apply(batch.records, events, batch.origins)
         control_records = revisions.apply(own_records, batch.position, self.completeness.last_headers)
         self.superseded_records.apply(own_records, control_records)
         for record in own_records:
