@@ -122,6 +122,10 @@ def test_a_note_names_each_line_that_other_programs_read_differently(save, capfd
     assert all(note in line for note, line in zip(notes, lines, strict=True))
 
 
+def test_joined_env_files_may_each_have_a_byte_order_mark(save):
+    assert read_source(save("\ufeffA=1\r\n\ufeffB=2\r\n\ufeff# note")) == {b"A": b"1", b"B": b"2"}
+
+
 def test_nested_objects_can_be_kept_as_values(save):
     path = save('{"flag": {"on": true,  "share": 0.10}, "raw": {"$base64": "/w=="}}')
     assert read_source(path, "--keep-objects") == {b"flag": b'{"on": true,  "share": 0.10}', b"raw": b"\xff"}
@@ -137,6 +141,7 @@ def test_nested_objects_can_be_kept_as_values(save):
         ("a.json", '{"a": [\n1,\n]}', 2, "a comma has nothing after it"),
         ("a.json", '{"a": 1\n"b": 2}', 2, "expected a comma"),
         ("a.json", '{\n// note\n"a": 1}', 2, "JSON has no comments"),
+        ("a.json", '// note\n{"a": 1}', 1, "JSON has no comments"),
         ("a.json", "{\n'a': 1}", 2, "plain double quotes"),
         ("a.json", '{\n\n"a": secret}', 3, "expected a value"),
         ("a.json", '{\n"a": "C:\\secret"}', 2, "a backslash begins no escape"),

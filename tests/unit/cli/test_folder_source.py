@@ -35,6 +35,10 @@ def test_names_go_below_the_prefix_and_git_is_skipped(tmp_path):
     assert read_source(tmp_path, "--from-prefix", "module", prefix=b"app:") == {b"app:a": b"1"}
 
 
+def test_a_file_is_not_dropped_for_its_suffix(tmp_path):
+    assert read_source(write_tree(tmp_path, {"a.slkv-name/b": b"1"})) == {b"a.slkv-name/b": b"1"}
+
+
 def test_odd_names_get_files_that_people_can_recognise(tmp_path):
     names = [b"db", b"db/", b"db/host", b"db/../x", b".git/config", b"/etc/passwd", b"..data"]
     assert set(read_tree(export(tmp_path / "out", dict.fromkeys(names, b"")))) == {

@@ -56,7 +56,7 @@ async def run_export(store: Store, arguments: Namespace) -> None:
         format_name = _choose_format(arguments, is_output=is_output)
     scope = Scope(as_folder(arguments.prefix or b""), is_prefix=True)
     with open_spool() as items:
-        async with open_states(store.transport, scope.name, [arguments.at]) as (state,):
+        async with open_states(store.transport, scope, [arguments.at]) as (state,):
             await _read_keys(state, scope, format_name, items)
         point = describe_point(arguments.at or state.revision, state.revision, now=datetime.now(UTC))
         if not items:

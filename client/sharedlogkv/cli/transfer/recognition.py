@@ -13,7 +13,7 @@ from sharedlogkv.cli.transfer.formats.env import ASSIGNMENT
 from sharedlogkv.cli.transfer.formats.text import find_encoding
 from sharedlogkv.inputs.typed import parse_path
 
-_ENV_NAME: Final = re.compile(r"\.env([._-].*)?|.*\.env|.*\.env\.[^.]*|env\.[^.]*", re.IGNORECASE)
+_ENV_NAME: Final = re.compile(r"\.env([._-].*)?|.*\.env|.*\.env\.[^.]*", re.IGNORECASE)
 _OTHER_SUFFIXES: Final = frozenset({".yaml", ".yml", ".toml", ".ini", ".properties", ".xml", ".hcl", ".conf", ".cfg"})
 """Some of these look like `.env` files, but have other rules for quotes, comments and escapes."""
 _FILE_SUFFIXES: Final = frozenset({".txt", ".csv", ".jsonl", ".gz", ".tgz", ".tar", ".zip", ".slkv", ".db"})

@@ -55,7 +55,9 @@ class _Walk:
 
     def _read_entry(self, folder: bytes, entry: os.DirEntry[bytes]) -> None:
         path, real = folder + entry.name, entry.path
-        if entry.name.endswith(names.NAME_SUFFIX):
+        if real.endswith(names.NAME_SUFFIX) and os.path.lexists(
+            real.removesuffix(names.NAME_SUFFIX) + names.KEY_SUFFIX
+        ):
             return
         name, origin = folder + self._read_name(folder, entry), self._show(path)
         if entry.is_symlink():

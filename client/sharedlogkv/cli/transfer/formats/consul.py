@@ -6,13 +6,13 @@ Consul's HTTP API answers `?recurse` in the same form, with capital letters, and
 import base64
 import json
 from collections.abc import Iterable, Iterator
-from typing import IO, NamedTuple
+from typing import IO, Final, NamedTuple
 
 from sharedlogkv.cli.transfer.collector import BadSource, Collector, quote
 from sharedlogkv.cli.transfer.formats.json_object import decode_text, encode_string, parse_base64
 from sharedlogkv.cli.transfer.formats.json_scanner import JsonScanner, Members
 
-_FORM = '{"key": "...", "flags": 0, "value": "BASE64"}, as `consul kv export` writes it'
+_FORM: Final = '{"key": "...", "flags": 0, "value": "BASE64"}, as `consul kv export` writes it'
 
 
 class _Entry(NamedTuple):
@@ -43,7 +43,7 @@ def read(file: IO[bytes], name: str, collector: Collector, *, is_certain: bool =
 
 def _find_from_prefix(entries: Iterable[_Entry], prefix: bytes) -> bytes:
     """Return `prefix` if all keys have it already, and nothing if none has."""
-    first = {}  # by whether it has the prefix
+    first: dict[bool, _Entry] = {}  # by whether it has the prefix
     for entry in entries:
         if not entry.is_folder_marker:
             first.setdefault(entry.key.startswith(prefix), entry)
@@ -55,9 +55,9 @@ def _find_from_prefix(entries: Iterable[_Entry], prefix: bytes) -> bytes:
 
 
 def _read_entries(file: IO[bytes], name: str, *, is_certain: bool) -> Iterator[_Entry]:
-    scanner, first_space = JsonScanner(file, name), None
+    scanner, spaces = JsonScanner(file, name), set[str]()
     if scanner.peek() != "[":
-        raise BadSource(scanner.describe(), f"expected an array of {_FORM}")
+        raise scanner.build_error(f"an array of {_FORM}")
     for origin in scanner.read_elements():
         pairs = scanner.read_value()[0]
         members = {member.lower(): value for member, value in pairs} if isinstance(pairs, Members) else {}
@@ -65,8 +65,8 @@ def _read_entries(file: IO[bytes], name: str, *, is_certain: bool) -> Iterator[_
             raise BadSource(origin, f'expected {_FORM}; other JSON must be an object, such as {{"name": "value"}}')
         if len(members) < len(pairs):
             raise BadSource(origin, "the entry has a member twice; remove one of the two")
-        space = members.get("partition"), members.get("namespace")
-        if space != (first_space := first_space or space):
+        spaces.add(repr([members.get("partition"), members.get("namespace")]))
+        if len(spaces) > 1:
             raise BadSource(origin, "the entry is of another namespace or partition than the first; export each alone")
         value = b"" if members["value"] is None else parse_base64(members["value"], origin)
         if "flags" not in members and not is_certain and decode_text(value) is None:

@@ -18,7 +18,7 @@ from sharedlogkv.cli.transfer.collector import VALUE_LIMIT_BYTES, BadSource, Col
 from sharedlogkv.cli.transfer.formats.json_object import decode_text
 from sharedlogkv.cli.transfer.formats.text import TextWindow
 
-ASSIGNMENT: Final = re.compile(r"[^\S\n]*(?:export[^\S\n]+)?(?P<name>[\w./-]+)[^\S\n]*=")
+ASSIGNMENT: Final = re.compile(r"(?:[^\S\n]|\ufeff)*(?:export[^\S\n]+)?(?P<name>[\w./-]+)[^\S\n]*=")
 
 _LINE: Final = re.compile(r"[^\n]*(?:\n|\Z)")
 _SPACE: Final = re.compile(r"[^\S\n]*")

@@ -30,7 +30,7 @@ def read(file: IO[bytes], name: str, collector: Collector, *, keeps_objects: boo
     """Give the members of a file to `collector`. Raises `BadSource`."""
     scanner = JsonScanner(file, name)
     if scanner.peek() != "{":
-        raise BadSource(scanner.describe(), 'expected a JSON object, such as {"name": "value"}')
+        raise scanner.build_error('a JSON object, such as {"name": "value"}')
     with open_spool() as seen:
         _Reader(scanner, collector, seen, keeps_objects=keeps_objects).read_object([], name)
     scanner.require_end()

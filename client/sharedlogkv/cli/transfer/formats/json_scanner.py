@@ -22,6 +22,7 @@ _HINTS: Final = {
     "": "the file ends too early",
     **dict.fromkeys("/#", "JSON has no comments"),
     **dict.fromkeys("'\u201c\u201d\u201e\u2018\u2019", 'JSON needs plain double quotes (")'),
+    "`": "there is a backtick, as around a block of Markdown",
     "\u00a0": "there is a no-break space",
 }
 
@@ -71,7 +72,7 @@ class JsonScanner:
         """Enter the next object, and yield each name with its origin. The caller then reads the value."""
         for origin in self._read_sequence("}"):
             if self.peek() != '"':
-                raise self._build_error("a name in double quotes")
+                raise self.build_error("a name in double quotes")
             name = self.read_value()[0]
             self._skip(":", "a colon after the name")
             yield name, origin
@@ -105,7 +106,7 @@ class JsonScanner:
     def require_end(self) -> None:
         """Check that only white space is left."""
         if self.peek():
-            raise self._build_error("the end of the file after its one JSON value")
+            raise self.build_error("the end of the file after its one JSON value")
 
     def _read_sequence(self, closing: str) -> Iterator[str]:
         self._window.position += 1
@@ -120,7 +121,7 @@ class JsonScanner:
 
     def _skip(self, character: str, expected: str) -> None:
         if self.peek() != character:
-            raise self._build_error(expected)
+            raise self.build_error(expected)
         self._window.position += 1
 
     def _translate(self, error: json.JSONDecodeError) -> BadSource:
@@ -131,8 +132,9 @@ class JsonScanner:
             return self._window.build_error(cause, error.pos)
         self._window.position = error.pos
         expected = error.msg.removeprefix("Expecting ")
-        return self._build_error("a value, such as a text in double quotes" if expected == "value" else expected)
+        return self.build_error("a value, such as a text in double quotes" if expected == "value" else expected)
 
-    def _build_error(self, expected: str) -> BadSource:
+    def build_error(self, expected: str) -> BadSource:
+        """Return the error that the next character does not begin what is `expected`."""
         hint = _HINTS.get(self.peek())
         return self._window.build_error(f"expected {expected}" + (f", but {hint}" if hint else ""))
