@@ -46,7 +46,7 @@ from sharedlogkv_replica.http_api.routes import DataHandler
 from sharedlogkv_replica.http_server.server import HttpServer
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.log.base import SharedLog
-from sharedlogkv_replica.log.open import open_log
+from sharedlogkv_replica.log.open import name_log, open_log
 from sharedlogkv_replica.metrics import Metrics, PeerCollector
 from sharedlogkv_replica.peers.address import complete_address, is_wildcard, own_address, parse_address
 from sharedlogkv_replica.peers.endpoint import PeerEndpoint
@@ -187,7 +187,8 @@ class App:
             meter, budget, self.replica.store, self.replica.history, self.replica.window
         )
         self._loop_lag = Histogram(LAG_BOUNDS_SECONDS)
-        data = DataHandler(service, counters=counters, has_console=config.console)
+        store_name = config.owner or name_log(config.log)
+        data = DataHandler(service, counters=counters, store_name=store_name, has_console=config.console)
         data_limits = limits or Limits(connections=config.max_connections)
         transfers = _build_client_transfers(budget, service.guard)
         self.data = HttpServer(ServerState(data, data_limits, data_clock, counters, transfers=transfers))

@@ -1410,6 +1410,9 @@ components:
         writeMode:
           type: string
           enum: [Leader, Leaderless, ReadOnly]
+        store:
+          description: The store's name. In a cluster it is `<cluster>/<namespace>/<name>`, and elsewhere that of the topic or file.
+          type: string
         valueLimitBytes:
           description: The size of the largest value, and of the largest body of a transaction.
           type: integer

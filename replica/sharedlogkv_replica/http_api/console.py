@@ -40,6 +40,7 @@ class _File(NamedTuple):
 def build_endpoints() -> list[Endpoint]:
     """Read the files, and return their endpoints. A request only selects one of them, and never names a path."""
     return [
+        Endpoint(READ_METHODS, "/", PUBLIC, lambda *_: _lead_to_console),
         Endpoint(READ_METHODS, "/ui", PUBLIC, lambda *_: _redirect),
         Endpoint(READ_METHODS, "/ui/{id}", PUBLIC, functools.partial(_route_file, _read_files())),
     ]
@@ -53,6 +54,12 @@ def _read_files() -> dict[bytes, _File]:
             etag = b'"%b"' % hashlib.sha256(content).hexdigest()[:16].encode()
             files[entry.name.encode()] = _File(content, content_type, etag)
     return files
+
+
+def _lead_to_console() -> Response:
+    """Redirect for now. A browser would apply a permanent redirect to the next program at this port too."""
+    headers = b"Location: ui/\r\nContent-Type: %b\r\n" % _TYPES[".txt"]
+    return Response(307, headers, b"This is a SharedLogKV store. The console is at /ui/, and keys are below /v1/kv/.\n")
 
 
 def _redirect() -> Response:

@@ -59,6 +59,7 @@ class DataHandler:
     Args:
         service: the service of the replica.
         counters: the counters of the port's server.
+        store_name: the name by which people know the store.
         has_console: whether to serve the console at `/ui/`.
 
     Attributes:
@@ -66,7 +67,7 @@ class DataHandler:
         router: the endpoints.
     """
 
-    def __init__(self, service: Service, *, counters: PortCounters, has_console: bool = True) -> None:
+    def __init__(self, service: Service, *, counters: PortCounters, store_name: str, has_console: bool = True) -> None:
         self.fields = _FIELDS
         self.guard = service.guard
         self._state = service.state
@@ -75,7 +76,7 @@ class DataHandler:
         pipeline = ReadPipeline(service)
         reads = ReadEndpoints(service, pipeline)
         tree = key_tree.KeyTreeEndpoint(service, pipeline)
-        description = self_description.SelfDescriptionEndpoints(service)
+        description = self_description.SelfDescriptionEndpoints(service, store_name)
         writes = WriteEndpoints(service)
         transaction = transactions.TransactionEndpoint(writes, service.state)
         lease = leases.LeaseEndpoints(writes, service.state)

@@ -15,7 +15,8 @@ from sharedlogkv_replica.service.service import Service
 class SelfDescriptionEndpoints:
     """Describes the caller and the replica."""
 
-    def __init__(self, service: Service) -> None:
+    def __init__(self, service: Service, store_name: str) -> None:
+        self._store_name = store_name
         self._state = service.state
         self._status = service.status
 
@@ -39,6 +40,7 @@ class SelfDescriptionEndpoints:
                 "monitor": is_allowed(caller, Action.MONITOR, b"", None),
                 "writeMode": self._state.write_mode.value,
                 "valueLimitBytes": self._state.value_limit_bytes,
+                "store": self._store_name,
             }
         )
 

@@ -4,6 +4,7 @@ import logging
 import re
 from collections.abc import Mapping
 from typing import Final
+from urllib.parse import unquote
 
 from sharedlogkv.inputs import typed
 from sharedlogkv_replica.errors import ConfigError
@@ -47,6 +48,11 @@ def complete_log_url(text: str, *, allow_bare_name: bool = False) -> str:
     raise ConfigError(
         f"the log {text!r} is none of `memory:`, `file:///path`, `./path` and `kafka://host:port[,host:port...]/topic`"
     )
+
+
+def name_log(url: str) -> str:
+    """Return the name of the log's topic or file, without its brokers or its folder. `url` is complete."""
+    return unquote(url.rpartition("/")[2]).removesuffix(":")
 
 
 def open_log(

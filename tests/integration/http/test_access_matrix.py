@@ -66,6 +66,7 @@ EXPECTED = {
         ("data", "POST", "/v1/restores/{id}/finish", {"admin"}, 501),
         ("data", "GET HEAD", "/v1/whoami", READERS | {"blog-admin", "monitor"}, 200),
         ("data", "GET HEAD", "/v1/status", {"monitor", "admin"}, 200),
+        ("data", "GET HEAD", "/", EVERYONE, 307),
         ("data", "GET HEAD", "/ui", EVERYONE, 308),
         ("data", "GET HEAD", "/ui/{id}", EVERYONE, 200),
         ("admin", "GET HEAD", "/livez", EVERYONE, 200),

@@ -2,6 +2,7 @@
 
 import pytest
 
+from sharedlogkv_replica.log.open import name_log
 from tests.support.replica.access import bearer, build_policy, build_user
 from tests.support.replica.http import serving
 
@@ -13,11 +14,11 @@ async def test_the_page_has_a_strict_policy_and_is_revalidated() -> None:
     async with serving(policy=POLICY, ready=False) as service:
         page = await service.ask("GET", "/ui/")
         again = await service.ask("GET", "/ui/", if_none_match=page.header("etag"))
-        redirect = await service.ask("GET", "/ui")
+        redirects = [await service.ask("GET", path) for path in ("/ui", "/")]
     assert (page.status, page.header("content-type"), again.status) == (200, "text/html; charset=utf-8", 304)
     assert page.header("content-security-policy").startswith("default-src 'none'; script-src 'self';")
     assert "unsafe" not in page.header("content-security-policy")
-    assert redirect.header("location") == "ui/"
+    assert [(each.status, each.header("location")) for each in redirects] == [(308, "ui/"), (307, "ui/")]
 
 
 @pytest.mark.parametrize("path", ["/ui/missing.js", "/ui/../openapi.yaml", "/ui/..%2Fapp.py", "/ui/index.html/"])
@@ -31,9 +32,16 @@ async def test_a_replica_that_is_not_ready_describes_the_caller_and_itself() -> 
         caller = await service.ask("GET", "/v1/whoami", authorization=bearer("shop"))
         status = await service.ask("GET", "/v1/status", authorization=bearer("monitor"))
     shop = [{"start": "shop/", "end": "shop0"}]
-    store = {"writeMode": "Leaderless", "valueLimitBytes": 1 << 20}
+    store = {"writeMode": "Leaderless", "valueLimitBytes": 1 << 20, "store": "memory"}
     assert caller.json == {"user": "shop", "read": shop, "write": shop, "monitor": False, **store}
     assert (status.json["name"], status.json["ready"]) == ("test-0", False)
+
+
+async def test_a_store_has_the_name_of_its_owner_or_else_of_its_log() -> None:
+    async with serving(owner="east/shop/settings") as service:
+        assert (await service.ask("GET", "/v1/whoami")).json["store"] == "east/shop/settings"
+    urls = "kafka://a:9092,b/settings", "file:///home/ada/my%20shop.slkv"
+    assert [name_log(url) for url in urls] == ["settings", "my shop.slkv"]
 
 
 @pytest.mark.parametrize(

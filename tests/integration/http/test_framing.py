@@ -286,7 +286,7 @@ async def test_a_target_may_be_given_in_the_absolute_form() -> None:
     async with serving() as service:
         await service.put("a", b"1")
         assert (await service.ask("GET", "http://elsewhere:80/v1/kv/a")).body == b"1"
-        assert (await service.ask("GET", "HTTP://elsewhere")).problem == "no-such-path"
+        assert (await service.ask("GET", "HTTP://elsewhere")).header("location") == "ui/"
 
 
 async def test_a_client_that_sends_no_more_still_gets_its_answer() -> None:

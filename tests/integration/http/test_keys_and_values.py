@@ -71,7 +71,6 @@ async def test_keys_are_bytes_percent_decoded_once(spelled: str, key: bytes) -> 
         ("/v1/kv/a#b", "bad-request"),
         ("/v1/kv/a?consistencz=eventual", "bad-request"),
         ("/v1/kv/a?%zz=1", "bad-request"),
-        ("/", "no-such-path"),
         ("/v1", "no-such-path"),
         ("/v1/kvs", "no-such-path"),
         ("/v2/kv/a", "no-such-path"),

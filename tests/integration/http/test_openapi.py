@@ -70,7 +70,7 @@ def test_the_document_is_valid() -> None:
 def test_the_document_has_every_path_of_the_router(service: Service) -> None:
     handler = service.server.state.handler
     assert isinstance(handler, DataHandler)
-    paths = {endpoint.path for endpoint in handler.router.endpoints} - {"/ui", "/ui/{id}"}  # the console is no API
+    paths = {endpoint.path for endpoint in handler.router.endpoints} - {"/", "/ui", "/ui/{id}"}  # the console is no API
     assert set(yaml.safe_load(DOCUMENT)["paths"]) == paths
 
 
