@@ -1,7 +1,10 @@
 """`slkv import`: its plan and its writes. The formats of its sources have their own tests."""
 
 import json
+import os
+import pty
 import shlex
+import subprocess
 from argparse import Namespace
 from concurrent.futures import ThreadPoolExecutor
 
@@ -13,6 +16,7 @@ from sharedlogkv.cli.scope import Scope
 from sharedlogkv.client import Put
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.access import build_policy, build_user, token_of
+from tests.support.replica.cli import build_environ
 from tests.support.replica.contents import fill, read_values, with_store
 
 
@@ -219,3 +223,23 @@ def test_a_quota_stops_a_small_import_as_a_whole_and_a_large_one_says_how_to_go_
     assert (large.status, 0 < len(read_values(url)) < 200) == (ExitStatus.FAILED, True)
     assert "its quota is 50000" in large.notes
     assert "may be incomplete; repeat it, or take it back with `slkv undo --prefix p/" in large.notes
+
+
+def test_a_source_on_standard_input_leaves_the_question_to_the_terminal(start_store):
+    url = start_store().url
+    keyboard, terminal = pty.openpty()
+    os.write(keyboard, b"y\n")
+    words = ["setsid", "--ctty", "--wait", "sh", "-c", """echo '{"a": "1"}' | slkv import - --prefix p"""]
+    streams = {"stdin": terminal, "stderr": terminal, "stdout": subprocess.DEVNULL}
+    status = subprocess.run(words, env=build_environ(SLKV_URL=url), timeout=120, check=False, **streams).returncode
+    os.close(keyboard)
+    os.close(terminal)
+    assert (status, read_values(url)) == (0, {"p/a": b"1"})
+
+
+def test_a_backup_brings_back_the_larger_values_of_etcds_api(start_store, slkv, tmp_path):
+    source, target = start_store().url, start_store(value_limit_bytes=1_000_000).url
+    put(source, {"p/large": bytes(1 << 20), "p/small": b"1", "q/other": b"1"})
+    assert slkv(source, "backup", tmp_path / "backup").status == 0
+    assert slkv(target, "import", tmp_path / "backup", "--prefix=p", "-y").status == 0
+    assert read_values(target) == {"p/large": bytes(1 << 20), "p/small": b"1"}

@@ -72,7 +72,7 @@ def test_an_undo_writes_nothing_without_consent_and_then_only_its_prefix(start_s
 
     result = slkv(url, "undo", "--prefix", "app/", "--to", moment)
     assert (result.status, read_values(url)) == (ExitStatus.USAGE, mistaken)
-    assert "~ app/changed   new -> old\n- app/created" in result.output
+    assert re.search(r"~ app/changed   new -> old   \(revision 6, .* ago\)\n- app/created", result.output)
 
     done = slkv(url, "undo", "--prefix", "app/", "--to", moment, "--yes", "-o", "json").json()
     assert (done["written"], done["planRevision"]) == (3, revision)
@@ -329,7 +329,7 @@ def test_an_interrupted_undo_names_the_revision_before_it(start_store):
     service.broker.fault = None
     os.close(keyboard)
     os.close(terminal)
-    assert f"return to the state before it with --to {last}" in notes.decode()
+    assert f"return to the state before it with `slkv undo --all --to {last}`" in notes.decode()
 
 
 def test_values_of_the_largest_size_come_back(start_store, slkv):

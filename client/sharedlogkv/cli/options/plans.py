@@ -17,19 +17,37 @@ def _add_plan(command: Parser) -> None:
 
 
 def _add_undo(command: Parser) -> None:
-    scopes.add_scope(command, summary="the key", changes_keys=True)
+    scopes.add_scope(command, summary="one key; alone, it takes back the key's last change", changes_keys=True)
     add = command.add_argument
     add("--all", action="store_true", help="all keys")
-    add("--to", **POINT, required=True, help=f"the state to return to: {POINT_FORMS}")
+    add("--to", **POINT, help=f"the state to return to: {POINT_FORMS}")
     add("--until", **POINT, help="undo only the changes up to this moment or revision")
+    add("--user", metavar="NAME", type=_parse_user, help="undo only this user's changes since --to; others' stay")
+    add("--revision", **POINT, help="undo only this revision, or the last change up to this moment")
     add("--with-leases", action="store_true", help="also undo keys with leases, except for locks and elections")
     add("--allow-empty", action="store_true", help="return even to a time at which the store had no keys")
     _add_plan(command)
 
 
 def _finish_undo(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
-    if arguments.all == bool(arguments.scope.name) or not arguments.scope.is_prefix:
-        raise UsageError("name either a --prefix or --all")
+    scope, has_to = arguments.scope, arguments.to is not None
+    if arguments.all and scope.name:
+        raise UsageError("name either a key, a --prefix or --all")
+    if arguments.revision is not None:
+        if has_to or arguments.until is not None or arguments.user is not None:
+            raise UsageError("--revision takes back one revision; --to, --until and --user do not go with it")
+    elif not has_to and (arguments.user is not None or arguments.until is not None):
+        raise UsageError("--user and --until need --to, such as --to 10m")
+    elif not scope.name and not arguments.all and arguments.user is None:
+        raise UsageError("name a key, a --prefix, --all, a --revision or a --user")
+    elif not has_to and scope.is_prefix:
+        raise UsageError("several keys need --to or --revision; `history` shows their changes")
+
+
+def _parse_user(text: str) -> str:
+    if not text:  # as in `--user "$UNSET"`
+        raise argparse.ArgumentTypeError("the name is empty")
+    return text
 
 
 def _add_import(command: Parser) -> None:
@@ -55,5 +73,11 @@ COMMANDS: Final = (
         _add_import,
         _finish_import,
     ),
-    Command("undo", "put back the values that keys had earlier", "undo.command:undo", _add_undo, _finish_undo),
+    Command(
+        "undo",
+        "take back the changes of a key, a prefix, a revision or a user",
+        "undo.command:undo",
+        _add_undo,
+        _finish_undo,
+    ),
 )

@@ -69,6 +69,16 @@ class ChangeTable:
         rows = self._database.execute(f"{_ROW} WHERE key = ? AND +is_selected ORDER BY revision DESC LIMIT 1", (key,))
         return next((_build_change([row]) for row in rows), None)
 
+    def read_keys(self) -> Iterator[bytes]:
+        """Yield the changed keys, in order."""
+        rows = self._database.execute("SELECT DISTINCT key FROM events WHERE +is_selected ORDER BY key")
+        return (key for (key,) in rows)
+
+    def read_changes(self, key: bytes) -> Iterator[Change]:
+        """Yield the changes of a key, oldest first, with only its events."""
+        rows = self._database.execute(f"{_ROW} WHERE key = ? AND +is_selected ORDER BY revision", (key,))
+        return (_build_change([row]) for row in rows)
+
     def find_neighbours(self, key: bytes, revision: int) -> tuple[bytes | None, bytes | None]:
         """Return the last known value of a key before a revision, and its next selected value."""
         values = "SELECT value FROM events WHERE key = :key AND value IS NOT NULL"

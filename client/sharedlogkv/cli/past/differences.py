@@ -71,7 +71,7 @@ class CountedState:
 
 async def compare_states(before: State, after: State) -> AsyncIterator[Difference]:
     """Yield the differences in the order of the keys. A key that was written again with its old value has none."""
-    async with contextlib.aclosing(_read_keys(before)) as olds, contextlib.aclosing(_read_keys(after)) as news:
+    async with contextlib.aclosing(read_keys(before)) as olds, contextlib.aclosing(read_keys(after)) as news:
         old, new = await anext(olds, None), await anext(news, None)
         while old is not None or new is not None:
             if old is not None and (new is None or old[0] < new[0]):
@@ -86,7 +86,8 @@ async def compare_states(before: State, after: State) -> AsyncIterator[Differenc
                 old, new = await anext(olds, None), await anext(news, None)
 
 
-async def _read_keys(state: State) -> AsyncGenerator[tuple[bytes, Json], None]:
+async def read_keys(state: State) -> AsyncGenerator[tuple[bytes, Json], None]:
+    """Yield each key of a state with its item, in order."""
     async for page in state.read_items():
         for item in page:
             yield parse_member(item, "key"), item

@@ -57,13 +57,13 @@ class Execution:
         self._is_atomic = self._writer.fits_one_transaction()
         self._left_out_by_plan = plan.left_out.total()
 
-    def show(self, title: str, *, if_empty: str, warnings: Sequence[str] = ()) -> None:
+    def show(self, title: str, *, if_empty: str, warning: str | None = None) -> None:
         """Print the plan, or the line `if_empty`. With `--output json`, standard error gets the lines."""
         plan, arguments = self._plan, self._arguments
         lines: Iterable[str] = [if_empty]
         if plan or plan.left_out:
             rows = plan.format_lines(with_all_creations=arguments.dry_run, with_values=not arguments.keys_only)
-            lines = itertools.chain([title], rows, warnings if plan else ())
+            lines = itertools.chain([title], rows, [warning] if plan and warning else [])
         if not self._is_atomic:
             lines = itertools.chain(lines, ["This is not atomic: it is too large for one transaction."])
         output = sys.stderr if arguments.output == "json" else sys.stdout

@@ -117,12 +117,13 @@ class Plan:
 
 
 def _pack(item: Item | None) -> _Side:
-    return item and (item.value, item.version, item.lease)
+    return None if item is None else (item.value, item.version, item.lease)
 
 
 def _unpack(row: _Write) -> Difference:
     key, before, after, ttl_seconds, _ = row
-    return Difference(key, before and Item(to_key(key), *before), after and Item(to_key(key), *after), ttl_seconds)
+    present, wanted = (None if side is None else Item(to_key(key), *side) for side in (before, after))
+    return Difference(key, present, wanted, ttl_seconds)
 
 
 def _grows(row: _Write) -> bool:

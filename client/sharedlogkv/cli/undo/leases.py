@@ -14,14 +14,18 @@ brought such a key back, nobody would release it. If an undo removed it, two cli
 A key that was *created* with a time to live is left out by default, because the HTTP API's simple lock is such a key.
 """
 
-from collections.abc import Awaitable, Callable
+import contextlib
+from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final
 
 from sharedlogkv.cli.past.differences import Difference
-from sharedlogkv.cli.plans.plan import Reason, is_in_lock_queue
-from sharedlogkv.client import LeaseNotFound, Unsupported
+from sharedlogkv.cli.past.log_state import LogState, open_log_state
+from sharedlogkv.cli.past.states import State
+from sharedlogkv.cli.plans.plan import Plan, Reason, is_in_lock_queue
+from sharedlogkv.cli.scope import Scope
+from sharedlogkv.client import HistoryGone, LeaseNotFound, Unsupported
 from sharedlogkv.client.keepalives import lease_path
 from sharedlogkv.client.messages import Request
 from sharedlogkv.client.model import Json
@@ -30,6 +34,27 @@ from sharedlogkv.client.transport import Transport
 MIN_TTL_SECONDS: Final = 2
 MAX_TTL_SECONDS: Final = 365 * 86400
 _CACHED_LEASES: Final = 10_000
+
+
+@contextlib.asynccontextmanager
+async def open_lease_rules(
+    transport: Transport, scope: Scope, past: State, *, with_leases: bool
+) -> AsyncIterator["LeaseRules"]:
+    """Yield the rules for an undo that takes back changes after the state `past`."""
+    async with contextlib.AsyncExitStack() as stack:
+        log_state, is_read = (past, True) if isinstance(past, LogState) else (None, False)
+
+        async def find_expiry(lease: str) -> datetime | None:
+            """Only the log has the expiries, so it is read at the first question."""
+            nonlocal log_state, is_read
+            if not is_read:
+                is_read = True
+                with contextlib.suppress(HistoryGone):
+                    opening = open_log_state(transport, scope, past.revision, consistency="eventual")
+                    log_state = await stack.enter_async_context(opening)
+            return None if log_state is None else log_state.find_expiry(lease)
+
+        yield LeaseRules(transport, find_expiry, with_leases=with_leases)
 
 
 class LeaseRules:
@@ -49,7 +74,15 @@ class LeaseRules:
         self._with_leases = with_leases
         self._leases: dict[str, Json | None] = {}
 
-    async def judge(self, write: Difference) -> Difference | Reason:
+    async def add(self, plan: Plan, write: Difference, remark: str) -> None:
+        """Add a write to the plan, or leave it out."""
+        outcome = await self._judge(write)
+        if isinstance(outcome, Reason):
+            plan.leave_out(write.key, outcome)
+        else:
+            plan.add(outcome, remark)
+
+    async def _judge(self, write: Difference) -> Difference | Reason:
         """Return the write to send, or the reason to leave it out."""
         present, wanted = (item and item.lease for item in (write.before, write.after))
         if any(lease and is_in_lock_queue(write.key, lease) for lease in (present, wanted)):

@@ -1,0 +1,27 @@
+"""The result of planning an undo, beside the plan itself."""
+
+from typing import NamedTuple
+
+from sharedlogkv.cli.errors import CommandFailed
+
+
+class Outline(NamedTuple):
+    """The revisions of a plan, and the words around it.
+
+    Attributes:
+        to_revision: only changes after this revision are taken back.
+        plan_revision: the revision that the plan has seen.
+        title: the line above the plan.
+        if_empty: the line in place of an empty plan.
+        warning: a line below the plan.
+        refusal: is raised in place of the question.
+        repetition: how to finish an interrupted undo.
+    """
+
+    to_revision: int
+    plan_revision: int
+    title: str
+    if_empty: str
+    warning: str | None = None
+    refusal: CommandFailed | None = None
+    repetition: str = "repeat it"

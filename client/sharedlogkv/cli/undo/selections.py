@@ -1,0 +1,138 @@
+"""Plans the undo of some changes: those of one revision, or of one user. `trails.py` has the rule for each key."""
+
+import contextlib
+import os
+from argparse import Namespace
+from collections.abc import Callable
+from datetime import UTC, datetime
+
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.past.changes import Changes, open_changes
+from sharedlogkv.cli.past.differences import Difference, read_keys
+from sharedlogkv.cli.past.states import open_states
+from sharedlogkv.cli.plans.plan import Plan, Reason
+from sharedlogkv.cli.points import Point, describe_moment, describe_point
+from sharedlogkv.cli.scope import Scope
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import escape_text, format_names
+from sharedlogkv.cli.undo.leases import open_lease_rules
+from sharedlogkv.cli.undo.outline import Outline
+from sharedlogkv.cli.undo.trails import follow
+from sharedlogkv.client import Change, Store
+from sharedlogkv.client.model import parse_item, to_bytes
+
+
+async def plan_revision(plan: Plan, store: Store, scope: Scope, arguments: Namespace) -> Outline:
+    """Plan the undo of `--revision`. A moment means the last change up to it, and no option the last change of all."""
+    revision = arguments.revision
+    await _require_access(store, scope, revision)
+    if not isinstance(revision, int):
+        revision = await _find_last_revision(store, scope, revision)
+    async with open_changes(store, scope, after=max(0, revision - 1)) as changes:
+        changes.require_complete()
+        if not await _fill(plan, store, changes, lambda change: change.revision == revision, arguments):
+            unchanged = f"has not changed {scope.describe()}{scope.suggest()}" if scope.name else "has changed no key"
+            raise CommandFailed(f"revision {revision} {unchanged}; `history` shows the changes", ExitStatus.NOT_FOUND)
+    subject = f"revision {revision}" + (f" for {scope.describe()}" if scope.name else "")
+    if_empty = f"Nothing to undo: {subject} has written the same values again, or is taken back already."
+    # Without the option, a repetition might take back the undo itself.
+    repetition = f"repeat it with --revision {revision}"
+    return Outline(revision - 1, changes.revision, f"Plan to take back {subject}:", if_empty, repetition=repetition)
+
+
+async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: Namespace) -> Outline:
+    """Plan the undo of the changes of `--user`."""
+    user, until, now = arguments.user, arguments.until, datetime.now(UTC)
+    await _require_access(store, scope, until)
+
+    def is_selected(change: Change) -> bool:
+        if change.user != user or until is None:
+            return bool(change.user == user)
+        return bool(change.revision <= until if isinstance(until, int) else change.time and change.time <= until)
+
+    async with open_changes(store, scope, after=arguments.to) as changes:
+        changes.require_complete()
+        if _is_reversed(arguments.to, until):
+            raise CommandFailed("--until is before --to", ExitStatus.USAGE)
+        span = f"since {describe_point(arguments.to, changes.after, now=now)}"
+        if until is not None:
+            span += f" up to {f'revision {until}' if isinstance(until, int) else describe_moment(until, now=now)}"
+        if not await _fill(plan, store, changes, is_selected, arguments):
+            raise CommandFailed(_explain_no_change(user, scope, changes, span), ExitStatus.NOT_FOUND)
+    subject = f"the changes of '{escape_text(user)}'{f' to {scope.describe()}' if scope.name else ''} {span}"
+    if_empty = f"Nothing to undo: {subject} have left the same values, or are taken back already."
+    return Outline(changes.after, changes.revision, f"Plan to take back {subject}:", if_empty)
+
+
+async def _require_access(store: Store, scope: Scope, point: Point | None) -> None:
+    """Raise unless the store has reached `point`, and the user may read all keys. Changes would silently be fewer."""
+    async with open_states(store.transport, scope, [point] if isinstance(point, int) else []):
+        pass
+
+
+async def _find_last_revision(store: Store, scope: Scope, until: datetime | None) -> int:
+    async with open_changes(store, scope, until=until, newest=1) as changes:
+        if (change := next(iter(changes), None)) is not None:
+            return change.revision
+        changes.require_complete()
+    when = "now or earlier" if until is None else f"up to {describe_moment(until, now=datetime.now(UTC))}"
+    raise CommandFailed(scope.describe_no_match(when), ExitStatus.NOT_FOUND)
+
+
+def _is_reversed(first: Point, last: Point | None) -> bool:
+    if isinstance(first, int):
+        return isinstance(last, int) and last < first
+    return isinstance(last, datetime) and last < first
+
+
+def _explain_no_change(user: str, scope: Scope, changes: Changes, span: str) -> str:
+    keys = scope.describe() if scope.name else "any key"
+    if not changes.table:
+        return f"nobody has changed {keys} {span}{scope.suggest()}"
+    if not changes.users:
+        causes = "the store needs no login, or has names turned off (spec.history.recordUsers)"
+        return f"the changes {span} name no user: {causes}; use --revision, or --to without --user"
+    return f"'{user}' has not changed {keys} {span}; later changes are by {format_names('user', sorted(changes.users))}"
+
+
+async def _fill(
+    plan: Plan, store: Store, changes: Changes, is_selected: Callable[[Change], bool], arguments: Namespace
+) -> bool:
+    """Plan the undo of the selected changes. Return False if there are none."""
+    touched = _find_touched(changes, is_selected)
+    if touched is None:
+        return False
+    if not changes.is_exact:
+        streams.note("the topic's compaction lag is short, so a revision may stand for several changes")
+    async with contextlib.AsyncExitStack() as stack:
+        enter, now = stack.enter_async_context, datetime.now(UTC)
+        (past,) = await enter(open_states(store.transport, touched, [changes.after]))
+        rules = await enter(open_lease_rules(store.transport, touched, past, with_leases=arguments.with_leases))
+        items = await enter(contextlib.aclosing(read_keys(past)))
+        item = await anext(items, None)
+        for key in filter(touched.covers, changes.table.read_keys()):
+            while item is not None and item[0] < key:
+                item = await anext(items, None)
+            first = parse_item(item[1]) if item is not None and item[0] == key else None
+            if (trail := follow(first, changes.table.read_changes(key), is_selected)) is None:
+                continue
+            if trail.later.count:
+                plan.leave_out(key, Reason.CHANGED_LATER, f"it has changed afterwards: {trail.later.describe(now=now)}")
+            else:
+                kept = f"; goes back only to {trail.kept.describe(now=now)}" if trail.kept.count else ""
+                write = Difference(key, trail.present, trail.wanted)
+                await rules.add(plan, write, trail.authors.describe(now=now) + kept)
+    return True
+
+
+def _find_touched(changes: Changes, is_selected: Callable[[Change], bool]) -> Scope | None:
+    """Return the smallest scope with the keys of the selected changes. Only its past must be read."""
+    touched = None
+    for change in filter(is_selected, changes):
+        for key in (to_bytes(event.key) for event in change.events):
+            if touched is None:
+                touched = Scope(key, is_prefix=False)
+            elif not touched.covers(key):
+                common = os.path.commonprefix([touched.name, key]) or b""  # noqa: RUF071 -- these are keys, not paths
+                touched = Scope(common, is_prefix=True)
+    return touched
