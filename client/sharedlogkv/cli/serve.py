@@ -12,10 +12,11 @@ from typing import Final, Literal
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.text import escape_text
+from sharedlogkv.inputs import store_access
 from sharedlogkv.inputs.addresses import is_loopback
 
-HOST: Final = "127.0.0.1"
-DEFAULT_PORT: Final = 8080
+HOST: Final = store_access.DEFAULT_HOST
+DEFAULT_PORT: Final = store_access.DEFAULT_PORT
 DEFAULT_ETCD_PORT: Final = 2379
 NO_PORT: Final = "none"
 DEFAULT_LOG: Final = "default.slkv"

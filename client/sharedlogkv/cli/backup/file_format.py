@@ -19,6 +19,7 @@ from typing import IO, Any, Final
 
 from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, FIRST_VERSION, FORMAT, Header
 from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.migration import snapshot_file
 from sharedlogkv.client.model import Json
 
 HEAD_BYTES: Final = 16 << 10
@@ -172,7 +173,9 @@ def _advise(line: bytes) -> str:
         return "it is a store's log, so serve it with `slkv serve --log`"
     if line.startswith(_OTHER_ARCHIVES) or line[257:262] == b"ustar":
         return "it is an archive, or compressed or encrypted once more, so unpack it first"
-    return "use another backup"
+    if snapshot_file.is_snapshot(line):
+        return snapshot_file.REMEDY
+    return "use another backup, or `slkv import` for JSON and .env files"
 
 
 def parse_head(head: bytes, name: str) -> Header:

@@ -1,5 +1,6 @@
 """The command `backup`: streams one revision of a store to its location."""
 
+import contextlib
 import secrets
 from argparse import Namespace
 from collections.abc import AsyncIterator
@@ -16,6 +17,7 @@ from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, Header, Orig
 from sharedlogkv.cli.backup.locations import Location, parse_location
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.migration.target import MARKER_KEY
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.past.states import ListedState, Present, State, read_pages
 from sharedlogkv.cli.points import format_moment
@@ -23,7 +25,7 @@ from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_count, shorten
-from sharedlogkv.client import Refused, Store
+from sharedlogkv.client import Refused, Store, StoreError
 from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.transport import Transport
 
@@ -38,6 +40,7 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     transport = store.transport
     present = await _ask_summary(transport, with_accounts=arguments.at is None)
     present.require_reached(arguments.at)
+    await _note_unfinished_copy(store)
     accounts = present.document.get("accounts", {})
     header = _build_header(present, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
@@ -56,6 +59,12 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
+
+
+async def _note_unfinished_copy(store: Store) -> None:
+    with contextlib.suppress(StoreError):  # the backup does not depend on it
+        if await store.get(MARKER_KEY, consistency="eventual"):
+            streams.note("warning: `import-etcd` has not finished in this store, so the backup lacks keys of that etcd")
 
 
 def _parse_target(arguments: Namespace) -> Location:

@@ -1,10 +1,12 @@
 """Connects to etcd and to the store, runs the copy, and prints its result."""
 
+import os
 from argparse import Namespace
 from typing import Final
 
 from sharedlogkv.cli.connection import Connection
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.migration import snapshot_file
 from sharedlogkv.cli.migration.copier import Summary, copy_all
 from sharedlogkv.cli.migration.gateway import Gateway, Login, open_gateway
 from sharedlogkv.cli.migration.target import EtcdTarget, StoreTarget
@@ -17,6 +19,8 @@ _STORE_MEMBER_NAME: Final = "sharedlogkv"
 
 async def migrate(store_connection: Connection, arguments: Namespace) -> None:
     """Run `import-etcd` or `export-etcd`. `store_connection` leads to the store's etcd port."""
+    if path := next(filter(os.path.isfile, arguments.etcd_urls), None):
+        raise CommandFailed(f"{path} is a file, and no URL; {snapshot_file.REMEDY}", ExitStatus.USAGE)
     files = arguments.etcd_ca_file, arguments.etcd_cert_file, arguments.etcd_key_file
     etcd_connection = Connection(arguments.etcd_urls, None, *files, arguments.timeout_seconds)
     async with (

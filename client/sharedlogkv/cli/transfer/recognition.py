@@ -8,6 +8,7 @@ from typing import IO, Final
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES
 from sharedlogkv.cli.backup.header import FORMAT
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.migration import snapshot_file
 from sharedlogkv.cli.transfer.collector import BadSource
 from sharedlogkv.cli.transfer.formats.env import ASSIGNMENT
 from sharedlogkv.cli.transfer.formats.text import find_encoding
@@ -20,8 +21,6 @@ _FILE_SUFFIXES: Final = frozenset({".txt", ".csv", ".jsonl", ".gz", ".tgz", ".ta
 _BACKUP_NAME: Final = re.compile(r"[^.].*\.slkv(\.gz)?")
 _BACKUP_START: Final = re.compile(rb'\x1f\x8b|\{\s*"format":\s*"%s"|SLKVLOG' % FORMAT.encode())
 _ARCHIVE: Final = re.compile(rb"PK\x03\x04|\xfd7zXZ|BZh[1-9]1AY|\x28\xb5\x2f\xfd|.{257}ustar", re.DOTALL)
-_BOLT_MAGIC: Final = (0xED0CDAED).to_bytes(4, "little")
-"""Follows the 16 bytes of the first page's header in the database of etcd."""
 _FIRST_STATEMENT: Final = re.compile(r"(?:\s++|(?:#|//).*+)*+")
 _ONE_KEY: Final = "to store the file as one key, run `slkv put KEY < FILE`, or import its folder"
 
@@ -53,9 +52,8 @@ def recognise_file(file: IO[bytes], name: str) -> str:
     head, by_name = file.read(HEAD_BYTES), _recognise_name(name)
     if _BACKUP_START.match(head):
         return "backup"  # its reader knows what to say about a store's log and other gzip files
-    if head[16:20] == _BOLT_MAGIC:
-        steps = "run `etcdutl snapshot restore`, start an etcd on the result, and run `slkv import-etcd --from URL`"
-        raise BadSource(name, f"only etcd can read a snapshot of etcd; {steps}")
+    if snapshot_file.is_snapshot(head):
+        raise BadSource(name, snapshot_file.REMEDY)
     if _ARCHIVE.match(head):
         raise BadSource(name, "the file is an archive; unpack it, and import its content")
     text = head.decode(find_encoding(head), "replace").replace("\0", "").replace("\r", "\n")
