@@ -205,15 +205,16 @@ def test_a_cron_job_does_not_hide_that_the_store_is_away(capfd) -> None:
     with refusing_url() as url:
         status = run(["lock", "job", "--cron", "1h", "--timeout", "0.05", "--", "echo", "ran"], {"SLKV_URL": url})
     output, errors = capfd.readouterr()
-    assert (status, output, "no connection" in errors) == (ExitStatus.UNAVAILABLE, "", True)
+    assert (status, output, url in errors) == (ExitStatus.UNAVAILABLE, "", True)
 
 
 @pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 143), (signal.SIGKILL, -9)])
 def test_a_command_that_moves_to_its_own_process_group_ends_too(settings, number: int, status: int) -> None:
-    with locking(
-        settings, f"moved{number}", "--", "timeout", "100", "sh", "-c", "echo ready; exec sleep 100"
-    ) as holder:
+    script = "trap 'echo relayed' CONT; sleep 100 & echo ready; while :; do sleep 0.01; done"
+    with locking(settings, f"moved{number}", "--", "timeout", "100", "sh", "-c", script) as holder:
         assert holder.stdout.readline() == "ready\n"
+        holder.send_signal(signal.SIGCONT)
+        assert holder.stdout.readline() == "relayed\n"
         holder.send_signal(number)
         holder.communicate(timeout=30)  # `sleep` would keep the pipes open
     assert holder.returncode == status

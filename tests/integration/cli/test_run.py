@@ -313,7 +313,7 @@ async def test_as_process_1_it_reaps_orphans_and_passes_sigterm_on(replica, stor
     script = """trap 'exit 4' TERM; orphan=$(sleep 100 > /dev/null & echo $!); kill -9 $orphan
         while kill -0 $orphan 2> /dev/null; do sleep 0.01; done
         echo reaped by $PPID; kill $PPID; while :; do sleep 0.01; done"""
-    container = "unshare", "--map-root-user", "--pid", "--fork", "--kill-child"
+    container = "unshare", *(["--map-root-user"] if os.geteuid() else []), "--pid", "--fork", "--kill-child"
     words = *container, "slkv", "run", "--prefix", "app/", "--", "sh", "-c", script
     async with started(url_of(replica), *words) as slkv, asyncio.timeout(60):
         assert (await slkv.stdout.read(), await slkv.wait()) == (b"reaped by 1\n", 4)

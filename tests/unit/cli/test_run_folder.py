@@ -133,3 +133,9 @@ def test_a_folder_of_another_run_or_of_kubelet_is_refused(tmp_path):
     (tmp_path / "..data").symlink_to("..2026_03_01")
     with pytest.raises(CommandFailed, match="another program"):
         apply(tmp_path, {})
+
+
+def test_a_file_in_place_of_the_folder_is_refused(tmp_path):
+    (tmp_path / "app.conf").touch()
+    with pytest.raises(CommandFailed, match="is not a folder"):
+        apply(tmp_path / "app.conf", {b"a": b"1"})

@@ -66,6 +66,8 @@ class Folder:
 
     def _take_over(self) -> None:
         """Create and lock the folder unless this is done, and find what earlier runs have left in it."""
+        if os.path.lexists(self._root) and not self._root.is_dir():
+            raise CommandFailed(f"{self._root} is not a folder; --dir takes a folder, which gets a file for each key")
         self._root.mkdir(0o700, parents=True, exist_ok=True)
         if self._lock is not None and os.path.samestat(os.fstat(self._lock), self._root.stat()):
             return
