@@ -26,6 +26,7 @@ def run_on_a_terminal(url, *words):
     """Return what a command has shown on its standard error, and its peak memory in bytes."""
     screen, terminal = pty.openpty()
     began, shown, peak_bytes = time.monotonic(), b"", 0
+    before = os.times()
     environ = build_environ(SLKV_URL=url, TERM="xterm")
     with subprocess.Popen(["slkv", *words], env=environ, stdout=subprocess.DEVNULL, stderr=terminal) as process:
         os.close(terminal)
@@ -34,7 +35,9 @@ def run_on_a_terminal(url, *words):
                 shown += chunk
                 peak_bytes = max(peak_bytes, read_peak_bytes(process.pid))
     assert process.returncode == 0, shown[-2000:]
-    print(f"{words[0]} {words[3]}: {time.monotonic() - began:.1f} s, {peak_bytes >> 20} MiB")
+    cpu_seconds = sum(os.times()[2:4]) - sum(before[2:4])
+    times = f"{time.monotonic() - began:.1f} s, {cpu_seconds:.1f} s of CPU"
+    print(f"{words[0]} {Path(words[1]).name}: {times}, {peak_bytes >> 20} MiB")
     return shown, peak_bytes
 
 

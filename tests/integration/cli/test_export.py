@@ -124,14 +124,14 @@ def test_an_export_that_is_interrupted_early_leaves_nothing(export, tmp_path, mo
 
 
 def test_a_half_written_folder_is_refused_as_a_source_until_an_export_ends(slkv, export, tmp_path, monkeypatch):
-    def fail_at_host(source, name, **options):
-        if name == b"host":
+    def fail_at_db(source, name, **options):
+        if name == b"db":
             raise OSError(errno.ENOSPC, "No space left on device")
         rename(source, name, **options)
 
     rename = os.rename
     with monkeypatch.context() as patch:
-        patch.setattr(os, "rename", fail_at_host)
+        patch.setattr(os, "rename", fail_at_db)
         assert "db/host: No space left" in export(tmp_path).notes
     (tmp_path / "a").write_text("edited")
     assert export(tmp_path).status == ExitStatus.USAGE

@@ -107,34 +107,36 @@ class FolderTarget:
         self.is_half_done = True
         for path, sign in self.losses.read_items():
             if sign == _DELETE:
-                with self._open_parent(path) as (parent, name), contextlib.suppress(FileNotFoundError):
+                with self._open_nearest(path) as (parent, name, _), contextlib.suppress(FileNotFoundError):
                     os.unlink(name, dir_fd=parent)
         for path, _ in self._stale_folders.read_items(descending=True):
-            with self._open_parent(path) as (parent, name):
+            with self._open_nearest(path) as (parent, name, _):
                 _remove_if_empty(name, parent)
+        moved = None  # a new folder moves with all its files
         for path, _ in self._staged.read_items():
             if path in self._unchanged:
                 os.unlink(self._staging + path)
                 continue
-            with self._open_parent(path) as (parent, name):
-                if path in self.losses:
-                    _copy_mode(name, parent, self._staging + path)
-                os.rename(self._staging + path, name, dst_dir_fd=parent)
+            if moved is None or not path.startswith(moved + b"/"):
+                with self._open_nearest(path) as (parent, name, moved):
+                    if moved in self.losses:
+                        _copy_mode(name, parent, self._staging + moved)
+                    os.rename(self._staging + moved, name, dst_dir_fd=parent)
             advance()
         self.is_half_done = False
 
     @contextlib.contextmanager
-    def _open_parent(self, path: bytes) -> Iterator[tuple[int, bytes]]:
-        """Yield the descriptor of a path's folder, which is created if needed, and the last part of the path."""
-        *folders, name = path.split(b"/")
+    def _open_nearest(self, path: bytes) -> Iterator[tuple[int, bytes, bytes]]:
+        """Yield the descriptor of the last folder of a path that exists, and the name and the path of the next part."""
+        parts, depth = path.split(b"/"), 0
         descriptor = os.open(self._root, _OPEN_FOLDER)
         try:
-            for folder in folders:
-                with contextlib.suppress(FileExistsError):
-                    os.mkdir(folder, _FOLDER_MODE, dir_fd=descriptor)
-                descriptor, outer = os.open(folder, _OPEN_FOLDER, dir_fd=descriptor), descriptor
-                os.close(outer)
-            yield descriptor, name
+            with contextlib.suppress(FileNotFoundError):
+                for folder in parts[:-1]:
+                    descriptor, outer = os.open(folder, _OPEN_FOLDER, dir_fd=descriptor), descriptor
+                    os.close(outer)
+                    depth += 1
+            yield descriptor, parts[depth], b"/".join(parts[: depth + 1])
         except OSError as error:
             raise OSError(error.errno, error.strerror, self._root + path) from error
         finally:
