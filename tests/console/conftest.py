@@ -20,6 +20,7 @@ USERS = [build_user("admin", "admin"), build_user("shop", rules=SHOP_RULES), bui
 @pytest.fixture(scope="session")
 def browser(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Browser]:
     with open_browser(tmp_path_factory.mktemp("profile"), host="127.0.0.1") as opened:
+        opened.call("Browser.grantPermissions", {"permissions": ["clipboardReadWrite", "clipboardSanitizedWrite"]})
         yield opened
 
 

@@ -52,7 +52,7 @@ def test_a_restricted_user_sees_and_counts_only_its_keys(store, log_in) -> None:
     window.expect(NAMES, "shop/", "teams/", "flags/", "dark")
     window.expect("#tree .count, .summary", "2 keys", "1", "1", "1")
     window.see("Your rules do not allow writing this key.")
-    assert window.read("main button") == []
+    assert window.read("main button:not(.copy, .history *)") == []
 
     window.see("Live")
     store.transact({"put": "secret", "value": "2"}, {"put": "shop/cart", "value": "2"})

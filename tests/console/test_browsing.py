@@ -52,13 +52,13 @@ def test_the_keyboard_alone_browses_edits_and_deletes(store, log_in) -> None:
     window.press("ArrowLeft", "ArrowLeft")
     window.expect(NAMES, "a/", "b/")
 
-    window.press("Tab", "Tab", "Tab")
+    window.press(*["Tab"] * 5)
     window.type("new")
     window.press("Enter", control=True)
     window.see("Saved as version")
     assert store.get("b/2") == b"new"
 
-    window.press("Escape", "Tab", "Enter")
+    window.press("Escape", "Tab", "Tab", "Enter")
     window.see("Delete this key?")
     window.press("Escape")
     window.expect("dialog")

@@ -103,6 +103,9 @@ def test_a_new_key_overwrites_no_other_and_a_draft_survives_a_visit_elsewhere(st
 def test_an_edit_keeps_the_lease_unless_the_user_drops_it(store, log_in) -> None:
     version = store.put("session", "0", "?ttl=600")
     window = log_in(key="session")
+    window.wait_for("/^Expires in (10|[5-9]) min/.test(document.querySelector('.lease')?.textContent)")
+    first_shown = window.read(".lease")
+    window.wait_for(f"document.querySelector('.lease').textContent !== '{first_shown[0]}'")
     for number, has_lease in ((1, True), (2, False)):
         window.fill("#value", str(number))
         if not has_lease:

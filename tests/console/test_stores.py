@@ -12,11 +12,15 @@ from tests.support.replica.process import running
 
 def test_slkv_serve_has_a_console_without_a_login(open_url, tmp_path: Path) -> None:
     with serve.serving(tmp_path) as (_, address):
-        window = open_url(f"http://{address}/ui/#key=a")
+        window = open_url(f"http://{address}/")
+        window.click("button", "Create a key")
+        window.fill("#new-key", "a")
+        window.press("Enter")
         window.fill("#value", "1")
         window.click("button", "Create")
         window.expect("#tree .name", "a")
-        window.expect(".user", "Open store")
+        window.expect(".store, .user", "default.slkv", "No login required")
+        assert window.tab.evaluate("document.title") == "default.slkv · a · SharedLogKV"
     window.see("The store does not answer")
 
 
@@ -34,6 +38,15 @@ def test_a_leaderless_store_says_that_it_has_no_compare_and_set(open_url) -> Non
         window.see("Saved as version")
         assert store.get("a") == b"mine"
 
+        store.put("old/1", "")
+        store.put("old/2", "")
+        window.click(".row", "old/")
+        window.click(".row button")
+        window.see("This can't be undone")
+        window.click("dialog button", "Delete 2 keys")
+        window.see("The folder is deleted")
+        window.expect("#tree .name, .command", "a")
+
 
 def test_a_read_only_store_shows_why_it_is_not_ready_and_then_offers_no_write(open_url) -> None:
     with serving_in_a_thread(write_mode=WriteMode.READ_ONLY, ready=False) as service:
@@ -50,7 +63,7 @@ def test_a_read_only_store_shows_why_it_is_not_ready_and_then_offers_no_write(op
         window.expect(".history .line", "-1", "+2", "+1")
         window.expect("[role=alert]")
         window.see("This store is read-only.")
-        assert window.read("main button, .browser button") == []
+        assert window.read("main button:not(.copy), .browser button") == []
 
 
 def test_the_console_can_be_turned_off() -> None:

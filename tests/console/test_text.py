@@ -2,6 +2,9 @@
 
 from urllib.parse import quote
 
+from tests.console.window import WAIT_SECONDS
+from tests.support.waiting import wait_until
+
 HTML = """<img src=x onerror="window.ran=1"><script>window.ran=1<b>bold &amp;"""  # without a slash, it is one row
 
 
@@ -50,3 +53,105 @@ def test_bytes_that_are_not_text_are_escaped_and_survive_an_edit(store, log_in) 
             || (toPlainText(bytes) !== null && fromText(toPlainText(bytes)) !== bytes));
     })""")
     assert failures == []
+
+
+ALL = (0, 10**6)
+WINDOWS_PATH = r'{"path": "C:\\data\\x64"}'
+EDITS = (
+    # the stored value, the selected part of the field, the pasted text, the saved value
+    ('{\r\n  "path": "old"\r\n}\r\n', ALL, WINDOWS_PATH, WINDOWS_PATH),
+    ("a\r\nb\r\n", (4, 4), "share=\\\\server\\x64\n", "a\r\nb\r\nshare=\\\\server\\x64\r\n"),
+    ("\ufeffa\r\nb\u00a0\nc\r\u200bd \t", (0, 0), "first\n", "\ufefffirst\r\na\r\nb\u00a0\nc\r\u200bd \t"),
+    ("a\nb\nc\n", ALL, "a\r\nB\r\nc\r\n", "a\nB\nc\n"),  # edited in another program on Windows
+    ("old\n", ALL, "\ufeffx\r\ny\nz\r", "\ufeffx\r\ny\nz\r"),
+    (b"caf\xe9\n", (0, 0), "\\\\server\\x64\r\n", b"\\\\server\\x64\r\ncaf\xe9\n"),
+    (b"\xff", ALL, WINDOWS_PATH, WINDOWS_PATH),
+)
+
+
+def encode(value: str | bytes) -> bytes:
+    return value.encode() if isinstance(value, str) else value
+
+
+def save(window, store, key: str) -> bytes:
+    """Press Ctrl+S, and return the value that the store then has."""
+    window.see("Not saved yet")
+    window.press("s", control=True)
+    window.see("Saved as version")
+    return store.get(key)
+
+
+def test_pasted_text_and_all_other_lines_keep_their_bytes(store, log_in) -> None:
+    for number, (stored, *_) in enumerate(EDITS):
+        store.put(str(number), stored)
+    window = log_in()
+    window.see("Live")
+    for number, (_, selection, pasted, saved) in enumerate(EDITS):
+        window.open_key(str(number))
+        window.select(*selection)
+        window.paste(pasted)
+        assert save(window, store, str(number)) == encode(saved)
+
+    # Neither an undone paste nor the switch for escapes changes a byte. Only the controls for line ends and mark do.
+    window.open_key("4")
+    window.select(*ALL)
+    window.paste("other")
+    window.see("Not saved yet")
+    window.press("z", control=True)
+    window.expect("#value, .editor footer span", "x\ny\nz\n", "")
+    window.select(2, 3)
+    window.paste("\\")
+    window.click("label", "Escape bytes")
+    window.expect("#value", "\\xef\\xbb\\xbfx\\x0d\n\\\\\nz\\x0d")
+    window.click("label", "Escape bytes")
+    assert save(window, store, "4") == "\ufeffx\r\n\\\nz\r".encode()
+    window.click("[aria-label='Copy the value']")
+    wait_until(
+        lambda: window.tab.evaluate("navigator.clipboard.readText()") == "\ufeffx\r\n\\\nz\r",
+        what="the value on the clipboard",
+        timeout_seconds=WAIT_SECONDS,
+    )
+    window.click("label", "Byte order mark")
+    window.click("#line-ends")
+    window.press("ArrowDown")
+    assert save(window, store, "4") == b"x\n\\\nz\n"
+
+
+def test_hidden_characters_are_marked_and_a_new_name_keeps_them_after_a_warning(store, log_in) -> None:
+    store.transact({"put": "host", "value": ""}, {"put": "host ", "value": "on"})
+    window = log_in(key="host%20")
+    window.see("Live")
+    store.put("host ", " o\u200bn\t \n")
+    window.expect("#tree .name, main h1, .changes .name", "host", r"host\x20", r"host\x20", r"host\x20")
+    window.expect(".code :is(.spaces, .framed, .tab)", " ", "\u200b", "\t", " ")
+    window.expect(
+        ".hidden-text", "Line 1 has a zero-width space.", "It begins with a space.", "It ends with a line break."
+    )
+    window.expect(".history li:first-child .added .sign-of", "ZWSP", "LF")
+
+    window.click("[aria-label='New key']")
+    window.click("#new-key")
+    window.paste(" a\\x41\u00a0\n")
+    window.see("The name has hidden characters: space, no-break space, line break")
+    window.click("button", "Continue with this name")
+    window.expect("main h1", r"\x20a\\x41\xc2\xa0\x0a")
+    window.click("button", "Create")
+    window.see("Saved as version")
+    assert store.get(" a\\x41\u00a0\n") == b""
+
+
+def test_a_formatted_view_changes_nothing_and_broken_syntax_can_be_saved(store, log_in) -> None:
+    store.put("limits", compact := '{"id":12345678901234567890,"2":1.10,"2":[]}')
+    store.put("app.yaml", "a: {b: 1}\n")
+    window = log_in(key="limits")
+    window.expect(".syntax", 'JSON: Line 1, column 37: the member "2" appears twice.')
+    window.click("button", "Formatted")
+    window.expect(".formatted .lines > *", "{", '  "id": 12345678901234567890,', '  "2": 1.10,', '  "2": []', "}")
+    window.click("button", "Text")
+    window.expect("#value, .editor footer span", compact, "")
+
+    window.open_key("app.yaml")
+    window.expect(".syntax", "Valid YAML")
+    window.fill("#value", broken := "a: 1\n\tb: 2\n")
+    window.expect(".syntax", "Not valid YAML. Line 2, column 1: tab characters must not be used in indentation.")
+    assert save(window, store, "app.yaml") == broken.encode()

@@ -3,6 +3,7 @@
 import json
 from collections.abc import Callable
 from typing import Any, Final
+from urllib.parse import quote
 
 from tests.support.chromium import Browser, Tab
 from tests.support.waiting import DeadlinePassed, wait_until
@@ -10,7 +11,7 @@ from tests.support.waiting import DeadlinePassed, wait_until
 WAIT_SECONDS: Final = 20.0
 _KEY_CODES: Final = {
     "Tab": 9, "Enter": 13, "Escape": 27, "End": 35, "Home": 36, "ArrowLeft": 37, "ArrowUp": 38, "ArrowRight": 39,
-    "ArrowDown": 40, "a": 65, "/": 191,
+    "ArrowDown": 40, "Delete": 46, "a": 65, "s": 83, "v": 86, "z": 90, "/": 191,
 }  # fmt: skip
 _CONTROL: Final = 2
 
@@ -87,6 +88,22 @@ class Window:
         """Click a field, and replace its content."""
         self.click(selector)
         self.type(text)
+
+    def select(self, start: int, end: int) -> None:
+        """Focus the value, and select a part of its text."""
+        self.tab.evaluate(
+            f"{_select('#value')}.forEach(each => (each.focus(), each.setSelectionRange({start}, {end})))"
+        )
+
+    def paste(self, text: str) -> None:
+        """Put a text on the clipboard, and paste it into the field that has the focus."""
+        self.tab.evaluate(f"navigator.clipboard.writeText({json.dumps(text)})")
+        self.press("v", control=True)
+
+    def open_key(self, key: str) -> None:
+        """Select a key, and wait for its value."""
+        self.tab.evaluate(f"window.lastField = document.querySelector('#value'); location.hash = '#key={quote(key)}'")
+        self.wait_for("![null, window.lastField].includes(document.querySelector('#value'))")
 
     def list_errors(self) -> list[object]:
         """Return the page's exceptions, and all that the browser has logged except for failed requests."""

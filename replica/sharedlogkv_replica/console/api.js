@@ -18,12 +18,21 @@ export class Problem extends Error {
 const parseProblem = ({ type, title, detail }) => new Problem(type.split("/").pop(), title, detail);
 const unreachable = () => new Problem("unreachable", "The store does not answer", "Check the connection.");
 
-const parseVersion = (item) => ({ value: fromMember(item, "value"), version: item.version, lease: item.lease });
+const parseVersion = ({ version, lease, time, user, ...item }) => ({
+  value: fromMember(item, "value"),
+  ...{ version, lease, time, user },
+});
+// A browser repeats a request if its connection closes, and the repetition would fail its own condition.
+const createIdempotencyKey = () => crypto.getRandomValues(new Uint32Array(4)).join("-");
 const parseRange = (range) => ({ start: fromMember(range, "start"), end: fromMember(range, "end") });
 
 /** Return whether one of the `read` or `write` ranges of a caller contains `key`. */
 export const covers = (ranges, key) =>
   ranges.some(({ start, end }) => start <= key && (end === undefined || key < end));
+
+/** Return whether one of the ranges contains all keys that begin with `folder`, which ends with a slash. */
+export const coversPrefix = (ranges, folder) =>
+  ranges.some(({ start, end }) => start <= folder && (end === undefined || `${folder.slice(0, -1)}0` <= end));
 
 /** Return a name and a password in the form that `Api` takes in place of a token. */
 export const basic = (name, password) =>
@@ -41,7 +50,7 @@ export class Api {
     this.#onUnauthenticated = onUnauthenticated;
   }
 
-  /** Return the caller: `{user, read, write, monitor, writeMode}`. */
+  /** Return the caller: `{user, read, write, monitor, writeMode, store}`. */
   async whoami(signal) {
     const caller = await this.#getJson("whoami", {}, signal).catch((error) => {
       if (this.#credentials !== "omit" || !["foreign", "unreachable"].includes(error.kind)) throw error;
@@ -58,6 +67,11 @@ export class Api {
     return this.#getJson("status", {}, signal);
   }
 
+  /** Return `{ttl, remainingSeconds}`. */
+  describeLease(id, signal) {
+    return this.#getJson(`leases/${id}`, {}, signal);
+  }
+
   /** Return a page of `/v1/keys`. Each item has either `key` or `prefix`. */
   async listTree(query, signal) {
     const page = await this.#getJson("keys", query, signal);
@@ -65,7 +79,7 @@ export class Api {
     return { ...page, items: page.items.map(parse) };
   }
 
-  /** Return `{revision, current}`. `current` is `{value, version, lease}`, or null if the key does not exist. */
+  /** Return `{revision, current}`. `current` is `{value, version, lease, time, user}`, or null for a missing key. */
   async read(key, signal) {
     const { revision, items } = await this.#getJson("kv", { start: key, end: `${key}\0` }, signal);
     return { revision, current: items.length ? parseVersion(items[0]) : null };
@@ -83,19 +97,27 @@ export class Api {
     const headers = {};
     if (ifVersion !== undefined) {
       headers[ifVersion === null ? "If-None-Match" : "If-Match"] = ifVersion === null ? "*" : `"${ifVersion}"`;
-      // A browser repeats a request if its connection closes, and the repetition would fail its own condition.
-      headers["Idempotency-Key"] = crypto.getRandomValues(new Uint32Array(4)).join("-");
+      headers["Idempotency-Key"] = createIdempotencyKey();
     }
     const request = value === null ? { method: "DELETE" } : { method: "PUT", body: toArray(value) };
-    const signal = AbortSignal.timeout(TIMEOUT_MS);
     try {
-      const response = await this.#send(`kv/${percentEncode(key)}`, { lease }, { ...request, headers, signal });
+      const response = await this.#sendWrite(`kv/${percentEncode(key)}`, { lease }, { ...request, headers });
       return Number(response.headers.get("ETag").match(/\d+/)[0]);
     } catch (problem) {
       if (problem.kind === "precondition-failed") return null;
-      if (!["foreign", "unreachable"].includes(problem.kind)) throw problem;
-      throw new Problem("outcome-unknown", "It is unknown whether the write happened", `${problem.title}.`);
+      throw problem;
     }
+  }
+
+  /** Delete the keys in one transaction. Return `{deleted, revision}`. */
+  deleteAll(keys) {
+    const operations = keys.map((key) => ({ deleteBase64: btoa(key) }));
+    return this.#delete(operations, keys.length);
+  }
+
+  /** Delete the `count` keys that begin with `prefix` in one transaction. Return `{deleted, revision}`. */
+  deletePrefix(prefix, count) {
+    return this.#delete([{ deleteBase64: btoa(prefix), prefix: true }], count);
   }
 
   /**
@@ -103,11 +125,20 @@ export class Api {
    *
    * Each event is `{key, current, previous}`, with null for a key that does not exist.
    */
-  async *watch(query, signal) {
+  watch(query, signal) {
+    return this.#readLines("watch", query, signal);
+  }
+
+  /** Yield the lines of a scan of the log, in the form of `watch`. The last line has `complete`. */
+  readChanges(query, signal) {
+    return this.#readLines("changes", query, signal);
+  }
+
+  async *#readLines(path, query, signal) {
     const stop = new AbortController();
     let silence = setTimeout(() => stop.abort(), SILENCE_MS);
     try {
-      const response = await this.#send("watch", query, { signal: AbortSignal.any([signal, stop.signal]) });
+      const response = await this.#send(path, query, { signal: AbortSignal.any([signal, stop.signal]) });
       const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();
       for (let rest = ""; ;) {
         const { value: text } = await reader.read().catch(() => ({}));
@@ -136,6 +167,25 @@ export class Api {
     return { ...line, events, size: text.length };
   }
 
+  /** Return `{deleted, revision}`. The answer to a repetition has no counts, so `expected` stands in for them. */
+  async #delete(operations, expected) {
+    const headers = { "Idempotency-Key": createIdempotencyKey() };
+    const response = await this.#sendWrite(
+      "txn",
+      {},
+      { method: "POST", headers, body: JSON.stringify({ then: operations }) },
+    );
+    const { revision, results } = await response.json();
+    return { revision, deleted: results.length ? results.reduce((sum, { deleted }) => sum + deleted, 0) : expected };
+  }
+
+  #sendWrite(path, query, request) {
+    return this.#send(path, query, { ...request, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch((problem) => {
+      if (!["foreign", "unreachable"].includes(problem.kind)) throw problem;
+      throw new Problem("outcome-unknown", "It is unknown whether the write happened", `${problem.title}.`);
+    });
+  }
+
   async #getJson(path, query, signal) {
     const limited = AbortSignal.any([AbortSignal.timeout(TIMEOUT_MS), ...(signal ? [signal] : [])]);
     const response = await this.#send(path, query, { signal: limited });
@@ -151,7 +201,8 @@ export class Api {
     if (this.#writeToken) headers["SLKV-Token"] = this.#writeToken;
     const options = { ...request, headers, credentials: this.#credentials, cache: "no-store", redirect: "error" };
     const response = await fetch(url, options).catch(() => Promise.reject(unreachable()));
-    if (response.status === 204 || response.status === 412) this.#writeToken = response.headers.get("SLKV-Token");
+    if (request.method && (response.ok || response.status === 412))
+      this.#writeToken = response.headers.get("SLKV-Token");
     if (response.ok) return response;
     const problem = await response.json().catch(() => null);
     if (typeof problem?.type === "string") throw this.#note(parseProblem(problem));

@@ -1,28 +1,27 @@
 // Keys and values are bytes. The console keeps them as byte strings, in which each character is one byte.
 // Such strings compare in the order of the store. They become text only to be shown or edited.
 
+import { HIDDEN } from "./hidden.js";
+
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-// Well-formed sequences of several bytes (RFC 3629 section 4), or any other byte that is not plain ASCII.
-const NOT_ASCII = new RegExp(
-  [
-    /[\xc2-\xdf][\x80-\xbf]/,
-    /(?:\xe0[\xa0-\xbf]|[\xe1-\xec\xee\xef][\x80-\xbf]|\xed[\x80-\x9f])[\x80-\xbf]/,
-    /(?:\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf]{2}/,
-    /[^\x20-\x7e]|\\/,
-  ]
-    .map((part) => part.source)
-    .join("|"),
-  "g",
-);
+// Runs of ASCII and of well-formed sequences (RFC 3629 section 4), or one other byte. The bound limits the stack.
+const SEQUENCE = [
+  /[\0-\x7f]|[\xc2-\xdf][\x80-\xbf]/,
+  /(?:\xe0[\xa0-\xbf]|[\xe1-\xec\xee\xef][\x80-\xbf]|\xed[\x80-\x9f])[\x80-\xbf]/,
+  /(?:\xf0[\x90-\xbf]|[\xf1-\xf3][\x80-\xbf]|\xf4[\x80-\x8f])[\x80-\xbf]{2}/,
+];
+const TEXT_OR_BYTE = new RegExp(`((?:${SEQUENCE.map((part) => part.source).join("|")}){1,8192})|[^]`, "g");
 
-// Characters that are invisible, or change the order of others. A text field would also drop a carriage return.
-// The joiners are allowed, because emoji and some scripts need them.
-const HIDDEN = /(?![\n\t\u200c\u200d])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/u;
+const BINARY = /[\0-\x08\x0b\x0c\x0e-\x1f\x7f]/;
+const ESCAPED_IN_VALUE = new RegExp(String.raw`\\|${HIDDEN}`, "gu");
+// A space is seen only between two other characters of a name's part.
+const ESCAPED_IN_NAME = new RegExp(String.raw`[\\\t\n]|${HIDDEN}|(?<![^ /]) | (?![^ /])`, "gu");
 
 const hex = (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0");
 const escapeByte = (byte) => `\\x${hex(byte)}`;
+const decode = (bytes) => (/[^\0-\x7f]/.test(bytes) ? decoder.decode(toArray(bytes)) : bytes);
 
 export function toArray(bytes) {
   const array = new Uint8Array(bytes.length);
@@ -39,23 +38,22 @@ export function fromText(text) {
   return bytes;
 }
 
-/** Return the text that shows `bytes` exactly without escapes; null if there is none. */
+/** Return the text that `bytes` encode; null if they are not UTF-8, or have control characters that no text has. */
 export function toPlainText(bytes) {
+  if (BINARY.test(bytes)) return null;
   try {
-    const text = decoder.decode(toArray(bytes));
-    return HIDDEN.test(text) ? null : text;
+    return decode(bytes);
   } catch {
     return null;
   }
 }
 
 /** Return text with `\xNN` for each byte that is hidden or not UTF-8, and with `\\` for a backslash. */
-export function toEscaped(bytes, { keepLines = false } = {}) {
-  return bytes.replace(NOT_ASCII, (found) => {
-    if (found === "\\") return "\\\\";
-    if (keepLines && (found === "\n" || found === "\t")) return found;
-    return found.length === 1 ? escapeByte(found) : (toPlainText(found) ?? found.replace(/[^]/g, escapeByte));
-  });
+export function toEscaped(bytes, { isValue = false } = {}) {
+  const escape = (found) => (found === "\\" ? "\\\\" : fromText(found).replace(/[^]/g, escapeByte));
+  return bytes.replace(TEXT_OR_BYTE, (byte, text) =>
+    text ? decode(text).replace(isValue ? ESCAPED_IN_VALUE : ESCAPED_IN_NAME, escape) : escapeByte(byte),
+  );
 }
 
 /** Reverse `toEscaped`. A backslash that begins no escape stands for itself. */

@@ -2,8 +2,9 @@
 
 import { linkToKey } from "./address.js";
 import { toEscaped } from "./bytes.js";
-import { formatTime } from "./format.js";
 import { useFeed } from "./live.js";
+import { Name } from "./marks.js";
+import { Author, Moment } from "./moment.js";
 import { html, useState } from "./view.js";
 
 export function Changes() {
@@ -26,15 +27,14 @@ export function Changes() {
   `;
 }
 
-function Change({ change: { isGap, key, revision, isDeletion, time } }) {
+function Change({ change: { isGap, key, revision, isDeletion, time, user } }) {
   if (isGap) return html`<li class="gap">Changes may be missing here</li>`;
   return html`
     <li>
-      <a href=${linkToKey(key)} title=${toEscaped(key)}>
-        <span class="name">${toEscaped(key)}</span>
+      <a href=${linkToKey(key)} title="${toEscaped(key)}, revision ${revision}">
+        <span class="name"><${Name} bytes=${key} /></span>
         <span class="badge ${isDeletion ? "removed" : "added"}">${isDeletion ? "delete" : "put"}</span>
-        <span class="muted">rev ${revision}</span>
-        <time class="muted">${formatTime(time)}</time>
+        <span class="origin"><${Moment} time=${time} /><${Author} user=${user} /></span>
       </a>
     </li>
   `;

@@ -1,8 +1,9 @@
 // Shows how two values differ, line by line, and within a changed line word by word.
 
 import { toEscaped, toPlainText } from "./bytes.js";
+import { compare } from "./compare.js";
 import { formatCount } from "./format.js";
-import "./vendor-diff.js"; // defines the global `Diff`
+import { labelHidden, markSpaces } from "./marks.js";
 import { html, useMemo } from "./view.js";
 
 const CONTEXT_LINES = 2;
@@ -10,18 +11,8 @@ const SHOWN_LINES = 300;
 const SHOWN_CHARACTERS = 4000; // of one line
 const COMPARED_BYTES = 64 << 10;
 const CONTEXT_BYTES = 200; // around the change in a larger value
-const MAX_EDITS = 300; // beyond it, the search for the shortest difference takes too long
 
 const SIGNS = { added: "+", removed: "-", same: " " };
-
-/** Return runs `{value, added, removed}` of the elements of two arrays. */
-function compare(before, after) {
-  const replaced = [
-    { value: before, removed: true },
-    { value: after, added: true },
-  ];
-  return globalThis.Diff.diffArrays(before, after, { maxEditLength: MAX_EDITS }) ?? replaced;
-}
 
 /** Return the rows `{kind, parts}` of one line that has replaced another. */
 function markWords(before, after) {
@@ -35,12 +26,24 @@ function markWords(before, after) {
   ];
 }
 
+/** Return the lines of two texts. A line keeps its end only where that tells something: the end is then shown. */
+function splitLines(texts) {
+  const present = texts.filter(Boolean);
+  const end = present.some((text) => /(?<!\r)\n/.test(text)) ? "\n" : "\r\n";
+  const isFinalUsual = present.every((text) => text.endsWith(end) && text.slice(0, -end.length).includes("\n"));
+  return texts.map((text) => {
+    const lines = text ? text.split(end) : [];
+    if (lines.at(-1) !== "") return lines;
+    return isFinalUsual ? lines.slice(0, -1) : [...lines.slice(0, -2), lines.at(-2) + end];
+  });
+}
+
 function buildRows(before, after, isContent) {
   const plain = [before, after].map((bytes) => toPlainText(bytes ?? ""));
   const texts = plain.includes(null)
-    ? [before, after].map((bytes) => toEscaped(bytes ?? "", { keepLines: true }))
+    ? [before, after].map((bytes) => toEscaped(bytes ?? "", { isValue: true }))
     : plain;
-  const runs = compare(...texts.map((text) => (text ? text.split("\n") : [])));
+  const runs = compare(...splitLines(texts));
   const toRows = (kind, lines) => lines.slice(0, SHOWN_LINES + 1).map((text) => ({ kind, parts: [{ text }] }));
   const rows = [];
   for (let at = 0; at < runs.length && rows.length <= SHOWN_LINES; at++) {
@@ -83,11 +86,17 @@ const shorten = (text) =>
     ? `${text.slice(0, SHOWN_CHARACTERS / 2)} […] ${text.slice(-SHOWN_CHARACTERS / 2)}`
     : text;
 
-const renderPart = ({ text, isMarked }) => (isMarked ? html`<mark>${shorten(text)}</mark>` : shorten(text));
+function renderPart({ text, isMarked }, at, { length }, isAlone) {
+  // A space between two words is seen anyway.
+  const edges = { atStart: at === 0 && isAlone, atEnd: at === length - 1 || (isMarked && text.trim() === "") };
+  const shown = markSpaces(shorten(text), labelHidden, edges);
+  return isMarked ? html`<mark>${shown}</mark>` : shown;
+}
 
 /** `before` and `after` are bytes, or null for a missing key. With `isContent`, unchanged lines are shown too. */
 export function Difference({ before, after, isContent = false }) {
   return useMemo(() => {
+    const isOneLine = [before, after].every((bytes) => !bytes?.slice(0, -1).includes("\n"));
     const isSame = before === after && !isContent;
     const rows = isSame ? [{ note: "The value is the same" }] : buildBoundedRows(before, after, isContent);
     return html`
@@ -98,7 +107,7 @@ export function Difference({ before, after, isContent = false }) {
             : html`
                 <div class="line ${kind}">
                   <span class="sign">${SIGNS[kind]}</span>
-                  <span>${parts.map(renderPart)}</span>
+                  <span>${parts.map((part, at) => renderPart(part, at, parts, isOneLine))}</span>
                 </div>
               `,
         )}

@@ -1,24 +1,18 @@
 // The value of a key. It follows the store until the user types, and is then a draft that is based on one version.
 
-import { fromEscaped, fromText, toEscaped, toPlainText } from "./bytes.js";
 import { Difference } from "./difference.js";
+import { fromField, toField } from "./field.js";
 import { useStore } from "./live.js";
+import { ValueField } from "./value-field.js";
 import { html, useLayoutEffect, useMemo, useRef, useState } from "./view.js";
 import { Notice, ProblemNotice } from "./widgets.js";
 import { isSameVersion, LeaseChoice, NoConditions, useWrite } from "./writing.js";
 
-/** The unsaved `{text, isEscaped, base}` by key. A draft survives a visit to another key. */
+/** The unsaved fields (field.js) by key, each with its `base`. A draft survives a visit to another key. */
 const drafts = new Map();
 addEventListener("beforeunload", (event) => drafts.size > 0 && event.preventDefault());
 
 export const forgetDrafts = () => drafts.clear();
-
-function toField(bytes, wantsEscapes) {
-  const plain = wantsEscapes ? null : toPlainText(bytes);
-  return { text: plain ?? toEscaped(bytes, { keepLines: true }), isEscaped: plain === null };
-}
-
-const fromField = ({ text, isEscaped }) => (isEscaped ? fromEscaped(text) : fromText(text));
 
 export function Editor({ name, live, mayWrite }) {
   const { caller } = useStore();
@@ -27,10 +21,11 @@ export function Editor({ name, live, mayWrite }) {
   const [wantsEscapes, setWantsEscapes] = useState(false);
   const area = useRef();
   const { current } = live.data;
-  const stored = useMemo(() => toField(current?.value ?? "", wantsEscapes), [current?.value, wantsEscapes]);
   const draft = drafts.get(name);
-  const field = draft ?? { ...stored, base: current };
-  const isOutdated = !isSameVersion(field.base, current);
+  const base = draft ? draft.base : current;
+  const original = useMemo(() => toField(base?.value ?? "", wantsEscapes), [base?.value, wantsEscapes]);
+  const field = draft ?? { ...original, base };
+  const isOutdated = !isSameVersion(base, current);
   const maySave = mayWrite && !writing.isBusy && (draft !== undefined || current === null);
   useLayoutEffect(() => {
     if (current === null && !document.activeElement.closest("#tree, .changes")) area.current?.focus();
@@ -46,28 +41,35 @@ export function Editor({ name, live, mayWrite }) {
     writing.reset();
     area.current.focus();
   };
-  const save = async (base) => {
+  const save = async (replaced) => {
     if (!maySave) return;
     setDraft(field); // a new key with an empty value has no draft yet
-    if (!(await writing.write(fromField(field), base))) return;
+    if (!(await writing.write(fromField(field), replaced))) return;
     const typedMeanwhile = drafts.get(name) !== field && drafts.get(name);
     setDraft(typedMeanwhile && { ...typedMeanwhile, base: live.data.current });
     area.current?.focus();
   };
-  const onInput = ({ target: { value: text } }) => {
-    const isUnchanged = !isOutdated && text === stored.text && field.isEscaped === stored.isEscaped;
-    setDraft(isUnchanged && !writing.isBusy ? null : { ...field, text });
+  const onChange = (changed) => {
+    const isUnchanged = !isOutdated && !writing.isBusy && fromField(changed) === (current?.value ?? "");
+    setDraft(isUnchanged && changed.text === original.text ? null : { ...changed, base });
   };
-  const onKeyDown = (event) => {
-    if (event.key === "Escape") document.getElementById("tree").focus();
-    if (event.key !== "Enter" || !(event.ctrlKey || event.metaKey)) return;
-    event.preventDefault();
-    save(field.base);
+  const onEscapes = (isWanted, changed) => {
+    setWantsEscapes(isWanted);
+    setDraft(draft && { ...changed, base });
   };
-  const switchEscapes = ({ target: { checked } }) => {
-    setWantsEscapes(checked);
-    setDraft(draft && { ...draft, ...toField(fromField(draft), checked) });
-  };
+  useLayoutEffect(() => {
+    const onKeyDown = (event) => {
+      const isInField = event.target === area.current;
+      if (event.key === "Escape" && isInField) document.getElementById("tree").focus();
+      const isSave = event.key?.toLowerCase() === "s" || (event.key === "Enter" && isInField);
+      if (!isSave || !(event.ctrlKey || event.metaKey) || event.altKey) return;
+      if (document.querySelector("dialog, .keys-page[hidden]")) return;
+      event.preventDefault();
+      save(base);
+    };
+    addEventListener("keydown", onKeyDown);
+    return () => removeEventListener("keydown", onKeyDown);
+  });
 
   const describe = () => {
     if (caller.writeMode === "ReadOnly") return "This store is read-only.";
@@ -79,19 +81,11 @@ export function Editor({ name, live, mayWrite }) {
   };
   return html`
     <section class="editor card">
-      <header>
-        <h2><label for="value">Value</label></h2>
-        <label class="choice" title="Show and type any byte as \\xNN, and a backslash as \\\\">
-          <input type="checkbox" checked=${field.isEscaped} onChange=${switchEscapes} />Escape bytes as \\xNN
-        </label>
-      </header>
-      <textarea
-        id="value" ref=${area} value=${field.text} readonly=${!mayWrite} spellcheck=${false} autocapitalize="off"
-        rows=${Math.max(3, field.text.split("\n", 16).length, Math.min(16, Math.ceil(field.text.length / 80)))}
+      <${ValueField}
+        ...${{ name, field, original, wantsEscapes, mayWrite, area, onChange, onEscapes }}
         placeholder=${current ? "The value is empty." : mayWrite ? "Type a value to create this key." : ""}
-        onInput=${onInput} onKeyDown=${onKeyDown}
       />
-      ${draft && html`<${LeaseChoice} base=${writing.hasLost ? writing.winner : field.base} writing=${writing} />`}
+      ${draft && html`<${LeaseChoice} base=${writing.hasLost ? writing.winner : base} writing=${writing} />`}
       ${mayWrite && html`<${NoConditions} />`}
       <${ProblemNotice} problem=${writing.problem} />
       ${
@@ -105,8 +99,8 @@ export function Editor({ name, live, mayWrite }) {
           !writing.hasLost &&
           html`
           ${draft && html`<button onClick=${discard}>Discard</button>`}
-          <button class="primary" aria-disabled=${!maySave} onClick=${() => save(field.base)}>
-            ${field.base ? "Save" : "Create"}
+          <button class="primary" title="Ctrl+S" aria-disabled=${!maySave} onClick=${() => save(base)}>
+            ${base ? "Save" : "Create"}
           </button>
         `
         }

@@ -15,7 +15,7 @@ export class Feed {
   state = "connecting";
   problem = null;
   revision = null;
-  /** The latest changes, oldest first: `{id, key, revision, isDeletion, time}`, or `{id, isGap}`. */
+  /** The latest changes, oldest first: `{id, key, revision, isDeletion, time, user}`, or `{id, isGap}`. */
   recent = [];
 
   #api;
@@ -62,8 +62,10 @@ export class Feed {
       this.revision = this.#resumeFrom = line.revision;
       if ("stalenessMs" in line && !(isFirst && state === "busy"))
         state = line.stalenessMs > STALE_MS ? "stale" : "live";
+      // A replica of an earlier release sends no time.
+      const { revision, time = new Date().toISOString(), user } = line;
       for (const { key, current } of line.events.slice(-RECENT_CHANGES)) {
-        this.#remember({ key, revision: line.revision, isDeletion: current === null, time: Date.now() });
+        this.#remember({ key, revision, isDeletion: current === null, time, user });
       }
       this.#publish(state, isFirst ? null : line.events.map((event) => event.key));
       isFirst = false;

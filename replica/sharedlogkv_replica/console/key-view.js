@@ -1,22 +1,30 @@
 // One key: its name and version, its editor, and its history.
 
 import { covers } from "./api.js";
-import { toEscaped } from "./bytes.js";
+import { toEscaped, toPlainText } from "./bytes.js";
 import { Difference } from "./difference.js";
 import { Editor } from "./editor.js";
 import { formatBytes } from "./format.js";
 import { History } from "./history.js";
+import { Lease } from "./lease.js";
 import { useLive, useStore } from "./live.js";
+import { listHidden, Name } from "./marks.js";
+import { Author, Moment } from "./moment.js";
 import { html, useState } from "./view.js";
-import { Dialog, Icon, Notice, ProblemNotice } from "./widgets.js";
+import { CopyButton, Dialog, Icon, Notice, ProblemNotice } from "./widgets.js";
 import { LeaseChoice, NoConditions, useWrite } from "./writing.js";
 
 export function KeyView({ name }) {
   const { caller } = useStore();
-  const text = toEscaped(name);
-  const folderEnd = text.lastIndexOf("/", text.length - 2) + 1;
+  const folderEnd = name.lastIndexOf("/", name.length - 2) + 1;
   const title = html`
-    <h1 class="mono"><span class="muted">${text.slice(0, folderEnd)}</span>${text.slice(folderEnd)}</h1>
+    <div class="title">
+      <h1 class="mono">
+        <span class="muted"><${Name} bytes=${name.slice(0, folderEnd)} /></span>
+        <${Name} bytes=${name.slice(folderEnd)} />
+      </h1>
+      <${CopyButton} what="the name" read=${() => toPlainText(name) ?? toEscaped(name)} />
+    </div>
   `;
   return html`
     <article class="key-view">
@@ -41,6 +49,7 @@ function ReadableKey({ name, title }) {
 
   const { current } = live.data;
   const mayWrite = caller.writeMode !== "ReadOnly" && covers(caller.write, name);
+  const hidden = listHidden(name).join(", ");
   const remove = () => setChange({ title: "Delete this key?", action: "Delete", value: null, base: current });
   const restore = ({ version, value }) =>
     setChange({ title: `Restore version ${version}?`, action: "Restore", value, base: current });
@@ -54,11 +63,13 @@ function ReadableKey({ name, title }) {
             ? html`
               <span class="badge">${current.version ? `Version ${current.version}` : "No version yet"}</span>
               <span class="badge">${formatBytes(current.value.length)}</span>
-              ${current.lease && html`<span class="badge warning">Lease ${current.lease}</span>`}
+              ${current.lease && html`<${Lease} key=${current.lease} id=${current.lease} />`}
+              <span class="origin"><${Moment} time=${current.time} /> <${Author} user=${current.user} /></span>
             `
             : html`<span class="badge removed">This key does not exist</span>`
         }
       </p>
+      ${hidden && html`<p class="hint warning-text">The name has hidden characters: ${hidden}.</p>`}
     </header>
     <${ProblemNotice} problem=${live.problem} />
     <${Editor} name=${name} live=${live} mayWrite=${mayWrite} />
@@ -76,7 +87,7 @@ function Confirmation({ name, live, change: { title, action, value, base }, onCl
       title=${title} action=${action} isDangerous=${value === null} isBusy=${writing.isBusy}
       onSubmit=${submit} onClose=${onClose}
     >
-      <p class="mono">${toEscaped(name)}</p>
+      <p class="mono"><${Name} bytes=${name} /></p>
       <${Difference} before=${base?.value ?? null} after=${value} />
       ${value !== null && html`<${LeaseChoice} base=${base} writing=${writing} />`}
       <${NoConditions} />

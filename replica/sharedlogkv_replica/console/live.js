@@ -92,3 +92,13 @@ export function useFeed() {
   }, [feed]);
   return feed;
 }
+
+/** Return the time, and render again each second. */
+export function useNow() {
+  const [, render] = useState();
+  useLayoutEffect(() => {
+    const timer = setInterval(() => document.hidden || render({}), 1000);
+    return () => clearInterval(timer);
+  }, []);
+  return Date.now();
+}

@@ -1,6 +1,7 @@
 // The frame around all pages: navigation, the state of the feed, and the user.
 
 import { linkToKey, readAddress } from "./address.js";
+import { toEscaped } from "./bytes.js";
 import { Feed } from "./feed.js";
 import { KeysPage } from "./keys-page.js";
 import { Store, useFeed } from "./live.js";
@@ -9,6 +10,9 @@ import { savedTheme } from "./storage.js";
 import { runWhileVisible } from "./timing.js";
 import { html, useLayoutEffect, useMemo, useRef, useState } from "./view.js";
 import { Icon, ProblemNotice } from "./widgets.js";
+
+// In a cluster, a store is `<cluster>/<namespace>/<name>`. A cluster's UID tells people nothing.
+const CLUSTER_UID = /^[0-9a-f-]{36}\//;
 
 const FEED_STATES = {
   connecting: "Connecting",
@@ -28,6 +32,11 @@ export function Shell({ api, firstCaller, onLogOut }) {
   const key = useRef(null); // stays selected during a visit to the overview
   if (!isOverview) key.current = address.key;
 
+  const storeName = caller.store?.replace(CLUSTER_UID, "");
+  const title = [isOverview ? "Overview" : toEscaped(key.current ?? ""), "SharedLogKV"];
+  useLayoutEffect(() => {
+    document.title = [storeName, ...title].filter(Boolean).join(" · "); // a narrow tab shows only the beginning
+  });
   useLayoutEffect(() => {
     const follow = () => setAddress(readAddress());
     addEventListener("hashchange", follow);
@@ -41,6 +50,7 @@ export function Shell({ api, firstCaller, onLogOut }) {
     <${Store.Provider} value=${store}>
       <header class="top">
         <span class="brand"><img src="logo.svg" alt="" width="24" height="24" />SharedLogKV</span>
+        ${storeName && html`<span class="store" title="The store ${caller.store}">${storeName}</span>`}
         <nav aria-label="Pages">
           ${
             mayRead &&
@@ -50,7 +60,11 @@ export function Shell({ api, firstCaller, onLogOut }) {
         </nav>
         ${mayRead && html`<${FeedState} />`}
         ${caller.writeMode !== "Leader" && html`<span class="badge warning">${caller.writeMode}</span>`}
-        <span class="user">${caller.user || "Open store"}</span>
+        ${
+          caller.user
+            ? html`<span class="user">${caller.user}</span>`
+            : html`<span class="user muted" title="This store has no users">No login required</span>`
+        }
         <button class="quiet" aria-label="Switch between light and dark" title="Light or dark" onClick=${switchTheme}>
           <${Icon} name="theme" />
         </button>

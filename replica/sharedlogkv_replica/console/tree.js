@@ -5,6 +5,7 @@ import { linkToKey } from "./address.js";
 import { percentEncode, toEscaped } from "./bytes.js";
 import { formatBytes, formatCount, formatNumber } from "./format.js";
 import { useFeed, useLive, useStore } from "./live.js";
+import { Name } from "./marks.js";
 import { html, useLayoutEffect, useRef, useState } from "./view.js";
 import { Icon, ProblemNotice } from "./widgets.js";
 
@@ -18,8 +19,8 @@ const lowerAscii = (bytes) => bytes.replace(/[A-Z]/g, (letter) => letter.toLower
 export const listFolders = (key) =>
   [...key.matchAll(/\//g)].slice(0, REVEALED_FOLDERS).map(({ index }) => key.slice(0, index + 1));
 
-/** `query` is `{prefix}` for a tree, or `{prefix, contains}` for a search. */
-export function Tree({ query, selected }) {
+/** `query` is `{prefix}` for a tree, or `{prefix, contains}` for a search. `onDelete` gets a folder. */
+export function Tree({ query, selected, onDelete }) {
   const element = useRef();
   const [open, setOpen] = useState(new Set());
   const [activeId, setActiveId] = useState(null);
@@ -60,6 +61,7 @@ export function Tree({ query, selected }) {
       Home: () => moveTo(rows[0]),
       End: () => moveTo(rows.at(-1)),
       Enter: () => (row ?? rows[0])?.click(),
+      Delete: () => row?.querySelector("button")?.click(),
       " ": () => row?.click(),
     }[event.key];
     if (!action) return;
@@ -67,7 +69,7 @@ export function Tree({ query, selected }) {
     action();
   };
 
-  const tree = { open, toggle, selected, activeId, setActiveId };
+  const tree = { open, toggle, selected, activeId, setActiveId, onDelete };
   return html`
     <div
       id="tree" ref=${element} role="tree" aria-label="Keys" tabindex="0" aria-activedescendant=${activeId}
@@ -126,7 +128,7 @@ function Level({ prefix, contains, depth, tree }) {
     ${depth > 1 && html`<${LevelProblem} problem=${problem} />`}
     ${data && cursors.length > 0 && pageRow("previous", "up", "Previous page", cursors.slice(0, -1))}
     ${(data ?? partial)?.items.map((item) => {
-      const name = toEscaped((item.key ?? item.prefix).slice(shownFrom));
+      const name = (item.key ?? item.prefix).slice(shownFrom);
       const View = item.key === undefined ? Folder : Key;
       return html`<${View} key=${idOf(item)} id=${idOf(item)} item=${item} name=${name} depth=${depth} tree=${tree} />`;
     })}
@@ -155,7 +157,7 @@ function Summary({ page, problem, prefix, contains }) {
       search &&
       html`
       <p class="hint" onKeyDown=${(event) => event.stopPropagation()}>
-        Was it deleted? <a href=${linkToKey(search)}>Open the history of ${toEscaped(search)}</a>
+        Was it deleted? <a href=${linkToKey(search)}>Open the history of <${Name} bytes=${search} /></a>
       </p>
     `
     }
@@ -165,10 +167,23 @@ function Summary({ page, problem, prefix, contains }) {
 function Folder({ item, name, ...row }) {
   const { tree, depth } = row;
   const isOpen = tree.open.has(item.prefix);
+  const remove = (event) => {
+    event.stopPropagation();
+    tree.onDelete(item.prefix);
+  };
   return html`
     <${Row} ...${row} kind="folder" aria-expanded=${isOpen} onOpen=${() => tree.toggle(item.prefix)}>
       <${Icon} name="chevron" /><${Icon} name="folder" />
-      <span class="name" title=${name}>${name}</span><span class="count">${formatNumber(item.count)}</span>
+      <span class="name" title=${toEscaped(name)}><${Name} bytes=${name} /></span>
+      ${
+        tree.onDelete &&
+        html`
+          <button class="quiet" tabindex="-1" title="Delete the folder" onClick=${remove}>
+            <${Icon} name="trash" />
+          </button>
+        `
+      }
+      <span class="count">${formatNumber(item.count)}</span>
     <//>
     ${isOpen && html`<${Level} prefix=${item.prefix} depth=${depth + 1} tree=${tree} />`}
   `;
@@ -179,7 +194,9 @@ function Key({ item, name, ...row }) {
   return html`
     <${Row} ...${row} kind="leaf" aria-selected=${row.tree.selected === item.key} onOpen=${select}>
       <${Icon} name="key" />
-      <span class="name" title=${name}>${name || html`<em>the folder's own key</em>`}</span>
+      <span class="name" title=${toEscaped(name)}>
+        ${name ? html`<${Name} bytes=${name} />` : html`<em>the folder's own key</em>`}
+      </span>
       <span class="size">${formatBytes(item.sizeBytes)}</span>
     <//>
   `;

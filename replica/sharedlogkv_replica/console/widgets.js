@@ -1,9 +1,11 @@
 // Small parts that several views use.
 
-import { html, useLayoutEffect, useRef } from "./view.js";
+import { html, useLayoutEffect, useRef, useState } from "./view.js";
 
 const ICONS = {
+  check: "M3 8.5l3.2 3.2L13 4.8",
   chevron: "M6 4l4 4-4 4",
+  copy: "M5.8 5.8h7.4v7.4H5.8zM10.2 5.8v-3H2.8v7.4h3",
   down: "M4 6l4 4 4-4",
   up: "M4 10l4-4 4 4",
   folder: "M1.8 4.2a1 1 0 011-1h3.1l1.5 1.6h5.8a1 1 0 011 1v6a1 1 0 01-1 1H2.8a1 1 0 01-1-1z",
@@ -29,8 +31,42 @@ export const Notice = ({ kind = "info", title, children }) => html`
 export const ProblemNotice = ({ problem }) =>
   problem && html`<${Notice} kind="error" title=${problem.title ?? "The console failed"}>${problem.message}<//>`;
 
+const COPIED_MS = 1500;
+
+async function copyText(text) {
+  if (navigator.clipboard) return navigator.clipboard.writeText(text);
+  // A page without TLS has no `navigator.clipboard`.
+  const fill = (event) => {
+    event.clipboardData.setData("text/plain", text);
+    event.preventDefault();
+  };
+  addEventListener("copy", fill);
+  const isCopied = document.execCommand("copy");
+  removeEventListener("copy", fill);
+  if (!isCopied) throw new Error("The browser has refused to copy");
+}
+
+/** Copies the text that `read` returns. */
+export function CopyButton({ what, read }) {
+  const [outcome, setOutcome] = useState(null);
+  const copy = async () => {
+    setOutcome(
+      await copyText(read()).then(
+        () => "copied",
+        () => "refused",
+      ),
+    );
+    setTimeout(() => setOutcome(null), COPIED_MS);
+  };
+  return html`
+    <button type="button" class="quiet copy" aria-label="Copy ${what}" title="Copy ${what}" onClick=${copy}>
+      <${Icon} name=${outcome === "copied" ? "check" : "copy"} />${outcome === "refused" && "Not allowed"}
+    </button>
+  `;
+}
+
 /** A modal form. The browser keeps the focus inside, closes it on Escape, and then returns the focus. */
-export function Dialog({ title, action, isDangerous, isBusy, onSubmit, onClose, children }) {
+export function Dialog({ title, action, dismissal = "Cancel", isDangerous, isBusy, onSubmit, onClose, children }) {
   const dialog = useRef();
   useLayoutEffect(() => dialog.current.showModal(), []);
   const close = () => {
@@ -48,8 +84,11 @@ export function Dialog({ title, action, isDangerous, isBusy, onSubmit, onClose, 
         <h2 id="dialog-title">${title}</h2>
         ${children}
         <div class="actions">
-          <button type="button" onClick=${close}>Cancel</button>
-          <button class=${isDangerous ? "danger" : "primary"} aria-disabled=${isBusy}>${action}</button>
+          <button type="button" onClick=${close}>${dismissal}</button>
+          ${
+            action &&
+            html`<button class=${isDangerous ? "danger" : "primary"} aria-disabled=${isBusy}>${action}</button>`
+          }
         </div>
       </form>
     </dialog>
