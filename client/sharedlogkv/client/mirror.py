@@ -35,12 +35,16 @@ class Mirror(MirrorContent[Value]):
         on_change: OnChange[Value] | None = None,
     ) -> None:
         super().__init__(prefix, decode)
+        self._state = State()
         self._create_watch = watch
         self._load_snapshot = load
         self._on_change = checks.optional(checks.function, "on_change", on_change)
         self._updated = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []  # The first one follows the store.
         self._watch_stack = contextlib.AsyncExitStack()
+
+    def _peek(self) -> State:
+        return self._state
 
     def _read(self) -> State:
         if not self._state.log_id:

@@ -72,8 +72,11 @@ class MirrorContent(Mapping[str, Value]):
             raise TypeError('decode=bool would read "off" as True; read a flag with `mirror.is_on(key)`')
         self._prefix = prefix
         self._decode = None if decode is None else checks.function("decode", decode)
-        self._state = State()
         self._invalid_flags: dict[str, bytes] = {}
+
+    @abc.abstractmethod
+    def _peek(self) -> State:
+        """Return the state as it is, even if it is not loaded."""
 
     @abc.abstractmethod
     def _read(self) -> State:
@@ -92,7 +95,7 @@ class MirrorContent(Mapping[str, Value]):
         return len(self._read().values)
 
     def __repr__(self) -> str:
-        state, name = self._state, type(self).__name__
+        state, name = self._peek(), type(self).__name__
         return f"<{name} of {len(state.values)} keys at revision {state.revision}>" if state.log_id else f"<new {name}>"
 
     def copy(self) -> dict[str, Value]:
@@ -128,13 +131,13 @@ class MirrorContent(Mapping[str, Value]):
 
         It grows while the client can't reach a replica, and while the replica can't reach Kafka.
         """
-        fresh_at = self._read().fresh_at if self._state.log_id else -math.inf
+        fresh_at = self._read().fresh_at if self._peek().log_id else -math.inf
         return time.monotonic() - fresh_at
 
     @property
     def error(self) -> StoreError | None:
         """The reason why the mirror is being loaded again; None at all other times."""
-        return self._state.error
+        return self._peek().error
 
     @property
     def access_filter(self) -> str | None:
