@@ -576,6 +576,41 @@ paths:
         "503": {$ref: "#/components/responses/HeadProblem"}
         "504": {$ref: "#/components/responses/HeadProblem"}
 
+  /v1/changes:
+    get:
+      operationId: getChanges
+      tags: [watches]
+      summary: Stream the past changes of a key or a range that the log still has.
+      description: |
+        The replica reads the whole log; a watch is quicker, but reaches only as far as the history in memory. The last
+        change of each existing key is always in the log. Keys that the caller may not read are left out.
+      parameters:
+        - $ref: "#/components/parameters/watchedKey"
+        - $ref: "#/components/parameters/prefix"
+        - $ref: "#/components/parameters/start"
+        - $ref: "#/components/parameters/end"
+        - name: from
+          in: query
+          description: Only the changes after this revision, or this moment with a time zone (RFC 3339).
+          schema: {type: string}
+        - name: to
+          in: query
+          description: Only the changes up to this revision or moment.
+          schema: {type: string}
+        - $ref: "#/components/parameters/consistency"
+        - $ref: "#/components/parameters/maxLag"
+        - $ref: "#/components/parameters/timeout"
+        - $ref: "#/components/parameters/token"
+      responses:
+        "200":
+          description: One JSON object on each line.
+          headers:
+            SLKV-Filter: {$ref: "#/components/headers/Filter"}
+          content:
+            application/x-ndjson:
+              schema: {$ref: "#/components/schemas/ChangesLine"}
+        default: {$ref: "#/components/responses/AnyProblem"}
+
   /v1/past:
     get:
       operationId: getPast
@@ -1091,11 +1126,12 @@ components:
     from:
       name: from
       in: query
-      description: Send the changes after this revision. The default is the replica's current revision.
+      description: Send the changes after this revision or moment. The default is the replica's current revision.
       schema:
         anyOf:
           - $ref: "#/components/schemas/Revision"
           - $ref: "#/components/schemas/Token"
+          - {type: string, format: date-time}
           - const: oldest
     lastEventId:
       name: Last-Event-ID
@@ -1342,6 +1378,35 @@ components:
       properties:
         leases: {type: array, items: {$ref: "#/components/schemas/BackupLease"}}
         cursor: {$ref: "#/components/schemas/LeaseId"}
+    ChangesLine:
+      description: |
+        The first line has `end`, and the last one `complete` or `error`. A change has `events`; a large transaction
+        takes several lines. Changes are in log order, in which restored keys keep their old revisions.
+      type: object
+      additionalProperties: false
+      properties:
+        end: {description: The position in the log at which the read ends., type: integer}
+        position: {description: The position that the read has reached., type: integer}
+        revision:
+          description: The revision of a change. In the last line, the revision at `to`, or the present one.
+          $ref: "#/components/schemas/Revision"
+        time: {$ref: "#/components/schemas/ChangeTime"}
+        user: {$ref: "#/components/schemas/ChangeUser"}
+        events:
+          type: array
+          minItems: 1
+          items: {$ref: "#/components/schemas/Event"}
+        complete: {description: False if changes between `from` and `to` may be missing., type: boolean}
+        completeAfter:
+          description: Given if `complete` is false. No change after this revision, or after this time, is missing.
+          type: object
+          required: [revision, cause]
+          additionalProperties: false
+          properties:
+            revision: {$ref: "#/components/schemas/Revision"}
+            time: {type: string, format: date-time}
+            cause: {enum: [compaction, restore, take-over, lost-records]}
+        error: {$ref: "#/components/schemas/Problem"}
     PastLine:
       description: The first line has `end`, and the last one `revision` or `error`. The others have changes.
       type: object
@@ -1350,6 +1415,7 @@ components:
         end: {description: The position in the log at which the read ends., type: integer}
         position: {description: The position in the log after these changes., type: integer}
         items: {description: "In log order: a `BackupItem`, or only the key of a deletion.", type: array}
+        origins: {description: "For each item, an object with its `time` and `user`.", type: array}
         leases: {description: "In log order: a `BackupLease`, or only the id of an ended one.", type: array}
         expiries:
           description: For keys with a time to live of their own, the `id` of the lease and the `time` of its expiry.

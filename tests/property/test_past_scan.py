@@ -2,7 +2,7 @@
 
 from random import Random
 
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanTarget
@@ -59,7 +59,7 @@ class TimedLog:
                 batch = Batch(batch.records[:1], offset + 1, origins[0].logged_ms, origins)
                 if offset == damaged:
                     batch = Batch([], offset + 1, 0, ends_with_damage=True)
-            for key, rev, value in scan.add(batch).changes:
+            for key, rev, value, _ in scan.add(batch).changes:
                 state[key] = rev, value
             if between is not None:
                 between()
@@ -79,6 +79,7 @@ class TimedLog:
 
 
 @given(st.integers(), st.booleans(), st.booleans(), st.booleans())
+@example(106, True, True, True)  # compaction has removed the record of the earlier owner
 def test_a_state_in_reach_is_true_and_all_moments_from_the_oldest_on_are_in_reach(seed, is_led, compacts, takes_over):
     log = TimedLog(Random(seed), is_led=is_led, compacts=compacts, takes_over=takes_over)
     for time_ms, revision in log.revisions.items():

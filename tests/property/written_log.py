@@ -15,11 +15,12 @@ from sharedlogkv_replica.core.control_records import (
     Term,
     encode_control_record,
 )
-from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS, derive_store_id
+from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS
 from sharedlogkv_replica.core.packed_origins import PackedOrigin, pack_origin, time_of, user_of
 from sharedlogkv_replica.core.records import Entry, Offset, Origin, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.core.storage.store import Versioned
+from sharedlogkv_replica.core.store_ids import derive_store_id
 from tests.property.store_model import KEYS, ModelValue
 from tests.support.log.memory import MemoryBroker
 

@@ -117,6 +117,13 @@ def parse_timeout(text: str) -> float:
     return seconds
 
 
+def parse_user(text: str) -> str:
+    """Return the name of a user."""
+    if not text:  # as in `--user "$UNSET"`
+        raise argparse.ArgumentTypeError("the name is empty")
+    return text
+
+
 def parse_past_point(text: str) -> Point:
     """Return a revision or a past moment."""
     return _convert(text, lambda text: parse_point(text, now=datetime.now(UTC)))

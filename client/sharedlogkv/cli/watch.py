@@ -5,7 +5,7 @@ from datetime import datetime
 
 from sharedlogkv.cli import results
 from sharedlogkv.cli.past.changes import open_changes
-from sharedlogkv.cli.past.watches import open_watch, open_watch_if_remembered
+from sharedlogkv.cli.past.watches import open_watch, recall_revision
 from sharedlogkv.cli.reads import has_key, require_revision
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
@@ -35,9 +35,8 @@ async def watch(store: Store, arguments: Namespace) -> None:
 
 async def _find_start(store: Store, scope: Scope, moment: datetime, consistency: Consistency | None) -> int:
     """Return a revision after which the changes of `scope` are those after a moment."""
-    async with open_watch_if_remembered(store, scope, moment, consistency=consistency) as watch:
-        if watch is not None:
-            return watch.revision
+    if (revision := await recall_revision(store, scope, moment, consistency)) is not None:
+        return revision
     async with open_changes(store, scope, after=moment, consistency=consistency) as changes:
         changes.require_complete()
         return changes.after

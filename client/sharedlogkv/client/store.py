@@ -9,7 +9,9 @@ import ssl
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Self, TypeAlias, overload
+from urllib.parse import unquote
 
 from sharedlogkv.client import checks
 from sharedlogkv.client.deletion import Deleted, PrefixDeletion
@@ -204,6 +206,7 @@ class Store:
         consistency: Consistency | None = None,
         max_lag_seconds: float | None = None,
         revision: int | None = None,
+        metadata: bool = False,
     ) -> Item | None:
         """Return the item of a key, or None if the key does not exist.
 
@@ -212,15 +215,27 @@ class Store:
             consistency: which writes of other clients the answer must include; by default the store's setting.
             max_lag_seconds: the bound of `consistency="bounded"`.
             revision: read the state at this past revision. Raises `HistoryGone` if it is too old.
+            metadata: fill in `Item.time` and `Item.user`, as lists and watches always do. This makes the read slower.
         """
         key, query = checks.key("key", key), _build_read_query(consistency, max_lag_seconds, revision)
         try:
-            answer = await self._transport.call(Request("GET", _key_path(key), query))
+            request = Request("GET", _key_path(key), {**query, "metadata": "true"} if metadata else query)
+            answer = await self._transport.call(request)
         except Refused as error:
             if error.code == "key-not-found":
                 return None
+            if metadata and error.code == "bad-request":  # an earlier release does not know the parameter
+                return await self.get(key, consistency=consistency, max_lag_seconds=max_lag_seconds, revision=revision)
             raise
-        return Item(to_key(key), answer.body, answer.version, answer.headers.get("SLKV-Lease"))
+        time, user = answer.headers.get("SLKV-Time"), answer.headers.get("SLKV-User")
+        return Item(
+            to_key(key),
+            answer.body,
+            answer.version,
+            answer.headers.get("SLKV-Lease"),
+            None if time is None else datetime.fromisoformat(time),
+            None if user is None else unquote(user),
+        )
 
     async def put(
         self,

@@ -24,6 +24,13 @@ def describe_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
     return add_value(describe_key(key), rev, value)
 
 
+def describe_event(key: bytes, rev: bytes, value: bytes | None) -> JsonObject:
+    """Return the object with `type` and `key`. For a put, it also has the members of `add_value`."""
+    document: JsonObject = {"type": "delete" if value is None else "put"}
+    add_bytes(document, "key", key)
+    return document if value is None else add_value(document, rev, value)
+
+
 def add_value(document: JsonObject, rev: bytes, value: bytes) -> JsonObject:
     """Add `value`, `version`, and `lease` if there is one, to `document`, and return it."""
     add_bytes(document, "value", value)

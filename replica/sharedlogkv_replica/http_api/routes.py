@@ -13,6 +13,7 @@ from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.http_api import (
     backup,
+    changes,
     console,
     key_tree,
     leases,
@@ -96,6 +97,7 @@ class DataHandler:
             Endpoint((b"DELETE",), "/v1/leases/{id}", WRITER, lease.route_revoke),
             Endpoint((b"POST",), "/v1/leases/{id}/keepalive", WRITER, lease.route_keepalive),
             Endpoint((b"GET",), "/v1/past", READER, past.PastEndpoint(service, pipeline).route),
+            Endpoint((b"GET",), "/v1/changes", READER, changes.ChangesEndpoint(service, pipeline).route),
             Endpoint((b"GET",), "/v1/backup", READER_OF_ALL, backups.route_summary),
             Endpoint((b"GET",), "/v1/backup/keys", READER_OF_ALL, backups.route_keys),
             Endpoint((b"GET",), "/v1/backup/leases", READER_OF_ALL, backups.route_leases),

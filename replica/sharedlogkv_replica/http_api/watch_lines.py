@@ -17,7 +17,7 @@ from sharedlogkv_replica.core.changes.history import History
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
 from sharedlogkv_replica.core.packed_origins import TIME_BYTES, PackedOrigin, time_of, user_of
 from sharedlogkv_replica.core.storage.store import Event
-from sharedlogkv_replica.http_api.items import JsonObject, add_origin, add_value, describe_key
+from sharedlogkv_replica.http_api.items import JsonObject, add_origin, add_value, describe_event
 from sharedlogkv_replica.http_api.watch_options import WatchOptions
 from sharedlogkv_replica.service.watch_cache import Encoded, EncodedCache, Name
 
@@ -120,9 +120,7 @@ def _encode_run(changes: Changes, start: int, options: WatchOptions) -> Piece:
 
 def _describe_event(event: Event, with_previous: bool) -> JsonObject:
     key, rev, value, previous, _ = event
-    document = {"type": "delete" if value is None else "put", **describe_key(key)}
-    if value is not None:
-        add_value(document, rev, value)
+    document = describe_event(key, rev, value)
     if with_previous:
         document["previous"] = (
             None if previous is None else add_origin(add_value({}, previous[0], previous[1]), previous[2])

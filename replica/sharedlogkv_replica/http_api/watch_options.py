@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from sharedlogkv_replica.core.access.authorization import KeyRange, key_end
+from sharedlogkv_replica.core.changes.moments import Moment
 from sharedlogkv_replica.core.keys import check_key
 from sharedlogkv_replica.core.reads.token import parse_token
 from sharedlogkv_replica.core.records import Revision
@@ -13,7 +14,7 @@ from sharedlogkv_replica.http_api import listing, read_options
 from sharedlogkv_replica.http_api.values import accepted_types
 from sharedlogkv_replica.http_server.messages import Request
 from sharedlogkv_replica.http_server.problems import RequestRefused
-from sharedlogkv_replica.http_server.urls import parse_choice, parse_duration
+from sharedlogkv_replica.http_server.urls import parse_choice, parse_duration, parse_moment
 from sharedlogkv_replica.service.watch import Start
 
 PARAMETERS: Final = (
@@ -51,12 +52,10 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
         RequestRefused: a parameter is not valid.
         InvalidToken: `from` is a malformed token.
     """
-    key = check_key(parameters["key"]) if "key" in parameters else None
-    if key is not None and parameters.keys() & listing.RANGE_PARAMETERS:
-        raise RequestRefused("bad-request", "a watch has either key, or prefix, start and end")
+    key_range, key = parse_selection(parameters)
     last_event_id = request.headers.get(b"last-event-id")
     return WatchOptions(
-        listing.parse_range(parameters) if key is None else (key, key_end(key)),
+        key_range,
         key,
         # A browser repeats the original URL when it reconnects, and adds the id of the last event.
         _parse_start("Last-Event-ID", last_event_id) if last_event_id else _parse_start("from", parameters.get("from")),
@@ -66,13 +65,27 @@ def parse_watch_options(request: Request, parameters: Mapping[str, bytes]) -> Wa
     )
 
 
+def parse_selection(parameters: Mapping[str, bytes]) -> tuple[KeyRange, bytes | None]:
+    """Return the range that `key`, or `prefix`, `start` and `end` name; and `key`, if it is given."""
+    if "key" not in parameters:
+        return listing.parse_range(parameters), None
+    key = check_key(parameters["key"])
+    if parameters.keys() & listing.RANGE_PARAMETERS:
+        raise RequestRefused("bad-request", "give either key, or prefix, start and end")
+    return (key, key_end(key)), key
+
+
 def _parse_start(name: str, text: bytes | None) -> Start:
     if text is None:
         return "now"
     if text.lower() == b"oldest":
         return "oldest"
+    if b":" in text and (time_ms := parse_moment(text)) is not None:
+        return Moment(time_ms)
     if b":" in text:
         return parse_token(text.decode("latin-1"))
     if not text.isdigit() or len(text) > 18:
-        raise RequestRefused("bad-request", f"{name} is {printable(text)!r}; it must be a revision, a token or oldest")
+        raise RequestRefused(
+            "bad-request", f"{name} is {printable(text)!r}; it must be a revision, a token, a moment or oldest"
+        )
     return Revision(int(text))

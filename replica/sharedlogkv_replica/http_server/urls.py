@@ -5,6 +5,7 @@ Nothing is normalized: `.`, `..`, empty segments and letter case can all be part
 
 import re
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Final
 from urllib.parse import unquote_to_bytes
 
@@ -126,3 +127,14 @@ def parse_choice(parameters: Mapping[str, bytes], name: str, words: tuple[str, .
         return parse_word(raw.decode("latin-1"), words)
     except ValueError as error:
         raise RequestRefused("bad-request", f"{name} is {printable(raw)!r}; it {error}") from None
+
+
+def parse_moment(text: bytes) -> int | None:
+    """Return a moment with a time zone (RFC 3339) in milliseconds since the epoch; None if `text` is no such moment."""
+    try:
+        moment = datetime.fromisoformat(text.decode("ascii"))
+    except ValueError:
+        return None
+    if moment.tzinfo is None or not 1970 < moment.year < 9999:
+        return None
+    return round(moment.timestamp() * 1_000_000) // 1000

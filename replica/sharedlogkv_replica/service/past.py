@@ -1,21 +1,31 @@
-"""Reads of the past from the log. `core/changes/past_scan.py` has the rules.
+"""Reads of the past from the log. `core/changes/past_scan.py` and `change_scan.py` have the rules.
 
 A read scans the whole log, and passes on the changes before its point. The client keeps the last change of each key, so
-the replica needs no memory for the state.
+the replica needs no memory for the state. A read of changes scans the whole log too, and has the same limits.
 """
 
 import contextlib
 import math
-from collections.abc import AsyncGenerator, Iterator
+from collections.abc import AsyncGenerator, Callable, Iterator
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
-from sharedlogkv_replica.core.access.authorization import Action, KeyRange
-from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanStep, ScanTarget
+from sharedlogkv_replica.core.access.authorization import Action, KeyRange, allowed_ranges
+from sharedlogkv_replica.core.changes.change_scan import ChangeScan, Hole, HoleCause
+from sharedlogkv_replica.core.changes.moments import Moment, find_revision_at
+from sharedlogkv_replica.core.changes.past_scan import Change, PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
 from sharedlogkv_replica.core.shares import Pool
 from sharedlogkv_replica.core.times import format_time
-from sharedlogkv_replica.errors import HistoryGone, LogTruncated, LogUnavailable, Overloaded, PastOutOfReach
+from sharedlogkv_replica.errors import (
+    AccessDenied,
+    DenialReason,
+    HistoryGone,
+    LogTruncated,
+    LogUnavailable,
+    Overloaded,
+    PastOutOfReach,
+)
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.replica import Replica
 from sharedlogkv_replica.service.call import Call
@@ -60,6 +70,14 @@ def require_true_history(replica: Replica, revision: Revision) -> None:
         raise HistoryGone(revision, max(oldest_revision, replica.history.oldest_exact_revision))
 
 
+def find_revision_in_history(replica: Replica, moment: Moment) -> Revision:
+    """Return the revision at a moment, by the history in memory. Raises `PastOutOfReach` if that is too short."""
+    revision = find_revision_at(replica.history, moment)
+    if revision is None or moment.time_ms < find_oldest_served(replica).time_ms:
+        raise PastOutOfReach(format_time(moment.time_ms), "this replica's history begins later; see /v1/changes")
+    return revision
+
+
 @final
 class PastReads:
     """Starts the scans of one replica.
@@ -83,6 +101,53 @@ class PastReads:
         self.guard.require(call, Action.READ, key_range)
         self.require_room(call)
         return PastRead(self, call, target, key_range)
+
+    def open_changes(
+        self,
+        call: Call,
+        key_range: KeyRange,
+        *,
+        after: ScanTarget | None,
+        until: ScanTarget | None,
+        needs_whole_range: bool,
+    ) -> "ChangeRead":
+        """Return a read of the changes between two points, of the keys in `key_range` that the caller may read.
+
+        It raises the errors of `open`. Without `needs_whole_range`, the right to a part of the range suffices.
+        """
+        if needs_whole_range:
+            self.guard.require(call, Action.READ, key_range)
+        self.require_room(call)
+        return ChangeRead(self, call, key_range, after=after, until=until)
+
+    @contextlib.contextmanager
+    def count_scan(self, call: Call) -> Iterator[None]:
+        """Count a running scan. Other reads may have begun since `open`, so it raises the errors of `require_room`."""
+        self.require_room(call)
+        tenant = tenant_of(call.require_caller())
+        self.scans.add(tenant, 1)
+        try:
+            yield
+        finally:
+            self.scans.add(tenant, -1)
+
+    async def read_log(
+        self, call: Call, end: Position, require_rights: Callable[[], None]
+    ) -> AsyncGenerator[Batch, None]:
+        """Yield the log in small parts, until one reaches `end`. The caller is checked again before each part."""
+        position = START
+        async with contextlib.aclosing(self.replica.log.scan()) as batches:
+            while position < end:
+                batch = await anext(batches, None)
+                if batch is None:
+                    raise LogUnavailable("the replica stops; retry")
+                idle.note_activity()  # a scan takes memory without any input
+                for part in _split(batch):
+                    await long_work.take_turn()
+                    self.guard.admit_again(call)
+                    require_rights()
+                    yield part
+                position = batch.position
 
     def require_room(self, call: Call) -> None:
         """Raise `AccessDenied` or `Overloaded` unless the caller may begin another scan."""
@@ -128,27 +193,20 @@ class PastRead:
             Overloaded: there is no room for another scan.
             ReplicaError: an error of `SharedLog.scan` or `SharedLog.describe`.
         """
-        reads, scan, tenant = self._reads, self._scan, tenant_of(self._call.require_caller())
-        reads.require_room(self._call)  # other reads may have begun since `open`
-        reads.scans.add(tenant, 1)
+        reads = self._reads
+
+        def require_rights() -> None:
+            reads.guard.require(self._call, Action.READ, self._key_range)
+
         try:
-            await self._require_beginning()
-            async with contextlib.aclosing(reads.replica.log.scan()) as batches:
-                while not scan.is_complete:
-                    batch = await anext(batches, None)
-                    if batch is None:
-                        raise LogUnavailable("the replica stops; retry")
-                    idle.note_activity()  # a scan takes memory without any input
-                    for part in _split(batch):
-                        await long_work.take_turn()
-                        reads.guard.admit_again(self._call)
-                        reads.guard.require(self._call, Action.READ, self._key_range)
-                        yield scan.add(part)
+            with reads.count_scan(self._call):
+                await self._require_beginning()
+                async with contextlib.aclosing(reads.read_log(self._call, self.end, require_rights)) as parts:
+                    async for part in parts:
+                        yield self._scan.add(part)
         except LogTruncated:
             await self._require_beginning()
             raise
-        finally:
-            reads.scans.add(tenant, -1)
         await self._require_in_reach()
 
     async def _require_beginning(self) -> None:
@@ -192,6 +250,49 @@ class PastRead:
     def _format_target(self) -> str:
         time_ms = self._target.time_ms
         return f"revision {self._target.revision}" if time_ms is None else format_time(time_ms)
+
+
+@final
+class ChangeRead:
+    """One read of changes.
+
+    Attributes:
+        end: the position at which the scan ends.
+        scan: tells the revision, once `read_changes` has ended.
+    """
+
+    def __init__(
+        self, reads: PastReads, call: Call, key_range: KeyRange, *, after: ScanTarget | None, until: ScanTarget | None
+    ) -> None:
+        self.end = reads.replica.position
+        self._reads = reads
+        self._call = call
+        self._key_range = key_range
+        self._ranges = self._find_ranges()
+        self.scan = ChangeScan(self._ranges, after=after, until=until, end=self.end)
+
+    async def read_changes(self) -> AsyncGenerator[list[Change], None]:
+        """Yield the changes of each part of the log. It raises the errors of `PastRead`, except `PastOutOfReach`."""
+        with self._reads.count_scan(self._call):
+            async with contextlib.aclosing(self._reads.read_log(self._call, self.end, self._require_rights)) as parts:
+                async for part in parts:
+                    yield self.scan.add(part)
+
+    async def find_hole(self) -> Hole | None:
+        """Return `ChangeScan.hole`. A scan takes a lost beginning for compaction, so the log is asked about it."""
+        replica, hole = self._reads.replica, self.scan.hole
+        await replica.log.describe()  # it fails if the log was replaced
+        if hole is not None and await replica.log.beginning() > replica.log_monitor.first_offset:
+            return hole._replace(cause=HoleCause.LOST_RECORDS)
+        return hole
+
+    def _find_ranges(self) -> list[KeyRange]:
+        return allowed_ranges(self._call.require_caller(), Action.READ, *self._key_range)
+
+    def _require_rights(self) -> None:
+        if self._find_ranges() != self._ranges:
+            detail = "the rules for these keys have changed; repeat the request"
+            raise AccessDenied(DenialReason.FORBIDDEN, detail, user=self._call.require_caller().name)
 
 
 def _split(batch: Batch) -> Iterator[Batch]:

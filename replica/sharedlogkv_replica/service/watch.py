@@ -16,6 +16,7 @@ from typing import Final, Literal, TypeAlias, final
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, allowed_ranges, key_end
 from sharedlogkv_replica.core.changes.event_list import Selection, object_bytes
 from sharedlogkv_replica.core.changes.feeds import Changes, Feed, Ranges, Watch, sent_bytes
+from sharedlogkv_replica.core.changes.moments import Moment
 from sharedlogkv_replica.core.health.memory_budget import MIN_TRANSFER_BYTES
 from sharedlogkv_replica.core.reads.token import Token
 from sharedlogkv_replica.core.records import Revision
@@ -26,10 +27,11 @@ from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.long_poll import LongPoll
+from sharedlogkv_replica.service.past import find_revision_in_history
 from sharedlogkv_replica.service.tenants import require_share, tenant_of
 
-Start: TypeAlias = Revision | Token | Literal["now", "oldest"]
-"""A watch shows the events after this revision."""
+Start: TypeAlias = Revision | Token | Moment | Literal["now", "oldest"]
+"""A watch shows the events after this revision or moment."""
 
 WATCHER_BYTES: Final = 2650
 """Approximate memory of a watcher with its range, beside the bounds of the range."""
@@ -83,6 +85,7 @@ class WatchService:
         Raises:
             AccessDenied: the caller may not read the whole range, and has to.
             HistoryGone: the history does not reach back to the start, and the keys may have changed since.
+            PastOutOfReach: the start is a moment before the history.
             TokenOfAnotherLog: the start is a token of another log.
             Overloaded: there is no room for another range.
         """
@@ -146,6 +149,8 @@ class WatchService:
             if after.log_id != self._replica.log_id:
                 raise TokenOfAnotherLog(after.log_id, self._replica.log_id)
             return after.revision
+        if isinstance(after, Moment):
+            return find_revision_in_history(self._replica, after)
         if after == "now":
             return history.revision
         if after == "oldest":

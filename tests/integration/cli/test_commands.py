@@ -223,13 +223,10 @@ def test_a_read_only_store_is_read_with_its_own_consistency(slkv: Slkv) -> None:
         assert "ReadOnly" in slkv("status", SLKV_URL=url).output
 
 
-def test_a_revision_before_the_history_has_status_8(slkv: Slkv) -> None:
+def test_a_watch_from_before_the_history_has_status_8(slkv: Slkv) -> None:
     for letter in "abcdef":
         slkv("put", "large", letter * 30_000)
-    assert slkv("history", "--from", "1").status is ExitStatus.HISTORY_GONE
-    result = slkv("history", "large")
-    assert "fff" in result.output
-    assert "complete only after revision" in result.notes
+    assert slkv("watch", "--from", "1").status is ExitStatus.HISTORY_GONE
 
 
 @pytest.mark.asyncio

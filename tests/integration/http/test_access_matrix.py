@@ -58,6 +58,7 @@ EXPECTED = {
         ("data", "GET HEAD", "/v1/openapi.yaml", READERS | {"blog-admin"}, 200),
         ("data", "GET HEAD", "/v1/keys", READERS | {"blog-admin"}, 200),
         ("data", "GET", "/v1/past", READERS, 200),
+        ("data", "GET", "/v1/changes", READERS, 200),
         ("data", "GET", "/v1/backup", {"all-keys", "admin"}, 200),
         ("data", "GET", "/v1/backup/keys", {"all-keys", "admin"}, 200),
         ("data", "GET", "/v1/backup/leases", {"all-keys", "admin"}, 200),
@@ -178,7 +179,11 @@ async def check(
     if client is None:
         certificate = issue(service.tls.ca, role) if kind == "certificate" and service.tls else None
         client = await service.connect(port=service.admin.port if port == "admin" else None, certificate=certificate)
-    query = {("POST", "/v1/leases"): "?ttl=60", ("GET", "/v1/past"): "?prefix=shop/&at=1"}.get((method, path), "")
+    query = {
+        ("POST", "/v1/leases"): "?ttl=60",
+        ("GET", "/v1/past"): "?prefix=shop/&at=1",
+        ("GET", "/v1/changes"): "?key=shop/a",
+    }.get((method, path), "")
     target = path.format(key=KEY, id="index.html" if path.startswith("/ui/") else "694d2f0c8a1b3e57") + query
     for _ in range(2):
         body = b"stored-value" if method == "PUT" else None

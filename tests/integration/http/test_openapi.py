@@ -47,7 +47,7 @@ CONFIG = SchemathesisConfig.from_dict(
 def load_without_waits() -> dict[str, Any]:
     """Return the document without streams and long polls. `WatchStream` checks each line of a watch against it."""
     document: dict[str, Any] = yaml.safe_load(DOCUMENT)
-    del document["paths"]["/v1/watch"], document["paths"]["/v1/past"]
+    del document["paths"]["/v1/watch"], document["paths"]["/v1/past"], document["paths"]["/v1/changes"]
     del document["paths"]["/v1/restores/{id}/begin"]  # it would close the store to the other requests
     for method in ("get", "head"):
         document["paths"]["/v1/kv/{key}"][method]["parameters"].remove({"$ref": "#/components/parameters/wait"})

@@ -35,7 +35,7 @@ async def test_both_apis_refuse_until_the_end_and_then_show_the_saved_numbers():
         revision = await begin(service)
         await send(service, "load", revision=revision, items=[ITEM])
         assert (await poll).problem == "not-ready"
-        for target in ("/v1/kv/a", "/v1/kv", "/v1/keys", "/v1/watch", "/v1/backup", "/v1/past?at=1"):
+        for target in ("/v1/kv/a", "/v1/kv", "/v1/keys", "/v1/watch", "/v1/backup", "/v1/past?at=1", "/v1/changes"):
             assert (await service.ask("GET", target)).problem == "not-ready"
         assert (await etcd.refused(client.call("Range", key=b"a")))[0] == 14
 

@@ -12,8 +12,9 @@ from sharedlogkv_replica.core.control_records import (
     ProducerIdentity,
     encode_control_record,
 )
-from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS, derive_store_id
+from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS
 from sharedlogkv_replica.core.records import Batch, Entry, records_from
+from sharedlogkv_replica.core.store_ids import derive_store_id
 from sharedlogkv_replica.errors import HistoryGone
 from sharedlogkv_replica.replication.state.applied_state import read_moment
 from tests.support.log.memory import MemoryBroker, MemoryLog

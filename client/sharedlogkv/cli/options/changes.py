@@ -21,15 +21,9 @@ def _add_changes(command: Parser) -> None:
 def _add_history(command: Parser) -> None:
     _add_changes(command)
     command.add_argument("--to", dest="until", **POINT, help="only the changes up to this point")
-    command.add_argument("--user", metavar="NAME", type=_parse_user, help="only the changes of this user")
+    command.add_argument("--user", metavar="NAME", type=types.parse_user, help="only the changes of this user")
     summary = "only the N newest changes; like --from, this can spare a large store the scan of its log"
     command.add_argument("--limit", metavar="N", type=types.parse_positive, help=summary)
-
-
-def _parse_user(text: str) -> str:
-    if not text:
-        raise argparse.ArgumentTypeError("is empty; name a user")
-    return text
 
 
 def _finish_history(arguments: argparse.Namespace, _words: Sequence[str]) -> None:

@@ -4,6 +4,7 @@ import argparse
 from collections.abc import Sequence
 from typing import Final
 
+from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli.options import scopes, sources
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.scopes import POINT, POINT_FORMS
@@ -22,7 +23,7 @@ def _add_undo(command: Parser) -> None:
     add("--all", action="store_true", help="all keys")
     add("--to", **POINT, help=f"the state to return to: {POINT_FORMS}")
     add("--until", **POINT, help="undo only the changes up to this moment or revision")
-    add("--user", metavar="NAME", type=_parse_user, help="undo only this user's changes since --to; others' stay")
+    add("--user", metavar="NAME", type=types.parse_user, help="undo only this user's changes since --to; others' stay")
     add("--revision", **POINT, help="undo only this revision, or the last change up to this moment")
     add("--with-leases", action="store_true", help="also undo keys with leases, except for locks and elections")
     add("--allow-empty", action="store_true", help="return even to a time at which the store had no keys")
@@ -42,12 +43,6 @@ def _finish_undo(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
         raise UsageError("name a key, a --prefix, --all, a --revision or a --user")
     elif not has_to and scope.is_prefix:
         raise UsageError("several keys need --to or --revision; `history` shows their changes")
-
-
-def _parse_user(text: str) -> str:
-    if not text:  # as in `--user "$UNSET"`
-        raise argparse.ArgumentTypeError("the name is empty")
-    return text
 
 
 def _add_import(command: Parser) -> None:

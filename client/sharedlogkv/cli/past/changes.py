@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from sharedlogkv.cli.past.change_table import ChangeTable, open_change_table
 from sharedlogkv.cli.past.log_state import find_revision
 from sharedlogkv.cli.past.scans import encode_point, read_scan
-from sharedlogkv.cli.past.watches import open_watch, open_watch_if_remembered
+from sharedlogkv.cli.past.watches import open_watch, open_watch_if_remembered, recall_revision
 from sharedlogkv.cli.points import Point, describe_moment
 from sharedlogkv.cli.reads import require_revision
 from sharedlogkv.cli.scope import Scope
@@ -102,6 +102,8 @@ async def open_changes(
         consistency: as for `read_with_consistency`.
     """
     await require_revision(store, consistency, max((p for p in (after, until) if isinstance(p, int)), default=None))
+    if isinstance(until, datetime):
+        until = await recall_revision(store, scope, until, consistency) or until
     with open_change_table() as table:
         changes = Changes(table)
         reader = _Reader(store, scope, changes, after=after, until=until, user=user, with_neighbours=with_neighbours)
@@ -155,7 +157,7 @@ class _Reader:
 
     async def read_memory(self, consistency: Consistency | None) -> int:
         """Read a watch to the present. Return the revision up to which wanted changes may be missing, or 0."""
-        options = {"consistency": consistency, "previous": self._with_neighbours, "progress": True}
+        options: Json = {"consistency": consistency, "previous": self._with_neighbours, "progress": True}
         if self._after is not None:
             async with open_watch_if_remembered(self._store, self._scope, self._after.point, **options) as watch:
                 if watch is not None:
@@ -240,7 +242,7 @@ class _Reader:
 
 def _parse_hole(document: Json, through: int) -> Hole:
     """Return the hole of a scan. The memory has all changes after `through`, even if the log lacks some."""
-    cause = _CAUSES.get(document["cause"], document["cause"])
+    cause = _CAUSES.get(document["cause"], str(document["cause"]))
     if document["revision"] > through:
         return Hole(through, None, cause)
     return Hole(document["revision"], parse_time(document), cause)

@@ -2,6 +2,7 @@
 
 import contextlib
 from collections.abc import AsyncIterator
+from datetime import datetime
 from typing import Any
 
 from sharedlogkv.cli.past.scans import encode_point
@@ -39,3 +40,9 @@ async def open_watch_if_remembered(
                 raise
             watch = None
         yield watch
+
+
+async def recall_revision(store: Store, scope: Scope, moment: datetime, consistency: Consistency | None) -> int | None:
+    """Return the revision at a moment; None if the replica's memory does not reach back to it."""
+    async with open_watch_if_remembered(store, scope, moment, consistency=consistency) as watch:
+        return None if watch is None else watch.revision

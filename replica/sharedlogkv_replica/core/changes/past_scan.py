@@ -1,6 +1,6 @@
 """Finds the store's state at a past *point* in a scan of its log, and decides whether the log still has this state.
 
-The history in memory is short, and knows no times. The log reaches further: the state at a point is the result of all
+The history in memory is short. The log reaches further: the state at a point is the result of all
 records before it. The point of a moment is the first record after this moment. The point of a revision is the first
 change with a higher revision.
 
@@ -37,8 +37,9 @@ from sharedlogkv_replica.core.changes.predecessors import Predecessor, Predecess
 from sharedlogkv_replica.core.control_records import BatchHeader, Ownership, Restore, RevisionSkip
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, parse_lease_key
-from sharedlogkv_replica.core.records import START, Batch, LogRecord, Position, Revision
+from sharedlogkv_replica.core.records import START, Batch, LogRecord, Origin, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, is_rev, lease_of, revision_of
+from sharedlogkv_replica.core.store_ids import is_take_over
 
 ALL_KEYS: Final[KeyRange] = (b"", None)
 
@@ -55,11 +56,12 @@ class ScanTarget:
 
 
 class Change(NamedTuple):
-    """A record before the point. `rev` is a valid header `slkv-rev`, or `FOREIGN_REV`. A deletion has no value."""
+    """A record of a user's key. `rev` is a valid header `slkv-rev`, or `FOREIGN_REV`. A deletion has no value."""
 
     key: bytes
     rev: bytes
     value: bytes | None
+    origin: Origin
 
 
 class ScanStep(NamedTuple):
@@ -91,6 +93,18 @@ class _Place(NamedTuple):
     position: Position
     revision: Revision
     time_ms: int
+
+
+def find_rev(offset: int, header: bytes | None, revisions: RevisionTracker) -> bytes:
+    """Return the `rev` of a `Change`, for a record with this header `slkv-rev`."""
+    if header is not None and is_rev(header):
+        return header
+    return FOREIGN_REV if revisions.is_numbered_by_leader else b"%d" % (offset + 1)
+
+
+def is_new_owner(record: Ownership, store_id: str | None, *, has_gap: bool) -> bool:
+    """Return whether `record` is a take-over. `store_id` is from the previous such record, which a gap may hide."""
+    return record.store_id != store_id if store_id is not None else has_gap and is_take_over(record)
 
 
 @final
@@ -161,7 +175,7 @@ class PastScan:
                 self._beginning = _Place(Position(offset + 1), Revision(0), time_ms)
             if offset > self.position:
                 self._note_gap(Position(offset + 1), time_ms)
-            rev = self._number(offset, header) if key is not None and is_user_key(key) else None
+            rev = find_rev(offset, header, self._revisions) if key is not None and is_user_key(key) else None
             if self._point is None and self._is_after_target(rev, time_ms):
                 self._point = _Place(Position(offset), self._find_revision(), time_ms)
             elif self._point is not None and time_ms < (self._target.time_ms or 0) - CLOCK_TOLERANCE_MS:
@@ -171,7 +185,7 @@ class PastScan:
                 continue
             if rev is not None:
                 if start <= key and (end is None or key < end):
-                    self._add_change(Change(key, rev, value), step, is_numbered=rev is header)
+                    self._add_change(Change(key, rev, value, origin), step, is_numbered=rev is header)
             elif not key.startswith(LEASE_KEY_PREFIX):
                 self._apply_control(record, time_ms)
             else:
@@ -212,18 +226,13 @@ class PastScan:
     def _find_revision(self) -> Revision:
         return self._revisions.revision if self._revisions.is_numbered_by_leader else Revision(self.position)
 
-    def _number(self, offset: int, header: bytes | None) -> bytes:
-        if header is not None and is_rev(header):
-            return header
-        return FOREIGN_REV if self._revisions.is_numbered_by_leader else b"%d" % (offset + 1)
-
     def _is_after_target(self, rev: bytes | None, time_ms: int) -> bool:
         if self._target.time_ms is not None:
             return time_ms > self._target.time_ms
         return rev is not None and self._target.revision is not None and revision_of(rev) > self._target.revision
 
     def _add_change(self, change: Change, step: ScanStep, *, is_numbered: bool) -> None:
-        key, rev, value = change
+        key, rev, value, _ = change
         is_numbered = is_numbered and not (self._is_rewrite and self.position <= self._batch_end)
         predecessor = self._predecessors.add(key, rev, deletes=value is None, is_numbered=is_numbered)
         self._check_predecessor(predecessor)
@@ -265,8 +274,10 @@ class PastScan:
                 self._headers_since_gap += 1
                 if self._headers_since_gap == 1 and self._intact.position > START:
                     self._intact = _Place(self._batch_end, control.revision, time_ms)
-            is_take_over = isinstance(control, Ownership) and self._store_id not in (None, control.store_id)
-            if is_take_over or isinstance(control, (Restore, RevisionSkip)):
+            if isinstance(control, (Restore, RevisionSkip)) or (
+                isinstance(control, Ownership)
+                and is_new_owner(control, self._store_id, has_gap=self._intact.position > START)
+            ):
                 self._beginning = _Place(max(self.position, self._batch_end), self._find_revision(), time_ms)
             if isinstance(control, Ownership):
                 self._store_id = control.store_id

@@ -21,11 +21,11 @@ become the owner. Without a leader, the newest record wins, and each replica rea
 All replicas of an owner compute the same store id, so it does not matter which one appends the record.
 """
 
-import hashlib
 from typing import Final
 
 from sharedlogkv_replica.core.control_records import Ownership
 from sharedlogkv_replica.core.records import Revision
+from sharedlogkv_replica.core.store_ids import derive_store_id
 
 TAKE_OVER_REVISIONS: Final = 1_000_000_000
 """Number of revisions that a take-over skips at least. A copy may lack the last revisions of the original."""
@@ -42,16 +42,6 @@ def first_revision_after_take_over(revision: Revision, *, now_us: int) -> Revisi
         now_us: microseconds since the epoch.
     """
     return Revision(max(revision + TAKE_OVER_REVISIONS, now_us))
-
-
-def derive_store_id(previous_store_id: str, owner: str, log_id: str) -> str:
-    """Return the id of a store. All releases compute it like this."""
-    return hashlib.sha256(f"{previous_store_id}\n{owner}\n{log_id}".encode()).hexdigest()[:16]
-
-
-def is_take_over(record: Ownership) -> bool:
-    """Return whether the log had an owner before `record`. Earlier releases leave `previous_store_id` empty."""
-    return record.store_id != derive_store_id("", record.owner, record.log_id)
 
 
 class OwnershipTracker:

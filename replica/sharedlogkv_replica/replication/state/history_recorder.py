@@ -35,11 +35,11 @@ from sharedlogkv_replica.core.control_records import (
     RevisionSkip,
 )
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
-from sharedlogkv_replica.core.leadership.ownership import is_take_over
 from sharedlogkv_replica.core.reads.completeness import Completeness
 from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.storage.store import Event, Store
+from sharedlogkv_replica.core.store_ids import is_take_over
 from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.state.watches import Watches
 

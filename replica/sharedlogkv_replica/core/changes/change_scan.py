@@ -1,0 +1,169 @@
+"""Finds the changes between two points in a scan of the log, and tells after which revision none of them is missing.
+
+`past_scan.py` vouches for one state or refuses it. This scan passes on every change that the log still has, because
+even the remains of compaction are of use: they include the last change of each key that exists.
+
+| in the log | the changes are complete after |
+|---|---|
+| a gap in the offsets, without a leader | the gap |
+| a gap in the offsets, with a leader | the next batch, because only its header tells a revision |
+| a take-over or a restore, whose earlier records are a copy | its batch |
+| a skip over lost revisions | its batch |
+
+A gap after the last wanted change does not count. Foreign records have no revision, so only their rewrite is a change.
+"""
+
+import enum
+from collections.abc import Sequence
+from typing import Final, NamedTuple, final
+
+from sharedlogkv_replica.core.access.authorization import KeyRange
+from sharedlogkv_replica.core.changes.past_scan import Change, ScanTarget, find_rev, is_new_owner
+from sharedlogkv_replica.core.control_records import (
+    BATCH_HEADER_KEY,
+    CLAIM_KEY,
+    NUMBERING_KEY,
+    BatchHeader,
+    OffsetNumbering,
+    Ownership,
+    Restore,
+    RevisionSkip,
+)
+from sharedlogkv_replica.core.keys import is_own_record, is_user_key
+from sharedlogkv_replica.core.records import START, Batch, LogRecord, Position, Revision
+from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, revision_of
+
+_KEYS_OF_LEADERS: Final = (BATCH_HEADER_KEY, CLAIM_KEY, NUMBERING_KEY)
+
+
+class HoleCause(enum.Enum):
+    """The reasons why changes may be missing."""
+
+    COMPACTION = "compaction"
+    RESTORE = "restore"
+    TAKE_OVER = "take-over"
+    LOST_RECORDS = "lost-records"
+
+
+class Hole(NamedTuple):
+    """Changes may be missing up to this revision, and up to this time in ms since the epoch."""
+
+    revision: Revision
+    time_ms: int
+    cause: HoleCause
+
+
+@final
+class ChangeScan:
+    """One scan. Pass it all batches from the log's beginning on, until `position` has reached `end`.
+
+    Args:
+        ranges: the keys whose changes are wanted.
+        after: the changes after this point are wanted; None for all.
+        until: the changes up to this point are wanted; None for all.
+        end: a position at the end of a batch. The scan ignores all later records.
+
+    Attributes:
+        position: the next offset.
+    """
+
+    def __init__(
+        self, ranges: Sequence[KeyRange], *, after: ScanTarget | None, until: ScanTarget | None, end: Position
+    ) -> None:
+        self.position = START
+        self._ranges = ranges
+        self._after = after
+        self._until = until
+        self._end = end
+        self._revisions = RevisionTracker()
+        self._until_revision: Revision | None = None  # set once the scan has passed `until`
+        self._hole: Hole | None = None
+        self._open_cause: HoleCause | None = None  # of a hole that lasts until the next batch header
+        self._store_id: str | None = None
+
+    @property
+    def revision(self) -> Revision:
+        """The revision at `until` or at the end, once the scan is complete."""
+        return self._find_revision() if self._until_revision is None else self._until_revision
+
+    @property
+    def hole(self) -> Hole | None:
+        """The last hole among the wanted changes, once the scan is complete; None if none of them is missing."""
+        hole = self._hole
+        if hole is not None and self._open_cause is not None:
+            hole = hole._replace(revision=max(hole.revision, self.revision))
+        return hole if hole is not None and _is_after(self._after, hole.revision, hole.time_ms) else None
+
+    def add(self, batch: Batch) -> list[Change]:
+        """Process a batch, and return its wanted changes."""
+        changes, time_ms = list[Change](), batch.timestamp_ms
+        for record, origin in zip(batch.records, batch.origins, strict=True):
+            offset, key, value, header = record
+            time_ms = origin.logged_ms
+            if offset >= self._end:
+                break
+            is_change = key is not None and is_user_key(key)
+            rev = find_rev(offset, header, self._revisions) if is_change else FOREIGN_REV
+            if offset > self.position:
+                is_led = rev is header if is_change else key in _KEYS_OF_LEADERS
+                self._note_gap(Position(offset), time_ms, HoleCause.COMPACTION, is_led=is_led)
+            self._check_until(revision_of(rev), time_ms)
+            self.position = Position(offset + 1)
+            if key is None:
+                continue
+            if rev == FOREIGN_REV:
+                if not is_change and is_own_record(key, value):
+                    self._apply_control(record, time_ms)
+            elif self._is_wanted(key, revision_of(rev), origin.time_ms):
+                changes.append(Change(key, rev, value, origin))
+        if (position := min(batch.position, self._end)) > self.position:
+            cause = HoleCause.LOST_RECORDS if batch.ends_with_damage else HoleCause.COMPACTION
+            self._note_gap(position, max(time_ms, batch.timestamp_ms), cause, is_led=False)
+        return changes
+
+    def _find_revision(self) -> Revision:
+        return self._revisions.revision if self._revisions.is_numbered_by_leader else Revision(self.position)
+
+    def _is_wanted(self, key: bytes, revision: Revision, time_ms: int) -> bool:
+        return (
+            any(start <= key and (end is None or key < end) for start, end in self._ranges)
+            and _is_after(self._after, revision, time_ms)
+            and (self._until is None or not _is_after(self._until, revision, time_ms))
+        )
+
+    def _check_until(self, revision: Revision, time_ms: int) -> None:
+        until = self._until
+        if until is not None and self._until_revision is None and _is_after(until, revision, time_ms):
+            self._until_revision = self._find_revision() if until.revision is None else until.revision
+
+    def _note_gap(self, position: Position, time_ms: int, cause: HoleCause, *, is_led: bool) -> None:
+        """Skip to `position`. `is_led` is True if a leader wrote the next record; its claim may be gone."""
+        self.position = position
+        if self._until_revision is None:
+            self._note_hole(time_ms, cause)
+            if is_led or self._revisions.is_numbered_by_leader:
+                self._open_cause = cause
+
+    def _note_hole(self, time_ms: int, cause: HoleCause) -> None:
+        earlier_ms = 0 if self._hole is None else self._hole.time_ms
+        self._hole = Hole(self._find_revision(), max(time_ms, earlier_ms), cause)
+
+    def _apply_control(self, record: LogRecord, time_ms: int) -> None:
+        for _, control in self._revisions.apply([record], self.position):
+            if isinstance(control, (BatchHeader, OffsetNumbering)) and self._open_cause is not None:
+                self._note_hole(time_ms, self._open_cause)
+                self._open_cause = None
+            elif isinstance(control, Restore):
+                self._note_hole(time_ms, HoleCause.RESTORE)
+            elif isinstance(control, RevisionSkip):
+                self._note_hole(time_ms, HoleCause.LOST_RECORDS)
+            elif isinstance(control, Ownership):
+                if is_new_owner(control, self._store_id, has_gap=self._hole is not None):
+                    self._note_hole(time_ms, HoleCause.TAKE_OVER)
+                self._store_id = control.store_id
+
+
+def _is_after(point: ScanTarget | None, revision: Revision, time_ms: int) -> bool:
+    if point is None:
+        return True
+    return revision > (point.revision or 0) if point.time_ms is None else time_ms > point.time_ms
