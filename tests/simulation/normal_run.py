@@ -7,8 +7,9 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import Claim, decode_control_record
-from sharedlogkv_replica.core.keys import is_reserved
-from sharedlogkv_replica.core.records import Entry, LogRecord
+from sharedlogkv_replica.core.keys import is_reserved, is_user_key
+from sharedlogkv_replica.core.packed_origins import time_of, user_of
+from sharedlogkv_replica.core.records import START, Entry, LogRecord
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.answers import check_answers
 from tests.chaos.final_state import Map, check_all_logged, check_maps, check_nothing_lost
@@ -99,6 +100,7 @@ async def run_without_loss(nemesis: Nemesis, settings: Settings, report: Report)
             await _await_progress(workload)
         await workload.read_all()
         maps = await _read_maps(store, log)
+        report.breaches += check_maps(_read_origins(store))
 
     history = operations(recorder.events)
     verdict = check_linearizability(recorder.path)
@@ -158,3 +160,20 @@ async def _read_maps(store: Store, log: LogContents) -> dict[str, Map]:
     items = (item for group in topic.groups for item in topic.items_at(group, topic.revision))
     true = {item.key: (item.version, item.value) for item in items}
     return {"the topic": true} | {replica.name: await replica.items() for replica in replicas}
+
+
+def _read_origins(store: Store) -> dict[str, Map]:
+    """Return the time and the user of each key, in the topic and at each replica, by name."""
+    topic: dict[str, tuple[int, str]] = {}
+    batch = store.broker.fetch(START)
+    while batch is not None:
+        for (_, key, value, _), origin in zip(batch.records, batch.origins, strict=True):
+            if is_user_key(key):
+                topic.pop(key.decode(), None)
+                topic |= {} if value is None else {key.decode(): (origin.time_ms, origin.user)}
+        batch = store.broker.fetch(batch.position)
+    maps: dict[str, Map] = {"the topic": topic}
+    for replica in store.replicas:
+        entries = replica.app.replica.store.scan_visible_with_origins(b"", None)
+        maps[replica.name] = {key.decode(): (time_of(found[2]), user_of(found[2])) for key, found in entries}
+    return maps

@@ -7,6 +7,7 @@ import sys
 import textwrap
 
 from tests.support.replica.cli import list_examples, run_in_one_shell
+from tests.support.replica.times import strip_times
 
 CURL_PAGES = ("http-api.md", "transactions.md", "watches.md", "leases.md")
 _MARK = "--- end of command ---"
@@ -65,7 +66,7 @@ def check_slkv(page, environ, *, run_plain=None):
     """
 
     def comparable(output):
-        text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", re.sub(r"Remaining +\d+s", "Remaining", output))
+        text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", re.sub(r"Remaining +\d+s", "Remaining", strip_times(output)))
         return re.sub(r"http://\S+( +Serving +\d+) .*", r"\1", re.sub(r"^URL +", "URL ", text))
 
     examples = list_examples(page, of_plugin=False)
