@@ -3,9 +3,10 @@
 import base64
 from typing import Final, TypeAlias
 
-from sharedlogkv_replica.core.packed_origins import PackedOrigin, time_of, user_of
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN, PackedOrigin, time_of, user_of
 from sharedlogkv_replica.core.revisions import lease_of, revision_of
 from sharedlogkv_replica.core.times import format_time
+from sharedlogkv_replica.service.pages import PageItem
 
 JsonObject: TypeAlias = dict[str, object]
 
@@ -29,6 +30,20 @@ def describe_event(key: bytes, rev: bytes, value: bytes | None) -> JsonObject:
     document: JsonObject = {"type": "delete" if value is None else "put"}
     add_bytes(document, "key", key)
     return document if value is None else add_value(document, rev, value)
+
+
+def describe_page_items(items: list[PageItem]) -> list[JsonObject]:
+    """Return the items with `time` and `user`. Neighbours are often written together, and then share these texts."""
+    documents: list[JsonObject] = []
+    members: JsonObject = {}
+    last_origin = NO_PACKED_ORIGIN
+    for key, rev, value, origin in items:
+        if origin != last_origin:
+            last_origin, members = origin, add_origin({}, origin)
+        document = describe_item(key, rev, value)
+        document.update(members)
+        documents.append(document)
+    return documents
 
 
 def add_value(document: JsonObject, rev: bytes, value: bytes) -> JsonObject:

@@ -15,7 +15,7 @@ import orjson
 from sharedlogkv_replica.core.access.authorization import Action, Caller, KeyRange, allowed_ranges, key_end
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, Revision
 from sharedlogkv_replica.core.storage.store import prefix_end
-from sharedlogkv_replica.http_api.items import JsonObject, add_origin, describe_item
+from sharedlogkv_replica.http_api.items import JsonObject, describe_page_items
 from sharedlogkv_replica.http_api.read_options import parse_revision
 from sharedlogkv_replica.http_server.problems import RequestRefused
 from sharedlogkv_replica.http_server.urls import parse_number
@@ -92,8 +92,7 @@ def filter_header(caller: Caller, key_range: KeyRange) -> bytes:
 
 def render_page(page: KeyPage) -> bytes:
     """Return a page as JSON: `revision`, `items`, and `cursor` if there may be more."""
-    items = [add_origin(describe_item(key, rev, value), origin) for key, rev, value, origin in page.items]
-    document: JsonObject = {"revision": page.revision, "items": items}
+    document: JsonObject = {"revision": page.revision, "items": describe_page_items(page.items)}
     if page.last is not None:
         document["cursor"] = encode_cursor(page.revision, page.last)
     return orjson.dumps(document)
