@@ -1,6 +1,7 @@
 """Checks the types of arguments before anything is sent. Messages name the argument and the type, never the value."""
 
 import contextlib
+import inspect
 import operator
 from collections.abc import Callable, Iterable
 from typing import Any, Final, NoReturn, SupportsFloat, SupportsIndex, TypeVar
@@ -105,10 +106,16 @@ def seconds(name: str, given: object) -> float:
     return given if isinstance(given, int) else float(given)
 
 
-def function(name: str, given: _T) -> _T:
-    """Return a callback."""
+def function(name: str, given: _T, parameters: tuple[str, ...]) -> _T:
+    """Return a callback that takes these parameters. A mismatch would otherwise show only at its first call."""
     if not callable(given):
         refuse(name, given, "a function")
+    try:
+        inspect.signature(given).bind(*parameters)
+    except TypeError as error:
+        raise TypeError(f"{name} is called as {name}({', '.join(parameters)}): {error}") from None
+    except ValueError:
+        pass  # Many built-in functions have no signature.
     return given
 
 

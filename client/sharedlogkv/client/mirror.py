@@ -38,7 +38,7 @@ class Mirror(MirrorContent[Value]):
         self._state = State()
         self._create_watch = watch
         self._load_snapshot = load
-        self._on_change = checks.optional(checks.function, "on_change", on_change)
+        self._on_change = None if on_change is None else checks.function("on_change", on_change, ("changes",))
         self._updated = asyncio.Event()
         self._tasks: list[asyncio.Task[None]] = []  # The first one follows the store.
         self._watch_stack = contextlib.AsyncExitStack()

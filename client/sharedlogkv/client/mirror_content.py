@@ -71,7 +71,7 @@ class MirrorContent(Mapping[str, Value]):
         if decode is cast(object, bool):
             raise TypeError('decode=bool would read "off" as True; read a flag with `mirror.is_on(key)`')
         self._prefix = prefix
-        self._decode = None if decode is None else checks.function("decode", decode)
+        self._decode = None if decode is None else checks.function("decode", decode, ("text",))
         self._invalid_flags: dict[str, bytes] = {}
 
     @abc.abstractmethod

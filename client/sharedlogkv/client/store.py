@@ -279,7 +279,9 @@ class Store:
                 total, the keys are listed once more before the first deletion.
         """
         deletion = PrefixDeletion(self._transport, self.transaction, to_bytes(checks.prefix("prefix", prefix)))
-        return await deletion.run(checks.optional(checks.function, "on_progress", on_progress))
+        if on_progress is not None:
+            checks.function("on_progress", on_progress, ("count", "total"))
+        return await deletion.run(on_progress)
 
     async def _write(self, request: Request) -> Written:
         """Send a put or a delete with an idempotency key, or without it if the store has no leader and refuses it."""
@@ -386,7 +388,8 @@ class Store:
         """Return a watch: `async with store.watch("jobs/") as watch: async for change in watch: ...`.
 
         Starting and iterating raise `HistoryGone` if changes are no longer known, and `Forbidden` if the readable part
-        of the range changes.
+        of the range changes. To read the history, pass `after="oldest"` and `progress=True`, and stop at the first
+        change without events.
 
         Args:
             prefix: only keys that begin with it.

@@ -28,6 +28,7 @@ from sharedlogkv.client.retries import (
     backoff_seconds,
 )
 from sharedlogkv.inputs.saved import to_utf8
+from sharedlogkv.inputs.store_access import DEFAULT_URL
 
 CONCURRENT_REQUESTS: Final = 100
 CONCURRENT_KEEPALIVES: Final = 32
@@ -237,7 +238,8 @@ class Transport:
         except (aiohttp.ClientConnectorError, aiohttp.ConnectionTimeoutError) as cause:
             if getattr(cause.__cause__, "reason", None) in _NOT_TLS:
                 raise Refused(f"{url} does not use TLS; use http:// instead of https://") from cause
-            raise Unavailable(f"no connection to {url}: {getattr(cause, 'os_error', 'timeout')}") from cause
+            advice = "; start a store with `slkv serve`, or name another one in SLKV_URL" if url == DEFAULT_URL else ""
+            raise Unavailable(f"no connection to {url}: {getattr(cause, 'os_error', 'timeout')}{advice}") from cause
         except (aiohttp.ClientError, OSError) as cause:
             raise OutcomeUnknown(f"no answer from {url}: {str(cause) or 'timeout'}") from cause
 

@@ -65,6 +65,7 @@ MISTAKES = [
     (lambda s: s.mirror(decode="utf-8"), "decode must be a function"),
     (lambda s: s.mirror(decode=bool), "is_on"),
     (lambda s: s.mirror(on_change=[]), "on_change must be a function"),
+    (lambda s: s.mirror(on_change=lambda key, value: None), r"is called as on_change\(changes\)"),
     (lambda s: s.mirror().wait(None), "state must be"),
     (lambda s: s.observe(5), "token must be str"),
     (lambda s: s.leases.grant(None), "ttl_seconds must be"),

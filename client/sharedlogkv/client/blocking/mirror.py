@@ -37,7 +37,8 @@ class BlockingMirror(MirrorContent[Value]):
     store at one revision. Two separate reads may see two revisions. Each burst of changes copies the dictionary.
 
     In a forked child, it has the inherited content until it has loaded again, which it does by itself. A child of
-    `multiprocessing` does so at its first read. It follows the store until `close`, or until it is dropped.
+    `multiprocessing` does so at its first read. It follows the store until `close`. Without a callback, it also ends
+    when nothing refers to it.
     """
 
     def __init__(
@@ -52,7 +53,7 @@ class BlockingMirror(MirrorContent[Value]):
         super().__init__(prefix, decode)
         if inspect.iscoroutinefunction(on_change):
             raise TypeError("on_change must be a plain function, because BlockingStore awaits nothing")
-        self._on_change = checks.optional(checks.function, "on_change", on_change)
+        self._on_change = None if on_change is None else checks.function("on_change", on_change, ("changes",))
         self._sessions = sessions
         self._create = create
         self._is_closed = False

@@ -146,7 +146,7 @@ class BlockingStore:
         """See `Store.delete_in_parts`. `on_progress` runs in the caller's thread."""
         if on_progress is None:
             return call_store(self._sessions, lambda store: store.delete_in_parts(prefix))
-        callback = checks.function("on_progress", on_progress)
+        callback = checks.function("on_progress", on_progress, ("count", "total"))
         errands: Errands = Mailbox()
 
         def report(count: int, total: int) -> None:
