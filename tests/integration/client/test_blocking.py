@@ -14,12 +14,20 @@ import pytest
 
 from sharedlogkv import client
 from sharedlogkv.client import BlockingStore, Compare, Delete, Get, Put, Store
-from tests.integration.client.client_stores import proxied, refusing_url
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.integration.client.client_stores import proxied, refusing_url, url_of
 from tests.support.eventually import eventually
-from tests.support.replica.http import Service
+from tests.support.replica.http import Service, serving_in_a_thread
 from tests.support.waiting import wait_until
 
 LONG_SECONDS = 60
+
+
+@pytest.fixture(scope="module")
+def url() -> Iterator[str]:
+    """The URL of a store that all tests share."""
+    with serving_in_a_thread(write_mode=WriteMode.LEADER) as service:
+        yield url_of(service)
 
 
 @pytest.fixture
@@ -248,7 +256,7 @@ def test_a_mirror_that_can_not_be_loaded_raises() -> None:
 
 @pytest.mark.asyncio
 async def test_a_mirror_keeps_its_content_without_the_store_and_catches_up(replica: Service) -> None:
-    async with proxied(replica) as (proxy, url), Store(f"http://127.0.0.1:{replica.server.port}") as near:
+    async with proxied(replica) as (proxy, url), Store(url_of(replica)) as near:
         await near.put("away/dark", "off")
         store = BlockingStore(url)
         try:

@@ -14,13 +14,17 @@ from pathlib import Path
 import pytest
 
 from sharedlogkv.client import BlockingStore
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.everyday import list_blocks
+from tests.support.replica.http import serving_in_a_thread
+from tests.support.replica.tls_port import TlsPort
 from tests.support.waiting import wait_until
 
 APP = """
-import asyncio, os
+import asyncio, logging, os
 from flask import Flask
 
+logging.getLogger("sharedlogkv.client").setLevel(logging.ERROR)  # On a busy machine, a watch may have to resume.
 app = Flask(__name__)
 store = BlockingStore()
 store.mirror("flags/", decode=str, on_change=lambda _: store.put(f"told/{os.getpid()}", ""))
@@ -47,14 +51,48 @@ store = BlockingStore()
 store.mirror("exits/", on_change=print)
 sys.slow = Slow()
 """
+AWAY = """
+import logging, os, time
+from sharedlogkv.client import BlockingStore
+
+def read_token():
+    if is_away:
+        raise OSError
+    return ""
+
+logging.disable()
+is_away, store = False, BlockingStore(bearer_token=read_token, timeout_seconds=5)
+store.put("away/dark", "off")
+flags = store.mirror("away/", decode=str)
+is_away = True
+if os.fork():
+    os.wait()
+else:
+    BlockingStore().put("away/dark", "on")
+    while flags.error is None:
+        time.sleep(0.01)
+    old = flags["dark"]
+    is_away = False
+    while flags["dark"] == old:
+        time.sleep(0.01)
+    print(old, flags["dark"])
+"""
 PATCH = "from gevent import monkey; monkey.patch_all()\n"
 slow = pytest.mark.slow
 
 
+@pytest.fixture(scope="module")
+def variables(tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
+    """The variables for a store with TLS. A child that used its parent's connection would break the session."""
+    tls = TlsPort(tmp_path_factory.mktemp("tls"))
+    with serving_in_a_thread(write_mode=WriteMode.LEADER, tls=tls) as service:
+        yield {"SLKV_URL": f"https://localhost:{service.server.port}", "SLKV_CA": tls.ca.pem}
+
+
 @contextlib.contextmanager
-def started(words: list, url: str, **options) -> Iterator[subprocess.Popen]:
+def started(words: list, variables: dict, **options) -> Iterator[subprocess.Popen]:
     """Yield a Python process for the store, and kill it with its children."""
-    environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_")} | {"SLKV_URL": url}
+    environ = {name: value for name, value in os.environ.items() if not name.startswith("SLKV_")} | variables
     streams = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     command = [sys.executable, *map(str, words)]
     with subprocess.Popen(command, env=environ, text=True, process_group=0, **streams, **options) as process:
@@ -66,16 +104,22 @@ def started(words: list, url: str, **options) -> Iterator[subprocess.Popen]:
 
 
 @pytest.mark.parametrize("forks", [3, pytest.param(100, marks=slow)])
-def test_a_program_forks_and_ends_without_a_hang_or_a_warning(url: str, forks: int) -> None:
+def test_a_program_forks_and_ends_without_a_hang_or_a_warning(variables: dict, forks: int) -> None:
     words = ["-W", "error", Path(__file__).with_name("forking_program.py"), forks]
-    with started(words, url.replace("127.0.0.1", "localhost")) as program:
+    with started(words, variables) as program:
         assert program.communicate(timeout=100)[0] == "at exit: b'late'\n"
         assert program.returncode == 0
 
 
 @slow
-def test_threads_that_wake_during_the_exit_do_not_crash_under_gevent(url: str) -> None:
-    with started(["-c", PATCH + SLOW_EXIT], url) as program:
+def test_a_child_reads_the_inherited_flags_until_the_store_answers(variables: dict) -> None:
+    with started(["-W", "ignore", "-c", AWAY], variables) as program:
+        assert program.communicate(timeout=100)[0] == "off on\n"
+
+
+@slow
+def test_threads_that_wake_during_the_exit_do_not_crash_under_gevent(variables: dict) -> None:
+    with started(["-c", PATCH + SLOW_EXIT], variables) as program:
         assert program.communicate(timeout=100)[0] == ""
         assert program.returncode == 0
 
@@ -89,7 +133,9 @@ def test_threads_that_wake_during_the_exit_do_not_crash_under_gevent(url: str) -
         pytest.param("--worker-class=gevent", "", id="gevent", marks=slow),
     ],
 )
-def test_the_recipe_s_flags_follow_changes_in_each_worker(url: str, tmp_path: Path, options: str, head: str) -> None:
+def test_the_recipe_s_flags_follow_changes_in_each_worker(
+    variables: dict, tmp_path: Path, options: str, head: str
+) -> None:
     [recipe] = list_blocks("Read flags in Python", "python")
     assert len([line for line in recipe.splitlines() if line]) <= 5
     (tmp_path / "web.py").write_text(head + recipe + APP)
@@ -99,7 +145,7 @@ def test_the_recipe_s_flags_follow_changes_in_each_worker(url: str, tmp_path: Pa
         "    with open('workers', 'a') as file: print(worker.pid, file=file)\n"
     )
     with contextlib.ExitStack() as stack:
-        store = stack.enter_context(BlockingStore(url))
+        store = stack.enter_context(BlockingStore(variables["SLKV_URL"], ca=variables["SLKV_CA"]))
         store.delete_in_parts("")
         store.put("flags/dark", "off")
         listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
@@ -112,7 +158,7 @@ def test_the_recipe_s_flags_follow_changes_in_each_worker(url: str, tmp_path: Pa
             f"--bind=fd://{listener.fileno()}",
             *options.split(),
         ]
-        server = stack.enter_context(started(words, url, cwd=tmp_path, pass_fds=[listener.fileno()]))
+        server = stack.enter_context(started(words, variables, cwd=tmp_path, pass_fds=[listener.fileno()]))
 
         def until(probe) -> None:
             wait_until(probe, what="the workers", timeout_seconds=60, every_seconds=0.005)
