@@ -48,12 +48,15 @@ def check_curl(page, url, *, has_times=True):
 
 
 def check_python(page, environ):
-    """Check the `python` blocks of the client's page. The first is a program, and the others continue its `main`."""
+    """Check the `python` blocks of the client's page. They form one program.
+
+    In the pages of earlier releases, the first block has a `main`, which the others continue.
+    """
     examples = re.findall(r"^```python\n(.*?)^```\n(?:\n```text\n(.*?)^```$)?", page, re.DOTALL | re.MULTILINE)
-    assert len(examples) == page.count("```python") > 10
+    assert len(examples) == page.count("```python") > 5
     program, *fragments = (code for code, _ in examples)
     head, end, tail = program.partition("\n\nasyncio.run(main())")
-    script = head + textwrap.indent("\n".join(fragments), " " * 8) + end + tail
+    script = head + textwrap.indent("\n".join(fragments), " " * 8 if end else "") + end + tail
     done = _run([sys.executable, "-X", "dev", "-c", script], environ)
     assert [line for line in done.stderr.splitlines() if not line.startswith("Executing <")] == [], done.stderr
     assert done.stdout == "".join(output for _, output in examples), done.stdout
