@@ -1692,6 +1692,11 @@ spec:
                             type(self) == int || self.lowerAscii().endsWith('d') ||
                             duration(self.lowerAscii() + '.0s') >= duration('600s')
                           message: history.retentionSeconds must be at least 10m
+                    recordUsers:
+                      type: boolean
+                      description: >-
+                        Name the user of each change in the topic, and so in the history and in backups; true if unset.
+                        Names that are already recorded stay. A change replaces the pods.
                 backup:
                   type: object
                   description: Scheduled backups to S3 or a compatible object storage. Removing the field deletes no backup.

@@ -981,6 +981,11 @@ spec:
                 description: The past states of the store, for undo, for clones, and
                   for backups of an earlier moment.
                 properties:
+                  recordUsers:
+                    description: Name the user of each change in the topic, and so
+                      in the history and in backups; true if unset. Names that are
+                      already recorded stay. A change replaces the pods.
+                    type: boolean
                   retentionSeconds:
                     description: Time for which every moment stays reachable, such
                       as 24h or 7d. It sets min.compaction.lag.ms of the topic. A

@@ -154,6 +154,7 @@ class App:
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             idempotency_seconds=config.idempotency_seconds,
             awaits_restore=config.await_restore,
+            records_users=config.record_users,
             meter=meter,
             plan=plan,
         )

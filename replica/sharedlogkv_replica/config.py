@@ -237,6 +237,7 @@ class Config:
         _size,
         "size limit of the history for watches and past reads (default: up to a quarter of the memory, and 256 MiB)",
     )
+    record_users: bool = declare("true", parse_boolean, "whether each change names its user in the log: true or false")
     idempotency_seconds: float | None = declare(
         "",
         lambda text: in_range(parse_seconds, minimum=600)(text) if text else None,

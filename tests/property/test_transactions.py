@@ -167,7 +167,7 @@ class Leader:
         if after is self.model:
             assert len(planner.entries) == entries_before
         else:
-            self._check_records(planner.entries[entries_before:], after)
+            self._check_records(planner.entries[entries_before:], after, transaction.user)
             if request is not None and isinstance(result, TransactionResult):
                 self.completed[request.id] = request, result
         self.model = after
@@ -197,8 +197,9 @@ class Leader:
         )
         return is_large and self.room_bytes == SMALL_ROOM_BYTES
 
-    def _check_records(self, entries: list[Entry], after: StoreModel) -> None:
-        """Check that each changed key has one record, and that all records have the next revision."""
+    def _check_records(self, entries: list[Entry], after: StoreModel, user: str) -> None:
+        """Check that each changed key has one record, and that all records have the next revision and the user."""
+        assert all(entry.user.decode() == (user if entry.rev else "") for entry in entries)
         before = self.model
         changed = {key for key in before.keys | after.keys if before.keys.get(key) != after.keys.get(key)}
         records = [(entry.key, revision_of(entry.rev)) for entry in entries if entry.rev is not None]

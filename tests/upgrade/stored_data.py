@@ -16,6 +16,7 @@ from pathlib import Path
 
 from sharedlogkv_replica.core.records import Entry
 from tests.support.log.kafka import KafkaCluster
+from tests.support.replica.access import ADMIN
 from tests.support.replica.client import ReplicaClient, key_path
 from tests.support.replica.led_store import ADMIN_PORT, HTTP_PORT
 from tests.support.replica.process import ENVIRONMENT
@@ -47,7 +48,7 @@ def serving(log, mode, program=None, *, options=()):
     def takes_writes():
         if process.poll() is not None:
             raise SystemError(f"the replica has ended with status {process.returncode}")
-        with ReplicaClient(host, ADMIN_PORT) as admin:
+        with ReplicaClient(host, ADMIN_PORT, ADMIN) as admin:
             status = admin.request("GET", "/status").json()
         return status["ready"] and (mode != "Leader" or status["leader"]["leaseHolds"])
 

@@ -160,6 +160,8 @@ def test_a_policy_that_limits_clients_admits_the_jobs_to_the_data_port_only():
     [
         ({"backup": BACKUP, "console": {"enabled": True}}, {}),
         ({"history": {"retentionSeconds": "1d"}}, {"SLKV_REPLICA_IDEMPOTENCY_SECONDS": "600"}),
+        ({"history": {"recordUsers": True}}, {}),
+        ({"history": {"recordUsers": False}}, {"SLKV_REPLICA_RECORD_USERS": "false"}),
         ({"console": {"enabled": False}}, {"SLKV_REPLICA_CONSOLE": "false"}),
         (BOOTSTRAP, {"SLKV_REPLICA_AWAIT_RESTORE": "true"}),
     ],

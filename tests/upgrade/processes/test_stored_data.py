@@ -1,13 +1,15 @@
 """A topic or a file that a release wrote opens whole, and takes further writes."""
 
 import base64
+import json
 
 import pytest
 
-from tests.support.replica.client import key_path
+from tests.support.replica.access import ADMIN, build_user
+from tests.support.replica.client import ReplicaClient, key_path
 from tests.support.waiting import wait_until
-from tests.upgrade.releases import RELEASES, each_release
-from tests.upgrade.stored_data import MODES, VALUES, describe, load_topic, read_sample, serving, write_store
+from tests.upgrade.releases import RELEASES, each_release, each_release_without_tenants
+from tests.upgrade.stored_data import HTTP_PORT, MODES, VALUES, describe, load_topic, read_sample, serving, write_store
 
 each_mode = pytest.mark.parametrize("mode", MODES)
 each_sample = pytest.mark.parametrize("release", RELEASES, ids=str)
@@ -83,3 +85,19 @@ def test_the_stored_topic_of_the_release_opens_whole(release, mode, kafka_cluste
     load_topic(kafka_cluster, topic, sample)
     token = sample["store"]["token"].replace(sample["id"], kafka_cluster.topic_id(topic))
     check_store(release, f"kafka://{kafka_cluster.bootstrap_servers}/{topic}", mode, sample["store"], token=token)
+
+
+@each_release_without_tenants
+@pytest.mark.slow
+def test_the_release_continues_a_file_with_users_and_keeps_them(release, tmp_path):
+    log, access_file = (tmp_path / "log").as_uri(), tmp_path / "access.json"
+    access_file.write_text(json.dumps({"users": [build_user("admin", "admin")]}))
+    for key, program in ((b"1", None), (b"2", release.replica_program()), (b"3", None)):
+        with (
+            serving(log, "Leaderless", program, options=("--access-file", str(access_file))) as anonymous,
+            ReplicaClient(anonymous.host, HTTP_PORT, ADMIN) as client,
+        ):
+            assert client.put(key, b"").status == 204
+            items = describe(client, has_leases=False)["items"]
+            assert len(items) == int(key)
+    assert [item.get("user") for item in items] == ["admin", None, "admin"]

@@ -99,3 +99,20 @@ def test_users_and_quotas_hold_under_a_new_leader_and_survive_a_rollback(release
     await_warnings(new, [])
     assert call(new, "auth/user/list")["users"] == ["ada"]
     assert [put(new, ada, "a/3"), put(new, ada, "a/2"), put(new, ada, "a/3")] == [507, 204, 204]
+
+
+@each_release_without_tenants
+@pytest.mark.slow
+def test_the_release_forwards_the_user_of_a_write_and_follows_records_with_users(release, store):
+    old, new, _ = store.replicas
+    transfer_leadership(store, to=new)
+    for replica in (old, new):
+        with ReplicaClient(replica.host, HTTP_PORT, ADMIN, timeout_seconds=30) as client:
+            path, once = f"/v1/kv/{replica.name}", {"Idempotency-Key": replica.name}
+            assert client.request("PUT", path, body=b"1", headers=once).status == 204
+    lists = []
+    for replica in (old, new):
+        with ReplicaClient(replica.host, HTTP_PORT, ADMIN, timeout_seconds=30) as client:
+            lists.append(client.request("GET", "/v1/kv?consistency=linearizable").json()["items"])
+    assert [item.pop("user") for item in lists[1] if item.pop("time")] == ["admin", "admin"]
+    assert lists[0] == lists[1]

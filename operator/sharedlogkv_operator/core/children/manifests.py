@@ -364,6 +364,8 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         environment.append({"name": constants.ENV_MAX_BYTES, "value": str(spec.max_bytes)})
     if spec.history.retention_seconds is not None:
         environment.append({"name": constants.ENV_IDEMPOTENCY_SECONDS, "value": str(IDEMPOTENCY_SECONDS)})
+    if not spec.history.record_users:
+        environment.append({"name": constants.ENV_RECORD_USERS, "value": "false"})
     if not spec.console.enabled:
         environment.append({"name": constants.ENV_CONSOLE, "value": "false"})
     ports: list[Manifest] = [

@@ -259,6 +259,7 @@ class HistorySpec(ApiStruct, frozen=True):
     """`spec.history`."""
 
     retention_seconds: float | None = None
+    record_users: bool = True
 
 
 class NetworkPolicySpec(ApiStruct, frozen=True):
