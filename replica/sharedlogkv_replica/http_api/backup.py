@@ -12,7 +12,7 @@ from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.http_api import leases, listing, read_options
 from sharedlogkv_replica.http_api.backup_items import RoleJson, UserJson, describe_lease, describe_whole_item
-from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject
+from sharedlogkv_replica.http_api.items import JSON_TYPE, JsonObject, add_origin
 from sharedlogkv_replica.http_api.read_pipeline import ReadPipeline
 from sharedlogkv_replica.http_api.state_headers import state_headers
 from sharedlogkv_replica.http_server.messages import NO_STORE, Answer, Request, Response
@@ -91,6 +91,7 @@ class BackupEndpoints:
             return self._defer_keys(request, page)
         items = [describe_whole_item(key, rev, value) for key, rev, value, _ in page.items]
         document: JsonObject = {"revision": page.revision, "items": items}
+        document["origins"] = [add_origin({}, origin) for _, _, _, origin in page.items]
         if page.last is not None:
             document["cursor"] = listing.encode_cursor(page.revision, page.last)
         return self._render(document)

@@ -1,13 +1,14 @@
 """The content of a store as JSON, with all that a restore needs. Backups contain these documents, so they are fixed."""
 
-from typing import Annotated, TypeAlias
+from datetime import UTC, datetime, timedelta
+from typing import Annotated, Final, TypeAlias
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from sharedlogkv_replica.core.access.accounts import PasswordHash, Role, RolePermission, User
 from sharedlogkv_replica.core.lease.lease_records import Lease
-from sharedlogkv_replica.core.records import NO_LEASE, LeaseId
+from sharedlogkv_replica.core.records import NO_LEASE, TIME_LIMIT_MS, LeaseId
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, join_rev, parse_rev
 from sharedlogkv_replica.core.writes.branches import Item
 from sharedlogkv_replica.core.writes.restores import SavedLease
@@ -16,6 +17,7 @@ from sharedlogkv_replica.http_api.lease_options import parse_lease_id
 from sharedlogkv_replica.http_server.problems import RequestRefused
 
 _Number: TypeAlias = Annotated[int, msgspec.Meta(ge=1, lt=10**18)]
+_EPOCH: Final = datetime.fromtimestamp(0, UTC)
 
 
 def describe_whole_item(key: bytes, rev: bytes, value: bytes) -> JsonObject:
@@ -34,7 +36,7 @@ def describe_lease(lease_id: LeaseId, lease: Lease) -> JsonObject:
 
 
 class ItemJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=False):
-    """A result of `describe_whole_item`."""
+    """A result of `describe_whole_item`, perhaps with the time and the user of the key's last change."""
 
     version: Annotated[int, msgspec.Meta(ge=0, lt=10**18)]
     key: str | UnsetType = UNSET
@@ -44,6 +46,15 @@ class ItemJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel", gc=Fa
     lease: str | UnsetType = UNSET
     created: _Number | UnsetType = UNSET
     writes: _Number = 1
+    time: Annotated[datetime, msgspec.Meta(tz=True)] | UnsetType = UNSET
+    user: str = ""
+
+    def parse_origin(self) -> tuple[str, int]:
+        """Return the user, and the time in ms or 0. Raises `RequestRefused` if the time is out of range."""
+        time_ms = 0 if self.time is UNSET else (self.time - _EPOCH) // timedelta(milliseconds=1)
+        if not 0 <= time_ms < TIME_LIMIT_MS:
+            raise RequestRefused("bad-request", 'an item has a "time" before 1970 or after 9999')
+        return self.user, time_ms
 
     def parse(self) -> Item:
         """Return key, header `slkv-rev` and value. Raises `RequestRefused` if the members do not fit together."""

@@ -73,7 +73,8 @@ class LoadJson(msgspec.Struct, forbid_unknown_fields=True):
             {each.name: each.parse() for each in self.roles},
             {each.name: each.parse() for each in self.users},
         )
-        return LoadBackup(run, self.revision, leases, items, LoadAccounts(roles, users) if roles or users else None)
+        accounts = LoadAccounts(roles, users) if roles or users else None
+        return LoadBackup(run, self.revision, leases, items, accounts, tuple(map(ItemJson.parse_origin, self.items)))
 
 
 class FinishJson(msgspec.Struct, forbid_unknown_fields=True, rename="camel"):

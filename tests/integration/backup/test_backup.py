@@ -18,6 +18,7 @@ import pytest
 from sharedlogkv.cli.backup.file_format import BackupReader, BackupWriter
 from sharedlogkv.cli.backup.header import Header
 from sharedlogkv.cli.errors import ExitStatus
+from sharedlogkv.cli.origins import split_origins
 from sharedlogkv.client import HistoryGone
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES
 from sharedlogkv_replica.core.writes.branch_rules import request_limit_bytes
@@ -45,7 +46,10 @@ async def write_all_kinds(store):
 def read_file(path):
     with path.open("rb") as file:
         pages = list(BackupReader(file, "the backup").read_pages())
-    return tuple([each for kind, page in pages if kind == wanted for each in page] for wanted in ("items", "leases"))
+    items, leases = (
+        [each for kind, page in pages if kind == wanted for each in page] for wanted in ("items", "leases")
+    )
+    return split_origins(items)["items"], leases
 
 
 def first_line(backup):

@@ -51,6 +51,10 @@ def test_the_release_saves_the_keys_of_any_store_and_restores_no_backup_with_use
         with pytest.raises(CommandFailed, match="can't restore users; upgrade it, or add --no-users"):
             slkv(today, old, "restore", with_users)
 
-        slkv(today, old, "restore", with_users, "--no-users")
+        with serving(release) as other:
+            slkv(earlier, other, "restore", without_users)
+            assert read_values(other) == read_values(new)
+        restored = slkv(today, old, "restore", with_users, "--no-users", "--output=json")
+        assert "keys have lost their times and users" in restored
         assert read_values(old) == read_values(new)
         assert "saved 3 keys" in slkv(today, old, "backup", str(tmp_path / "old"))

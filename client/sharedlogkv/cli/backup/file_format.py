@@ -5,7 +5,7 @@
 | first | `format`, `version`, and the members in `header.py` |
 | in version 2, any number | `roles`, and then `users`, from `GET /v1/backup` |
 | then any number | `leases`, a page of `GET /v1/backup/leases` |
-| then any number | `items`, a page of `GET /v1/backup/keys` |
+| then any number | `items` and perhaps `origins`, a page of `GET /v1/backup/keys` |
 | last | `totals`, and `sha256` of all earlier lines |
 """
 
@@ -20,6 +20,7 @@ from typing import IO, Any, Final
 from sharedlogkv.cli.backup.header import ACCOUNTS_VERSION, FIRST_VERSION, FORMAT, Header
 from sharedlogkv.cli.errors import CommandFailed
 from sharedlogkv.cli.migration import snapshot_file
+from sharedlogkv.cli.origins import join_origins, split_origins
 from sharedlogkv.client.model import Json
 
 HEAD_BYTES: Final = 16 << 10
@@ -61,7 +62,7 @@ class BackupWriter:
         """Add a page of one of `Header.page_kinds`."""
         if page:
             self.totals[kind] += len(page)
-            self._add_line({kind: page})
+            self._add_line(split_origins(page) if kind == "items" else {kind: page})
 
     def finish(self) -> None:
         """Write the last line. Without it, readers refuse the backup."""
@@ -126,9 +127,15 @@ class BackupReader:
             if kind is None or not all(isinstance(each, dict) for each in document[kind]):
                 raise self._build_error("is damaged: a line has an unknown form")
             self.totals[kind] += len(document[kind])
-            yield kind, document[kind]
+            yield kind, self._read_items(document) if kind == "items" else document[kind]
         if self._read_line(1) or (document["sha256"], document.get("totals")) != (checksum, self.totals):
             raise self._build_error("is damaged: its checksum is wrong")
+
+    def _read_items(self, page: Json) -> list[Json]:
+        try:
+            return join_origins(page)
+        except (TypeError, ValueError):
+            raise self._build_error("is damaged: a line has an unknown form") from None
 
     def _read_header(self) -> Header:
         line = self._read_line(_HEADER_LIMIT_BYTES)
@@ -184,6 +191,9 @@ def parse_head(head: bytes, name: str) -> Header:
 
 
 def parse_first_items(head: bytes) -> list[Json]:
-    """Return the first page of items of a backup that begins with `head`. Raises the errors of `BackupReader`."""
+    """Return the first page of items of a backup that begins with `head`, without their origins.
+
+    It raises the errors of `BackupReader`.
+    """
     pages = BackupReader(io.BytesIO(head), "the backup").read_pages()
-    return next((page for kind, page in pages if kind == "items"), [])
+    return next((list(split_origins(page)["items"]) for kind, page in pages if kind == "items"), [])

@@ -4,6 +4,7 @@ import base64
 import hashlib
 import math
 import os
+import re
 import secrets
 from argparse import Namespace
 from collections.abc import Iterator, Sequence
@@ -19,6 +20,7 @@ from sharedlogkv.cli.backup.storage import STANDARD_STREAM
 from sharedlogkv.cli.backup.summary import Summary, check_result_file, show_result
 from sharedlogkv.cli.backup.target import Target
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.origins import split_origins
 from sharedlogkv.cli.points import format_moment
 from sharedlogkv.cli.results import format_key
 from sharedlogkv.cli.terminal import streams
@@ -33,6 +35,8 @@ PART_BYTES: Final = 512 << 10
 """A larger page is sent in halves."""
 
 _ACCOUNT_KINDS: Final = ("roles", "users")
+_UNKNOWN_ORIGIN: Final = re.compile("unknown field `(time|user)`")
+"""The refusal of a replica of an earlier release."""
 
 
 class _Verified(NamedTuple):
@@ -190,6 +194,7 @@ class _Run:
         self._header = header
         self._enables_auth = header.accounts is not None and header.accounts.is_auth_enabled
         self._manages_users = True  # the store, after `begin`
+        self._has_lost_origins = False
         self._kept: dict[str, list[str]] = {kind: [] for kind in _ACCOUNT_KINDS}
         self._path = f"/v1/restores/{secrets.token_hex(8)}"
         self._revision = 0  # of the store, after `begin`
@@ -214,13 +219,22 @@ class _Run:
         self._revision, self._manages_users = answer["revision"], answer.get("userManagement", True)
 
     async def load(self, kind: str, page: Sequence[Json]) -> None:
+        try:
+            await self._load(kind, page)
+        except Refused as error:
+            if error.code != "bad-request" or not _UNKNOWN_ORIGIN.search(str(error)):
+                raise
+            self._has_lost_origins = True
+            await self._load(kind, split_origins(page)["items"])
+
+    async def _load(self, kind: str, page: Sequence[Json]) -> None:
         body = self._encode({kind: page})
         if len(page) <= 1:
             is_large = kind == "items" and len(body) > PART_BYTES
             await self._send("load", self._encode({kind: [_with_base64_value(page[0])]}) if is_large else body)
         elif len(body) > PART_BYTES or not await self._try_load(body):
-            await self.load(kind, page[: len(page) // 2])
-            await self.load(kind, page[len(page) // 2 :])
+            await self._load(kind, page[: len(page) // 2])
+            await self._load(kind, page[len(page) // 2 :])
 
     async def _try_load(self, body: bytes) -> bool:
         """Return False if the store or its topic has a lower limit than the size of `body`."""
@@ -244,12 +258,14 @@ class _Run:
             raise _ClosedByLogin(f"{problem}; {advice}", ExitStatus.ACCESS_DENIED) from error
 
     def list_warnings(self) -> list[str]:
-        """Return what the user should know about the restored users and roles."""
+        """Return what the user should know about the restored store."""
         kept = [format_names(kind.removesuffix("s"), names) for kind, names in self._kept.items() if names]
         warnings = [f"the store keeps its own version of {' and '.join(kept)}"] if kept else []
         if self._header.has_accounts and not self._manages_users:
             remedy = "spec.etcd.userManagement or --etcd-user-management"
             warnings.append(f"the restored users can't log in until the store has {remedy}")
+        if self._has_lost_origins:
+            warnings.append("a replica is of an earlier release, so keys have lost their times and users")
         return warnings
 
     def _encode(self, members: Json) -> bytes:

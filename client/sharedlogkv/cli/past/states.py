@@ -11,6 +11,7 @@ from dataclasses import dataclass
 from typing import Final, Protocol, Self
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.origins import join_origins
 from sharedlogkv.cli.past.log_state import open_log_state
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.scope import Scope
@@ -89,7 +90,7 @@ class ListedState:
         query = {**_select(self.scope), "revision": self.revision, "consistency": "eventual"}
         try:
             async for page in read_pages(self.transport, self.path, query):
-                if items := page["items"]:
+                if items := join_origins(page):
                     last_key = parse_member(items[-1], "key")
                     yield items
         except HistoryGone:

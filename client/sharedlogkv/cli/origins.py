@@ -1,0 +1,27 @@
+"""The members `time` and `user` of items, which pages of a backup keep in a list `origins` beside their `items`.
+
+Earlier releases refuse to restore an item with these members, but ignore the list. So they restore today's backups.
+"""
+
+from collections.abc import Sequence
+from typing import Final
+
+from sharedlogkv.client.model import Json
+
+_MEMBERS: Final = ("time", "user")
+
+
+def split_origins(items: Sequence[Json]) -> Json:
+    """Return a page with `items` that lack both members, and with `origins` unless no item had one."""
+    origins = [{name: item[name] for name in _MEMBERS if name in item} for item in items]
+    if not any(origins):
+        return {"items": items}
+    plain = [{name: member for name, member in item.items() if name not in _MEMBERS} for item in items]
+    return {"items": plain, "origins": origins}
+
+
+def join_origins(page: Json) -> list[Json]:
+    """Return the items of a page, each with its origin. Raises `TypeError` or `ValueError` if the lists do not fit."""
+    if "origins" not in page:
+        return list(page["items"])
+    return [{**item, **origin} for item, origin in zip(page["items"], page["origins"], strict=True)]
