@@ -1344,6 +1344,7 @@ components:
                 storedKey: {type: string, contentEncoding: base64}
     BackupItem:
       description: An `Item`. If the key was written more than once, it also has `created` and `writes`.
+        Only a restore has `time` and `user` here.
       type: object
       required: [version]
       additionalProperties: false
@@ -1356,6 +1357,8 @@ components:
         lease: {$ref: "#/components/schemas/LeaseId"}
         created: {description: The revision that created the key., type: integer, minimum: 1}
         writes: {description: The number of writes from its creation on., type: integer, minimum: 1}
+        time: {$ref: "#/components/schemas/ChangeTime"}
+        user: {$ref: "#/components/schemas/ChangeUser"}
     BackupLease:
       type: object
       required: [id, ttl, user, endsWhenEmpty]
@@ -1371,6 +1374,7 @@ components:
       properties:
         revision: {$ref: "#/components/schemas/Revision"}
         items: {type: array, items: {$ref: "#/components/schemas/BackupItem"}}
+        origins: {description: "For each item, an object with its `time` and `user`.", type: array}
         cursor: {type: string}
     BackupLeasePage:
       type: object

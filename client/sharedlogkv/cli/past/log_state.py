@@ -6,6 +6,7 @@ from collections.abc import AsyncIterator, Iterator
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final
 
+from sharedlogkv.cli.origins import join_origins
 from sharedlogkv.cli.past.scans import encode_point, open_database, read_scan
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.scope import Scope
@@ -99,7 +100,7 @@ async def _apply_changes(database: "sqlite3.Connection", transport: Transport, r
     """Keep the last change of each key and lease in `database`. Return the last line, which has the revision."""
     async with contextlib.aclosing(read_scan(transport, request)) as lines:
         while "revision" not in (line := await anext(lines)):
-            items = [(parse_member(each, "key"), _encode(each, "version")) for each in line["items"]]
+            items = [(parse_member(each, "key"), _encode(each, "version")) for each in join_origins(line)]
             leases = [(each["id"].encode(), _encode(each, "ttl")) for each in line["leases"]]
             database.executemany("INSERT OR REPLACE INTO items VALUES (?, ?)", items)
             database.executemany("INSERT OR REPLACE INTO leases VALUES (?, ?)", leases)
