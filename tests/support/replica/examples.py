@@ -14,10 +14,10 @@ _MARK = "--- end of command ---"
 _PLAIN = re.compile(r"slkv [\w /-]+\n")
 
 
-def check_curl(page, url, *, has_times=True):
+def check_curl(page, url, *, ignored_members=()):
     """Check the `console` blocks of a page of the HTTP API against an empty store with a leader.
 
-    `has_times` is False for the page of a release whose items and watch lines had no member `time`.
+    `ignored_members` are members of JSON objects that the page of an earlier release does not know.
     """
 
     def comparable(output):
@@ -26,7 +26,8 @@ def check_curl(page, url, *, has_times=True):
         text = re.sub(r"(SLKV-Lag-Ms: |stalenessMs.:|remainingSeconds.:)[\d.]+", r"\1N", text)
         text = re.sub(r"\b[0-9a-f]{16}\b", "LEASE", text)
         text = re.sub(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", "TIME", text)
-        text = text if has_times else text.replace(',"time":"TIME"', "")
+        for name in ignored_members:
+            text = re.sub(rf',"{name}":("[^"]*"|\d+)', "", text)
         return [line for line in text.strip("\n").split("\n") if not line.startswith("Date: ")]
 
     commands, expected = [], []

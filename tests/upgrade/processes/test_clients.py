@@ -10,6 +10,9 @@ from tests.support.replica.process import leading
 from tests.upgrade.releases import each_release_with_revisions
 from tools.commands import run
 
+ADDED_MEMBERS = ("time", "valueLimitBytes", "store")
+"""Members that responses have got since a release. Its pages do not show them."""
+
 CORRECTED_EXAMPLE = re.compile(r"^\$ curl .*/v1/kv/%00mine\n.*key-reserved.*\n", re.MULTILINE)
 """a98a1b3 shows that it refuses a key that begins with a zero byte. Such keys are served now."""
 
@@ -47,4 +50,4 @@ def test_slkv_of_the_release_works(release, url):
 @each_release_with_revisions
 def test_the_curl_commands_of_the_release_work(release, page, url):
     text = CORRECTED_EXAMPLE.sub("", read_page(release, page))
-    examples.check_curl(text, url, has_times='"time":' in text)
+    examples.check_curl(text, url, ignored_members=[name for name in ADDED_MEMBERS if f'"{name}":' not in text])
