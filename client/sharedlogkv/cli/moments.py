@@ -201,6 +201,7 @@ def _find_last_occurrence(time_of_day: time, zone: tzinfo | None, now: datetime)
 
 def _find_on_days(days: list[date], time_of_day: time, zone: tzinfo | None, now: datetime) -> datetime:
     """Return the time on the first day on which it has passed, or else a moment in the future."""
+    moments = []
     for day in days:
         if time_of_day == time():  # a day has one beginning, even where the clocks change at midnight
             moments = [datetime.combine(day, time_of_day, zone).astimezone(UTC)]

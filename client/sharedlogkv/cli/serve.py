@@ -40,9 +40,10 @@ def serve(
             stack.enter_context(etcd_listener)
         from sharedlogkv_replica import local_store  # noqa: PLC0415 -- missing if only the client is installed
 
-        if not is_loopback(listener.getsockname()[0]):
+        address, port = listener.getsockname()[:2]
+        if not is_loopback(address):
             streams.note(f"everyone who reaches {host} can read and write all keys, without a login and without TLS")
-        on_ready = partial(_show_welcome, *listener.getsockname()[:2], log, etcd_advice)
+        on_ready = partial(_show_welcome, address, port, log, etcd_advice)
         try:
             local_store.serve(listener, etcd_listener, log, on_ready=on_ready, options=options)
         except local_store.LocalStoreFailed as error:
