@@ -17,6 +17,7 @@ from pathlib import Path
 atexit.register(lambda: os.getpid() == PARENT and print("at exit:", store.get("flags/dark").value))
 
 from sharedlogkv.client import BlockingStore, LockLost, OutcomeUnknown  # noqa: E402 -- after the handler
+from sharedlogkv.client.blocking import threads as blocking_threads  # noqa: E402 -- the same
 
 warnings.filterwarnings("ignore", "This process .* is multi-threaded")  # since Python 3.12
 logging.getLogger("sharedlogkv.client").setLevel(logging.ERROR)  # On a busy machine, a watch may have to resume.
@@ -100,6 +101,27 @@ def fork_beside_calls() -> None:
         thread.join()
 
 
+def fork_while_the_loop_holds_a_lock() -> None:
+    """The lock stands for one of OpenSSL. The fork must wait until the loop has released it."""
+    lock, is_forking = threading.Lock(), threading.Event()
+
+    def read_token() -> str:
+        with lock:
+            is_forking.wait()
+            time.sleep(0.05)
+        return ""
+
+    blocking_threads.LOOP_PAUSE_SECONDS = 600
+    os.register_at_fork(before=is_forking.set)
+    with BlockingStore(bearer_token=read_token) as slow:
+        (thread := threading.Thread(target=slow.get, args=["key"])).start()
+        until(lock.locked)
+        if not (pid := os.fork()):
+            os._exit(lock.locked())
+        join(pid)
+        thread.join()
+
+
 def fork_within_a_call() -> None:
     """Fork in a signal handler, which interrupts the wait for a lock. The lock then goes to the parent."""
     children = []
@@ -135,6 +157,7 @@ with multiprocessing.get_context("fork").Pool(1) as pool:
 child_follows_and_leaves_the_parent_alone()
 subprocess.run(["true"], preexec_fn=os.setsid, check=True)  # It makes the hooks of a fork run
 fork_beside_calls()
+fork_while_the_loop_holds_a_lock()
 fork_within_a_call()
 watch, lease = store.watch(), store.leases.hold(600)
 lease.__enter__()

@@ -40,15 +40,20 @@ def wait():
         return [True]
 """
 SLOW_EXIT = """
-import sys
+import gevent, sys
+from gevent._hub_local import get_hub_if_exists
 from sharedlogkv.client import BlockingStore
 
 class Slow:
     def __del__(self, sleep=monkey.get_original("time", "sleep")):
         sleep(2.5)  # Each background thread wakes within this time.
 
-store = BlockingStore()
-store.mirror("exits/", on_change=print)
+store, hubs = BlockingStore(), []
+store.mirror("exits/", on_change=lambda _: hubs.append(store.get("exits/a") and get_hub_if_exists()))
+store.put("exits/a", "1")
+while not hubs:
+    gevent.sleep(0.01)
+print(hubs)  # A thread that wakes in a hub crashes the process, but only sometimes.
 sys.slow = Slow()
 """
 AWAY = """
@@ -120,7 +125,7 @@ def test_a_child_reads_the_inherited_flags_until_the_store_answers(variables: di
 @slow
 def test_threads_that_wake_during_the_exit_do_not_crash_under_gevent(variables: dict) -> None:
     with started(["-c", PATCH + SLOW_EXIT], variables) as program:
-        assert program.communicate(timeout=100)[0] == ""
+        assert program.communicate(timeout=100)[0] == "[None]\n"
         assert program.returncode == 0
 
 
