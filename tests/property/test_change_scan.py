@@ -83,3 +83,10 @@ def test_a_damaged_record_is_a_hole():
     scan = ChangeScan([ALL_KEYS], after=None, until=None, end=Position(1))
     scan.add(Batch([], Position(1), 5000, ends_with_damage=True))
     assert scan.hole == (1, 5000, HoleCause.LOST_RECORDS)
+
+
+def test_all_keys_of_a_transaction_have_the_user_that_its_first_record_names():
+    records = [(0, b"a", b"", b"7"), (1, b"b", b"", b"7"), (2, b"b", b"", b"8 7 2")]
+    scan = ChangeScan([(b"b", None)], after=None, until=None, end=Position(3))
+    changes = scan.add(Batch(records, Position(3), 5, [Origin(user, 5, 5) for user in ("ann", "", "")]))
+    assert [change.origin.user for change in changes] == ["ann", ""]

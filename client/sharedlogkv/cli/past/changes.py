@@ -102,8 +102,8 @@ async def open_changes(
         consistency: as for `read_with_consistency`.
     """
     await require_revision(store, consistency, max((p for p in (after, until) if isinstance(p, int)), default=None))
-    if isinstance(until, datetime):
-        until = await recall_revision(store, scope, until, consistency) or until
+    if isinstance(until, datetime) and (known := await recall_revision(store, scope, until, consistency)) is not None:
+        until = known
     with open_change_table() as table:
         changes = Changes(table)
         reader = _Reader(store, scope, changes, after=after, until=until, user=user, with_neighbours=with_neighbours)

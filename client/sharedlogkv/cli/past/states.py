@@ -1,6 +1,7 @@
 """Reads the keys of a prefix, or one key, as they were at one revision, page by page, while the store goes on changing.
 
-A replica's history in memory is the quick source. The log has what the history lacks, and alone knows moments.
+A replica's history in memory is the quick source. The log has what the history lacks. For a moment, the log
+is asked first, because only a scan notices a clock that has passed it twice. But the history may reach further.
 """
 
 import asyncio
@@ -8,11 +9,13 @@ import contextlib
 import time
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Final, Protocol, Self
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.origins import join_origins
 from sharedlogkv.cli.past.log_state import open_log_state
+from sharedlogkv.cli.past.scans import encode_point
 from sharedlogkv.cli.points import Point
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.client import Forbidden, HistoryGone, Refused
@@ -111,8 +114,24 @@ async def open_states(transport: Transport, scope: Scope, points: Sequence[Point
                 states.append(ListedState(transport, LIST_PATH, scope, present.revision if point is None else point))
             else:
                 opening = open_log_state(transport, scope, point, consistency=present.consistency)
-                states.append(await stack.enter_async_context(opening))
+                try:
+                    states.append(await stack.enter_async_context(opening))
+                except HistoryGone as error:
+                    if "oldestTime" not in error.problem or not (revision := await _recall(transport, scope, point)):
+                        raise
+                    states.append(ListedState(transport, LIST_PATH, scope, revision))
         yield states
+
+
+async def _recall(transport: Transport, scope: Scope, moment: datetime) -> int:
+    """Return the revision at a moment by the replica's history; 0 if it is unknown, or before the first change."""
+    query = {**_select(scope), "from": encode_point(moment), "consistency": "eventual"}
+    try:
+        answer = await transport.open_stream(Request("GET", "/v1/watch", query))
+    except Refused:  # an earlier release takes no moment
+        return 0
+    with contextlib.closing(answer):
+        return int(answer.json()["revision"])
 
 
 async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Json]:

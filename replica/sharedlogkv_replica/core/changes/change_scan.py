@@ -30,7 +30,7 @@ from sharedlogkv_replica.core.control_records import (
     RevisionSkip,
 )
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
-from sharedlogkv_replica.core.records import START, Batch, LogRecord, Position, Revision
+from sharedlogkv_replica.core.records import NO_ORIGIN, START, Batch, LogRecord, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, revision_of
 
 _KEYS_OF_LEADERS: Final = (BATCH_HEADER_KEY, CLAIM_KEY, NUMBERING_KEY)
@@ -80,6 +80,7 @@ class ChangeScan:
         self._hole: Hole | None = None
         self._open_cause: HoleCause | None = None  # of a hole that lasts until the next batch header
         self._store_id: str | None = None
+        self._transaction = Revision(0), NO_ORIGIN  # of the last change
 
     @property
     def revision(self) -> Revision:
@@ -114,8 +115,12 @@ class ChangeScan:
             if rev == FOREIGN_REV:
                 if not is_change and is_own_record(key, value):
                     self._apply_control(record, time_ms)
-            elif self._is_wanted(key, revision_of(rev), origin.time_ms):
-                changes.append(Change(key, rev, value, origin))
+                continue
+            revision = revision_of(rev)
+            if origin.user or revision != self._transaction[0]:  # the last records of a transaction may lack the user
+                self._transaction = revision, origin
+            if self._is_wanted(key, revision, self._transaction[1].time_ms):
+                changes.append(Change(key, rev, value, self._transaction[1]))
         if (position := min(batch.position, self._end)) > self.position:
             cause = HoleCause.LOST_RECORDS if batch.ends_with_damage else HoleCause.COMPACTION
             self._note_gap(position, max(time_ms, batch.timestamp_ms), cause, is_led=False)
@@ -154,6 +159,7 @@ class ChangeScan:
                 self._note_hole(time_ms, self._open_cause)
                 self._open_cause = None
             elif isinstance(control, Restore):
+                self._transaction = Revision(0), NO_ORIGIN
                 self._note_hole(time_ms, HoleCause.RESTORE)
             elif isinstance(control, RevisionSkip):
                 self._note_hole(time_ms, HoleCause.LOST_RECORDS)

@@ -1,0 +1,31 @@
+"""Today's commands read the past of a store whose release sends no times and no users."""
+
+import json
+
+from sharedlogkv.cli.__main__ import run
+from tests.support.replica.contents import take_moment, with_store
+from tests.upgrade.processes.test_backup_formats import RELEASE, serving
+from tests.upgrade.releases import for_each
+
+
+@for_each([RELEASE], slow=[RELEASE])
+def test_history_watch_diff_and_get_work_without_times(release, capfd):
+    def slkv(*words):
+        assert run([*map(str, words), "--timeout=60"], {"SLKV_URL": url}) == 0
+        return capfd.readouterr().out
+
+    with serving(release) as url:
+        moments = []
+        for words in (("put", "a", "1"), ("put", "a", "2"), ("del", "a"), ("put", "b", "3")):
+            slkv(*words)
+            moments.append(take_moment())
+
+        title, *rows = (line.split() for line in slkv("history", "a").splitlines())
+        assert title == ["REVISION", "EVENT", "KEY", "VALUE"]
+        assert [row[1:] for row in rows] == [["put", "a", "1"], ["put", "a", "2"], ["delete", "a"]]
+        assert slkv("history", "--from", moments[0], "--to", moments[1]).split()[4:] == rows[1]
+        assert slkv("watch", "--from", moments[0], "--count", 1).split() == rows[1]
+        assert slkv("diff", "--from", moments[0]) == "- a   1\n+ b   3\n"
+        assert json.loads(slkv("get", "a", "--at", moments[1], "-o", "json")).keys() == {"key", "value", "version"}
+        item = with_store(url, lambda store: store.get("b", metadata=True))
+        assert (item.value, item.time, item.user) == (b"3", None, None)
