@@ -13,7 +13,7 @@ from tests.support.replica.contents import take_moment, with_store
 
 POLICY = build_policy(*(build_user(name, "read", "write") for name in ("ada", "bob", "ops")))
 WHEN = r"\d{4}-\d\d-\d\d [\d:]{8} \S+, \d+[sm] ago"
-SOURCES = pytest.mark.parametrize("history_bytes", [1 << 20], ids=["from the history"])
+SOURCES = pytest.mark.parametrize("history_bytes", [1 << 20, 1], ids=["from the history", "from the log"])
 
 
 @pytest.fixture
@@ -116,6 +116,13 @@ def test_a_selection_without_changes_is_an_error_that_says_why(start_store, slkv
         result = slkv(url, "undo", *words, "-y")
         assert (result.status, result.output, message in result.notes) == (ExitStatus.NOT_FOUND, "", True), result.notes
     assert "has not reached revision 99" in slkv(url, "undo", "--revision=99").notes
+
+
+def test_a_store_without_names_says_so(start_store, slkv):
+    url = start_store(policy=POLICY, record_users=False).url
+    write(url, "ada", {"a": "1"})
+    result = slkv(url, "undo", "--user=ada", "--to=0", "-y")
+    assert (result.status, "has names turned off" in result.notes) == (ExitStatus.NOT_FOUND, True)
 
 
 def test_a_user_who_may_read_only_a_part_takes_back_no_part_of_a_revision_unasked(start_store, slkv):
