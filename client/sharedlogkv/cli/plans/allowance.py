@@ -24,11 +24,13 @@ class Allowance:
         write_mode: `Leader`, `Leaderless` or `ReadOnly`.
         writable: the keys that the caller may write.
         value_limit_bytes: the largest value, and the largest body of a transaction; None if it is unknown.
+        store_name: the name that the store's backups have.
     """
 
     write_mode: str = "Leader"
     writable: tuple[KeyRange, ...] = (_ALL_KEYS,)
     value_limit_bytes: int | None = None
+    store_name: str = ""
 
     @classmethod
     async def ask(cls, transport: Transport) -> Self:
@@ -39,7 +41,8 @@ class Allowance:
             if error.code != "no-such-path":
                 raise
             return cls()
-        return cls(answer["writeMode"], tuple(map(_parse_range, answer["write"])), answer.get("valueLimitBytes"))
+        writable = tuple(map(_parse_range, answer["write"]))
+        return cls(answer["writeMode"], writable, answer.get("valueLimitBytes"), answer.get("store", ""))
 
     def find_obstacle(self, plan: Plan) -> CommandFailed | None:
         """Return why the store would refuse the plan, or a part of it."""

@@ -65,7 +65,8 @@ class Execution:
             rows = plan.format_lines(with_all_creations=arguments.dry_run, with_values=not arguments.keys_only)
             lines = itertools.chain([title], rows, [warning] if plan and warning else [])
         if not self._is_atomic:
-            lines = itertools.chain(lines, ["This is not atomic: it is too large for one transaction."])
+            way_back = f"The state before it is revision {self._revision}."  # in case the command is killed
+            lines = itertools.chain(lines, [f"This is too large for one transaction, so it is not atomic. {way_back}"])
         output = sys.stderr if arguments.output == "json" else sys.stdout
         output.writelines(f"{line}\n" for line in lines)
         output.flush()

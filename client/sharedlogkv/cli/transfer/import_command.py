@@ -11,6 +11,7 @@ from sharedlogkv.cli.plans.execution import Execution, format_undo
 from sharedlogkv.cli.plans.plan import Plan
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.progress_bar import count_progress
 from sharedlogkv.cli.terminal.text import escape_text, format_count
 from sharedlogkv.cli.transfer.import_plan import ImportPlanner
 from sharedlogkv.cli.transfer.source import Source, open_source
@@ -22,7 +23,7 @@ _STANDARD_INPUT: Final = ("-", "/dev/stdin")
 async def run_import(store: Store, arguments: Namespace) -> None:
     """Run `slkv import`."""
     allowance = await Allowance.ask(store.transport)
-    with open_source(arguments, arguments.prefix or b"") as source, Plan() as plan:
+    with open_source(arguments, arguments.prefix or b"", store_name=allowance.store_name) as source, Plan() as plan:
         if arguments.prune and not source.count:
             problem = f"nothing was written, because {source.name} has no keys, and --prune would delete all"
             raise CommandFailed(f"{problem}; check the source, or use `del --prefix`", ExitStatus.CONDITION_FAILED)
@@ -31,7 +32,8 @@ async def run_import(store: Store, arguments: Namespace) -> None:
             plan, source, prunes=arguments.prune, with_leases=arguments.with_leases, value_limit_bytes=limit_bytes
         )
         async with open_states(store.transport, scope, [None]) as (present,):
-            await planner.compare(present)
+            with count_progress(source.count) as advance:
+                await planner.compare(present, advance)
         execution = Execution(store, plan, arguments, allowance, present.revision)
         _show(execution, source, scope)
         if planner.surplus:

@@ -4,7 +4,7 @@ A source knows no leases, and a key with a lease belongs to a running client. So
 the source's value, and is otherwise left out unless the user passes `--with-leases`. No option includes a lock.
 """
 
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Callable
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -50,13 +50,19 @@ class ImportPlanner:
         if value_limit_bytes is not None and source.format == "backup":  # it may have the larger values of etcd's API
             self._limit_bytes = value_limit_bytes * 3 // 2
 
-    async def compare(self, present: State) -> None:
-        """Fill the plan. Raises `CommandFailed` if the store would refuse a value."""
+    async def compare(self, present: State, advance: Callable[[], None]) -> None:
+        """Fill the plan, and tell `advance` of each key of the source.
+
+        Raises:
+            CommandFailed: the store would refuse a value.
+        """
         async for key, document, value in _pair(present, self._source):
             if value is None:
                 assert document is not None
                 self._add_surplus(key, document)
-            elif document is not None and parse_member(document, "value") == value:
+                continue
+            advance()
+            if document is not None and parse_member(document, "value") == value:
                 self._add_unchanged(key, document, len(value))
             else:
                 self._check_size(key, value)
