@@ -3,6 +3,7 @@
 import json
 import os
 import pty
+import re
 import shlex
 import subprocess
 from argparse import Namespace
@@ -18,6 +19,7 @@ from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.cli import build_environ
 from tests.support.replica.contents import fill, read_values, with_store
+from tests.support.replica.everyday import list_blocks
 
 
 @pytest.fixture
@@ -243,3 +245,24 @@ def test_a_backup_brings_back_the_larger_values_of_etcds_api(start_store, slkv, 
     assert slkv(source, "backup", tmp_path / "backup").status == 0
     assert slkv(target, "import", tmp_path / "backup", "--prefix=p", "-y").status == 0
     assert read_values(target) == {"p/large": bytes(1 << 20), "p/small": b"1"}
+
+
+def test_the_recipes_for_files_and_for_a_backup_work_as_written(start_store, slkv, tmp_path, monkeypatch):
+    url = start_store().url
+    put(url, {"shop/db/host": b"db1.internal", "shop/old-flag": b"on", "blog/title": b"old"})
+    monkeypatch.chdir(tmp_path)
+    before = read_values(url)
+    assert slkv(url, "backup", "settings.slkv.gz").status == 0
+    put(url, {"blog/title": b"new"})
+    (tmp_path / "config/db").mkdir(parents=True)
+    (tmp_path / "config/db/host").write_text("db2.internal")
+    (tmp_path / "config/db/port").write_text("5432")
+    files, backup = list_blocks("Load files from git", "text")
+
+    command, *lines = files.splitlines()
+    result = slkv(url, *shlex.split(command.removeprefix("$ slkv ")))
+    assert re.sub(r"\d+\.?$", "N", result.output, flags=re.MULTILINE).splitlines() == [
+        re.sub(r"\d+\.?$", "N", line) for line in lines
+    ]
+    assert slkv(url, *shlex.split(backup.removeprefix("$ slkv ")), "--yes").status == 0
+    assert read_values(url) == before | {"blog/title": b"new"}
