@@ -95,7 +95,7 @@ def test_the_replica_takes_the_settings_for_history_console_and_bootstrap() -> N
         return config.idempotency_seconds, config.console, config.await_restore
 
     fields = {
-        "history": {"retentionSeconds": "1d"},
+        "history": {"retentionSeconds": "1d", "recordUsers": False},
         "console": {"enabled": False},
         "bootstrap": {"store": {"name": "a"}},
     }

@@ -13,7 +13,7 @@ import pytest_asyncio
 from confluent_kafka import KafkaError
 
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, Offset
+from sharedlogkv_replica.core.records import BARRIER_KEY, Entry, Offset, Position
 from sharedlogkv_replica.errors import Fenced, LogRefused, LogUnavailable, OutcomeUnknown
 from sharedlogkv_replica.log.continuity import Continuity
 from sharedlogkv_replica.log.fenced_writer import AcknowledgedClaim, FencedWriter, NoFence
@@ -25,7 +25,7 @@ from tests.support.eventually import eventually
 from tests.support.log.fenced_contract import CLAIM_KEY, claim, contents
 from tests.support.log.kafka import COMPACTED, KafkaSite
 from tests.support.log.service_proxy import Api, Epochs, Service, play
-from tests.support.log.site import DEADLINE_SECONDS, numbered, opened, read_to
+from tests.support.log.site import DEADLINE_SECONDS, numbered, opened, read_origins, read_to
 from tests.support.tcp_proxy import PRODUCE
 
 LAST_EPOCH = 32_766
@@ -98,6 +98,8 @@ async def test_a_batch_is_resent_after_a_lost_response_and_written_once(bench: B
     await eventually(lambda: bench.counters.resends > 0, what="a resend")
     bench.proxy.lose_answers_to = None
     first = await appending
+    origins = await read_origins(await opened(bench.site), Position(first), Position(first + 2))
+    assert [origin.time_ms for origin in origins] == [bench.writer.appended_ms] * 2, "the time of the first attempt"
     assert await bench.append("third") == first + 2
     assert await bench.values() == ["a", "first", "second", "third"]
 
