@@ -155,3 +155,9 @@ def test_a_formatted_view_changes_nothing_and_broken_syntax_can_be_saved(store, 
     window.fill("#value", broken := "a: 1\n\tb: 2\n")
     window.expect(".syntax", "Not valid YAML. Line 2, column 1: tab characters must not be used in indentation.")
     assert save(window, store, "app.yaml") == broken.encode()
+
+    # A text field with so many lines would block the page.
+    store.put("lines", "\n" * 200_000)
+    window.open_key("lines")
+    window.see("This view ends after 2,000 lines.")
+    window.expect("#value", "")

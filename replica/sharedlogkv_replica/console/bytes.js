@@ -20,7 +20,8 @@ const ESCAPED_IN_VALUE = new RegExp(String.raw`\\|${HIDDEN}`, "gu");
 const ESCAPED_IN_NAME = new RegExp(String.raw`[\\\t\n]|${HIDDEN}|(?<![^ /]) | (?![^ /])`, "gu");
 
 const hex = (byte) => byte.charCodeAt(0).toString(16).padStart(2, "0");
-const escapeByte = (byte) => `\\x${hex(byte)}`;
+const ESCAPES = Array.from({ length: 256 }, (_, code) => `\\x${hex(String.fromCharCode(code))}`);
+const escapeByte = (byte) => ESCAPES[byte.charCodeAt(0)];
 const decode = (bytes) => (/[^\0-\x7f]/.test(bytes) ? decoder.decode(toArray(bytes)) : bytes);
 
 export function toArray(bytes) {

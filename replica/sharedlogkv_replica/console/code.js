@@ -56,7 +56,7 @@ export function CodeView({ text, language }) {
   const lines = text.slice(0, MAX_CHARACTERS).split("\n").slice(0, MAX_LINES);
   const isCut = lines.join("\n").length < text.length;
   return html`
-    <div class="code formatted" tabindex="0" role="region" aria-label="Formatted value">
+    <div class="code formatted" tabindex="0" role="region" aria-label="Value">
       <div class="lines">
         ${lines.map((line) => html`<${Line} line=${line} language=${language} markHidden=${labelHidden} />`)}
       </div>

@@ -81,10 +81,11 @@ export function check(text) {
   }
 }
 
-/** Return valid JSON with a line for each member and element. Only white space changes. */
-export function format(text) {
+/** Return valid JSON with a line for each value; only white space changes. It stops after `limit` characters. */
+export function format(text, limit) {
   let [result, last] = ["", ""];
   walk(text, (token, depth) => {
+    if (result.length > limit) return;
     const [opens, closes] = [last === "{" || last === "[", token === "}" || token === "]"];
     if (opens !== closes || last === ",") result += `\n${"  ".repeat(Math.min(depth, MAX_INDENT))}`;
     result += token === ":" ? ": " : token;

@@ -4,10 +4,10 @@ import { fromEscaped, toEscaped, toPlainText } from "./bytes.js";
 import { HIDDEN, labelCharacter, nameCharacter } from "./hidden.js";
 import { html } from "./view.js";
 
-const MAX_MARKS = 40; // of one name or line, because each is an element
+const MAX_MARKS = 12; // of one name or line, because each is an element
 
 const ESCAPE = /\\\\|\\x[c-d].\\x[89ab].|\\xe.(?:\\x[89ab].){2}|\\xf.(?:\\x[89ab].){3}|\\x../g;
-const HIDDEN_OR_TAB = new RegExp(String.raw`[\t\n]|${HIDDEN}`, "gu");
+const HIDDEN_OR_TAB = new RegExp(String.raw`\t+|\n|${HIDDEN}`, "gu");
 
 /** Return the parts of `text`, with `mark(found)` for the first matches of `pattern`, and `rest(text)` after them. */
 function markMatches(text, pattern, mark, rest = (text) => text) {
@@ -44,15 +44,19 @@ export const labelHidden = (text) =>
     text,
     HIDDEN_OR_TAB,
     (found) =>
-      found === "\t"
+      found[0] === "\t"
         ? html`<span class="tab">${found}</span>`
         : html`<span class="sign-of" title=${nameCharacter(found)}>${labelCharacter(found)}</span>`,
-    (rest) => rest.replace(HIDDEN_OR_TAB, (found) => (found === "\t" ? found : `‹${labelCharacter(found)}›`)),
+    (rest) => rest.replace(HIDDEN_OR_TAB, (found) => (found[0] === "\t" ? found : `‹${labelCharacter(found)}›`)),
   );
 
 /** Return the parts of a text that lies under a text field. The marks take no room, so both stay in line. */
 export const frameHidden = (text) =>
-  markMatches(text, HIDDEN_OR_TAB, (found) => html`<span class=${found === "\t" ? "tab" : "framed"}>${found}</span>`);
+  markMatches(
+    text,
+    HIDDEN_OR_TAB,
+    (found) => html`<span class=${found[0] === "\t" ? "tab" : "framed"}>${found}</span>`,
+  );
 
 /** Return `render(line)`, with dots for the spaces at its end, and on request at its start. */
 export function markSpaces(line, render, { atStart, atEnd = true }) {

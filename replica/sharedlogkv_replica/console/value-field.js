@@ -8,12 +8,19 @@ import { detectLanguage, useSyntax } from "./syntax.js";
 import { html, useMemo, useRef, useState } from "./view.js";
 import { CopyButton } from "./widgets.js";
 
+// A browser takes seconds to fill a text field with more.
+const FIELD_CHARACTERS = 1_200_000;
+const FIELD_LINES = 15_000;
+
+const isTooLarge = (text) => text.length > FIELD_CHARACTERS || text.split("\n", FIELD_LINES + 1).length > FIELD_LINES;
+
 /**
  * `field` and `original`, the field before all edits, have the form of field.js. `onChange` gets a changed field.
  * `onEscapes` gets the user's choice, and `wantsEscapes` is the latest one.
  */
 export function ValueField({ name, field, original, wantsEscapes, mayWrite, placeholder, area, onChange, onEscapes }) {
   const [wantsFormatted, setWantsFormatted] = useState(false);
+  const [acceptsDelay, setAcceptsDelay] = useState(false);
   const replacement = useRef(null); // the field that the running input makes, if it replaces the whole text
   const { text, isEscaped } = field;
   // A value stays JSON for the hint when an edit breaks its beginning.
@@ -21,7 +28,8 @@ export function ValueField({ name, field, original, wantsEscapes, mayWrite, plac
   const syntax = useSyntax(language, text);
   const mayFormat = syntax !== null && !syntax.fault?.isBroken;
   const isFormatted = wantsFormatted && mayFormat;
-  const formatted = useMemo(() => isFormatted && syntax.format(syntax.text), [isFormatted, syntax]);
+  const formatted = useMemo(() => isFormatted && syntax.format(syntax.text, FIELD_CHARACTERS), [isFormatted, syntax]);
+  const isWithheld = !acceptsDelay && isTooLarge(text);
   const ends = useMemo(() => (isEscaped ? [] : listEnds(field)), [text, field.model, field.end]);
   const isMixed = ends.some((end) => end !== ends[0]);
   const isBinary = useMemo(() => isEscaped && toPlainText(fromField(field)) === null, [text, isEscaped]);
@@ -48,6 +56,7 @@ export function ValueField({ name, field, original, wantsEscapes, mayWrite, plac
     const replaced = replacement.current;
     replacement.current = null;
     setWantsFormatted(false);
+    setAcceptsDelay(true);
     if (inputType?.startsWith("history") && value === original.text) onChange(original);
     else if (replaced && value.replace(/^\ufeff/, "") === replaced.text) onChange(replaced);
     else onChange({ ...field, text: value });
@@ -61,7 +70,7 @@ export function ValueField({ name, field, original, wantsEscapes, mayWrite, plac
     });
   };
   const indent = () => {
-    onChange({ ...field, text: syntax.format(text) + (text.endsWith("\n") ? "\n" : "") });
+    onChange({ ...field, text: formatted + (text.endsWith("\n") ? "\n" : "") });
     goTo(0);
   };
 
@@ -94,9 +103,10 @@ export function ValueField({ name, field, original, wantsEscapes, mayWrite, plac
       />
     </header>
     ${isFormatted && html`<${CodeView} text=${formatted} language=${language} />`}
-    <div hidden=${isFormatted}>
+    ${!isFormatted && isWithheld && html`<${CodeView} text=${text} language=${language} />`}
+    <div hidden=${isFormatted || isWithheld}>
       <${CodeField}
-        id="value" area=${area} text=${text} language=${language} ends=${isMixed ? ends : null}
+        id="value" area=${area} text=${isWithheld ? "" : text} language=${language} ends=${isMixed ? ends : null}
         faultyLine=${syntax?.fault?.line} readonly=${!mayWrite} placeholder=${placeholder}
         onPaste=${onPaste} onBeforeInput=${onBeforeInput} onInput=${onInput}
       />
@@ -112,8 +122,14 @@ export function ValueField({ name, field, original, wantsEscapes, mayWrite, plac
         mayWrite &&
         language.keepsAll &&
         syntax.text === text &&
+        !isTooLarge(formatted) &&
         formatted !== text.replace(/\n$/, "") &&
         html`<button class="link" onClick=${indent}>Edit in this form</button>`
+      }
+      ${
+        !isFormatted &&
+        isWithheld &&
+        html`<button class="link" onClick=${() => setAcceptsDelay(true)}>Open all of it, which may be slow</button>`
       }
       ${isBinary && html`<span>This value is not text.</span>`}
       ${isEscaped && html`<span>\\xNN is a byte, and \\\\ is a backslash.</span>`}
