@@ -4,6 +4,10 @@ import subprocess
 
 import orjson
 
+from sharedlogkv_replica.core.writes.write_mode import WriteMode
+from tests.console.store import Store
+from tests.support.log.memory import MemoryBroker
+from tests.support.replica.http import serving_in_a_thread
 from tests.support.replica.access import token_of
 from tests.support.replica.cli import build_environ
 
@@ -31,25 +35,29 @@ def test_a_folder_is_deleted_after_a_question_and_the_shown_command_brings_it_ba
     window.see("Deleted 2 keys.")
     window.expect(NAMES, "-it's $HOME 0")
 
+    store.put(f"{folder}later", "stays")
     (command,) = window.read(".command code")
     environ = build_environ(SLKV_URL=store.url, SLKV_TOKEN=token_of("admin"))
     subprocess.run(["sh", "-c", f"{command} --yes"], env=environ, check=True, capture_output=True)
-    assert count_keys(store) == 3
+    assert count_keys(store) == 4
 
 
-def test_a_folder_beyond_one_transaction_is_deleted_in_steps_after_a_second_question(store, log_in) -> None:
-    for part in range(5):
-        store.transact(*({"put": f"big/{part}/{number:04000}", "value": ""} for number in range(110)))
-    revision = store.put("kept", "")
-    window = log_in()
-    ask_to_delete(window, "big/")
-    window.click("dialog button", "Delete 550 keys")
-    window.see("The folder is too large for one transaction")
-    assert count_keys(store) == 551
-    window.click("dialog button", "in steps")
-    window.see("Deleted 550 keys.")
-    window.expect(".command code", f"slkv undo --prefix big/ --to {revision}")
-    assert count_keys(store) == 1
+def test_a_folder_beyond_one_transaction_is_deleted_in_steps_after_a_second_question(open_url) -> None:
+    broker = MemoryBroker(batch_limit_bytes=64 << 10, compaction_lag_seconds=600.0)
+    with serving_in_a_thread(write_mode=WriteMode.LEADER, broker=broker) as service:
+        store = Store(service.server.port)
+        for part in range(10):
+            store.transact(*({"put": f"big/{part}/{number}", "value": ""} for number in range(100)))
+        revision = store.put("kept", "")
+        window = open_url(f"{store.url}/ui/")
+        ask_to_delete(window, "big/")
+        window.click("dialog button", "Delete 1,000 keys")
+        window.see("The folder is too large for one transaction")
+        assert count_keys(store) == 1001
+        window.click("dialog button", "in steps")
+        window.see("Deleted 1,000 keys.")
+        window.expect(".command code", f"slkv undo --prefix big/ --to {revision} --until {revision + 8}")
+        assert count_keys(store) == 1
 
 
 def test_a_user_deletes_no_folder_beyond_its_rules_and_sees_no_time_of_a_foreign_lease(store, log_in) -> None:

@@ -1,7 +1,7 @@
 // Deletes all keys below a prefix: in one transaction where that is possible, and otherwise in steps.
 
 import { coversPrefix } from "./api.js";
-import { toEscaped, toPlainText } from "./bytes.js";
+import { toEscaped } from "./bytes.js";
 import { formatCount } from "./format.js";
 import { useLive, useStore } from "./live.js";
 import { Name } from "./marks.js";
@@ -9,55 +9,59 @@ import { html, useLayoutEffect, useRef, useState } from "./view.js";
 import { CopyButton, Dialog, Notice, ProblemNotice } from "./widgets.js";
 
 const SHOWN_KEYS = 5;
-const STEP_KEYS = 128; // the limit of a transaction's operations
+const TRANSACTION_KEYS = 128; // the limit of its operations
+const PARALLEL_WRITES = 7; // a page has at most 1000 keys
 
-/** Return the command that takes the keys below `prefix` back to `revision`. */
-export function buildUndoCommand(prefix, revision) {
+/** Return the command that takes back the changes of the revisions `first` to `last` below `prefix`. */
+function buildUndoCommand(prefix, first, last) {
   const escaped = toEscaped(prefix);
-  const isPlain = escaped === toPlainText(prefix);
   const word = /^[\w./:@%+,-]+$/.test(escaped) ? escaped : `'${escaped.replaceAll("'", "'\\''")}'`;
-  return `slkv undo ${isPlain ? "" : "--escaped "}--prefix${prefix[0] === "-" ? "=" : " "}${word} --to ${revision}`;
+  const scope = `${escaped.includes("\\") ? "--escaped " : ""}--prefix${prefix[0] === "-" ? "=" : " "}${word}`;
+  return `slkv undo ${scope} --to ${first - 1} --until ${last}`;
 }
 
-/** Delete the keys from the first to the last, and yield `{deleted, revision}` after each step. */
-async function* deleteInSteps(api, prefix, hasTransactions) {
+/** Delete page by page, and call `note({deleted, revision})` after each write. Return false if it was stopped. */
+async function deleteInSteps(api, prefix, hasTransactions, note, isStopped) {
+  const remove = async (keys) =>
+    note(hasTransactions ? await api.deleteAll(keys) : { deleted: 1, revision: await api.write(keys[0], null, {}) });
+  const stepKeys = hasTransactions ? TRANSACTION_KEYS : 1;
   let cursor;
   do {
-    const page = await api.listTree({ prefix, cursor, limit: STEP_KEYS });
+    const page = await api.listTree({ prefix, cursor, limit: PARALLEL_WRITES * stepKeys });
     const keys = page.items.map((item) => item.key);
-    if (!hasTransactions) for (const key of keys) yield { deleted: 1, revision: await api.write(key, null, {}) };
-    else if (keys.length > 0) yield await api.deleteAll(keys);
+    const writes = [];
+    while (keys.length > 0) writes.push(remove(keys.splice(0, stepKeys)));
+    await Promise.allSettled(writes); // the count must have all writes, also if one has failed
+    await Promise.all(writes);
     cursor = page.cursor;
-  } while (cursor);
+  } while (cursor && !isStopped());
+  return !cursor;
 }
 
-/** Return `{deleted, before, isRunning, isDone, isTooLarge, problem}`, `start` and `stop`. `before` is a revision. */
+/** Return `{deleted, first, last, isRunning, isDone, isTooLarge, problem, start, stop}`, with two revisions. */
 function useDeletion(prefix, hasTransactions) {
   const { api } = useStore();
   const [, render] = useState();
-  const state = useRef({ deleted: 0 }).current;
+  const state = useRef({ deleted: 0, first: Infinity, last: 0 }).current;
   const update = (changed) => render({ ...Object.assign(state, changed) });
   const stop = () => (state.isStopped = true);
   useLayoutEffect(() => stop, []);
 
+  function note({ deleted, revision }) {
+    const [first, last] = [Math.min(state.first, revision), Math.max(state.last, revision)];
+    if (deleted > 0) update({ deleted: state.deleted + deleted, first, last });
+  }
+
   async function start(count) {
     update({ isRunning: true, isStopped: false, problem: null });
-    const note = ({ deleted, revision }) =>
-      deleted > 0 && update({ deleted: state.deleted + deleted, before: state.before ?? revision - 1 });
     try {
-      if (hasTransactions && !state.isTooLarge) note(await api.deletePrefix(prefix, count));
-      else {
-        for await (const step of deleteInSteps(api, prefix, hasTransactions)) {
-          note(step);
-          if (state.isStopped) return;
-        }
-      }
-      update({ isDone: true });
+      const isAtOnce = hasTransactions && !state.isTooLarge;
+      if (isAtOnce) note(await api.deletePrefix(prefix, count));
+      update({ isDone: isAtOnce || (await deleteInSteps(api, prefix, hasTransactions, note, () => state.isStopped)) });
     } catch (problem) {
       update(problem.kind === "transaction-too-large" && !state.isTooLarge ? { isTooLarge: true } : { problem });
-    } finally {
-      update({ isRunning: false });
     }
+    update({ isRunning: false });
   }
   return { ...state, start, stop };
 }
@@ -71,7 +75,7 @@ export function FolderDeletion({ prefix, onClose }) {
     (key) => key.startsWith(prefix),
     [prefix],
   );
-  const { deleted, before, isRunning, isDone, isTooLarge } = deletion;
+  const { deleted, first, last, isRunning, isDone, isTooLarge } = deletion;
   const isAllowed = coversPrefix(caller.read, prefix) && coversPrefix(caller.write, prefix);
   const isInSteps = isTooLarge || !hasTransactions;
   const offer = isAllowed && !isDone && page?.count > 0 && `Delete ${formatCount(page.count, "key")}`;
@@ -117,14 +121,14 @@ export function FolderDeletion({ prefix, onClose }) {
         (isDone || deleted > 0) &&
         html`<p role="status">Deleted ${formatCount(deleted, "key")}${isRunning ? "…" : "."}</p>`
       }
-      ${hasTransactions && deleted > 0 && html`<${Undo} command=${buildUndoCommand(prefix, before)} />`}
+      ${hasTransactions && deleted > 0 && html`<${Undo} command=${buildUndoCommand(prefix, first, last)} />`}
       <${ProblemNotice} problem=${deletion.problem ?? problem} />
     <//>
   `;
 }
 
 const Content = ({ page: { count, items }, prefix }) => html`
-  <p>It has <strong>${formatCount(count, "key")}</strong>${count > 0 ? ", with those in its folders:" : "."}</p>
+  <p>It has <strong>${formatCount(count, "key")}</strong>${count > 0 ? ", subfolders included:" : "."}</p>
   <ol class="sample">
     ${items.map(({ key }) => html`<li class="name"><${Name} bytes=${key.slice(prefix.length) || key} /></li>`)}
     ${count > items.length && html`<li class="muted">and ${formatCount(count - items.length, "more key")}</li>`}

@@ -40,7 +40,7 @@ async def test_a_replica_that_is_not_ready_describes_the_caller_and_itself() -> 
 async def test_a_store_has_the_name_of_its_owner_or_else_of_its_log() -> None:
     async with serving(owner="east/shop/settings") as service:
         assert (await service.ask("GET", "/v1/whoami")).json["store"] == "east/shop/settings"
-    urls = "kafka://a:9092,b/settings", "file:///home/ada/my%20shop.slkv"
+    urls = "kafka://a:9092,b/settings", "file:///data/my%20shop.slkv"
     assert [name_log(url) for url in urls] == ["settings", "my shop.slkv"]
 
 
