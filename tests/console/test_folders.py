@@ -7,9 +7,9 @@ import orjson
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.console.store import Store
 from tests.support.log.memory import MemoryBroker
-from tests.support.replica.http import serving_in_a_thread
 from tests.support.replica.access import token_of
 from tests.support.replica.cli import build_environ
+from tests.support.replica.http import serving_in_a_thread
 
 NAMES = "#tree .name"
 
