@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.support.cluster.store import Store
-from tests.support.replica.cli import build_environ, list_examples, run_in_one_shell
+from tests.support.replica.cli import RUNBOOK, build_environ, list_examples, run_in_one_shell
 from tests.support.waiting import wait_until
 from tools.commands import CommandFailed, run
 
@@ -27,7 +27,7 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     run("kubectl", "config", "set-context", "--current", f"--namespace={namespace}", environ=environ)
     store.await_ready()
 
-    examples = list_examples(of_plugin=True)
+    examples = [*list_examples(of_plugin=True), list_examples(RUNBOOK, of_plugin=True)[0]]
     *outputs, screen = run_in_one_shell([command for command, _ in examples], environ)
     for output, (_, expected) in zip(outputs, examples[:-1], strict=True):
         assert re.sub(r"\d+", "N", output).split() == re.sub(r"\d+", "N", expected).split()
@@ -78,5 +78,5 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
             event = wait_until(events.read_text, what="the watch continues at another pod", timeout_seconds=40)
         finally:
             watch.terminate()
-    assert event.split()[1:] == ["put", "greeting", "bye"]
+    assert event.split()[3:] == ["admin", "put", "greeting", "bye"]
     assert "resuming a watch" in notes.read_text()

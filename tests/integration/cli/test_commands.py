@@ -32,6 +32,7 @@ from tests.support.replica.tls_store import TlsStore
 from tests.support.saved_forms import SAVED_FORMS
 from tests.support.waiting import wait_until
 
+TRANSCRIPT = Path(__file__).with_name("transcript.md").read_text()
 CLOSED_URL = "http://127.0.0.1:1"
 PROBLEM_TYPE = "application/problem+json"
 
@@ -87,14 +88,15 @@ def start(settings: dict[str, str], *words: str) -> subprocess.Popen[bytes]:
     return subprocess.Popen(command, env=build_environ(**settings), stdin=pipe, stdout=pipe, stderr=pipe)
 
 
-def test_every_example_prints_what_the_document_says(capfd: pytest.CaptureFixture[str]) -> None:
+@pytest.mark.parametrize("page", [DOCUMENT, TRANSCRIPT], ids=["manual", "transcript"])
+def test_every_example_prints_what_the_document_says(page: str, capfd: pytest.CaptureFixture[str]) -> None:
     def run_plain(words: list[str]) -> str:
         with redirect_stderr(sys.stdout):
             assert run(words, {"SLKV_URL": url}) is ExitStatus.OK
         return capfd.readouterr().out
 
     with local_store(WriteMode.LEADER) as url:
-        examples.check_slkv(DOCUMENT, build_environ(SLKV_URL=url), run_plain=run_plain)
+        examples.check_slkv(page, build_environ(SLKV_URL=url), run_plain=run_plain)
 
 
 def test_without_a_ca_the_command_trusts_those_of_the_system(secure: dict[str, str]) -> None:

@@ -11,6 +11,7 @@ from typing import Final
 from tests.support.environ import inherit_environ
 
 DOCUMENT: Final = (Path(__file__).parents[3] / "docs/cli.md").read_text()
+RUNBOOK: Final = (Path(__file__).parents[3] / "docs/operations.md").read_text()
 _MARK: Final = "--- end of command ---"
 
 

@@ -74,7 +74,7 @@ def check_slkv(page, environ, *, run_plain=None):
         return re.sub(r"http://\S+( +Serving +\d+) .*", r"\1", re.sub(r"^URL +", "URL ", text))
 
     examples = list_examples(page, of_plugin=False)
-    assert len(examples) > 15
+    assert len(examples) > 5
     outputs = []
     for in_shell, commands in itertools.groupby(
         (command for command, _ in examples), lambda command: run_plain is None or not _PLAIN.fullmatch(command)

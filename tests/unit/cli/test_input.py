@@ -143,7 +143,8 @@ def test_help_does_not_load_the_client() -> None:
 
 
 def test_the_document_lists_every_exit_status() -> None:
-    assert list(map(int, re.findall(r"^\| (\d+) \|", DOCUMENT, re.MULTILINE))) == list(ExitStatus)
+    cells = re.findall(r"^\| ([\d, ]+) \|", DOCUMENT, re.MULTILINE)
+    assert [int(number) for cell in cells for number in cell.split(",")] == list(ExitStatus)
 
 
 def test_a_transaction_has_the_form_of_the_http_api() -> None:

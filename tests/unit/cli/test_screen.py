@@ -14,7 +14,7 @@ from sharedlogkv.cli.plugin.report import Report, build_report
 from sharedlogkv.cli.plugin.screen import build_document, format_screen
 from sharedlogkv_operator.core.reasons import Reason
 from tests.support.operator.objects import Manifest
-from tests.support.replica.cli import list_examples
+from tests.support.replica.cli import RUNBOOK, list_examples
 
 NOW = datetime(2026, 1, 1, 15, tzinfo=UTC)
 CREATED = "2026-01-01T12:00:00Z"
@@ -113,7 +113,7 @@ def list_anchors(page: str) -> set[str]:
 
 
 def test_a_healthy_store_looks_as_in_the_document() -> None:
-    assert show(report_on(build_store())) == list_examples(of_plugin=True)[-1][1]
+    assert show(report_on(build_store())) == list_examples(RUNBOOK, of_plugin=True)[0][1]
 
 
 def test_the_endpoint_of_etcd_s_api_is_shown_if_the_store_has_one() -> None:
