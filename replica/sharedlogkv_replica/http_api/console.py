@@ -1,4 +1,4 @@
-"""Serves the files of the console at `/ui/`. They contain no data, so they need no credentials. See docs/cli.md#the-console."""
+"""Serves the files of the console at `/ui/`. They contain no data, so they need no credentials."""
 
 import functools
 import hashlib
