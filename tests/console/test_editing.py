@@ -54,6 +54,7 @@ def test_the_history_shows_differences_and_restores_a_deleted_key(store, log_in)
     window = log_in(key="config")
     window.expect(LINES, " host: a", "-port: 80", "+port: 443")
     window.expect(f"{LINES} mark", "80", "443")
+    assert window.read(".history .spaces") == []  # the space before a changed word is not at an end
 
     window.click("button", "Delete")
     window.click("dialog button", "Delete")

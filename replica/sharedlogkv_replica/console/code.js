@@ -27,7 +27,7 @@ const Line = ({ line, language, markHidden, isAlone, isFaulty, end }) =>
   useMemo(
     () => html`
       <div class=${isFaulty ? "faulty" : undefined} data-end=${end}>
-        ${markSpaces(line, (text) => colour(text, language, markHidden), { atStart: isAlone })}
+        ${markSpaces(line, (text) => colour(text, language, markHidden), { atStart: isAlone, atEnd: true })}
       </div>
     `,
     [line, language, markHidden, isAlone, isFaulty, end],

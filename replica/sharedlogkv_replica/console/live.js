@@ -93,12 +93,15 @@ export function useFeed() {
   return feed;
 }
 
+const clockListeners = new Set(); // share one timer, so that all ages on the page agree
+setInterval(() => document.hidden || clockListeners.forEach((render) => render({})), 1000);
+
 /** Return the time, and render again each second. */
 export function useNow() {
   const [, render] = useState();
   useLayoutEffect(() => {
-    const timer = setInterval(() => document.hidden || render({}), 1000);
-    return () => clearInterval(timer);
+    clockListeners.add(render);
+    return () => clockListeners.delete(render);
   }, []);
   return Date.now();
 }

@@ -58,8 +58,8 @@ export const frameHidden = (text) =>
     (found) => html`<span class=${found[0] === "\t" ? "tab" : "framed"}>${found}</span>`,
   );
 
-/** Return `render(line)`, with dots for the spaces at its end, and on request at its start. */
-export function markSpaces(line, render, { atStart, atEnd = true }) {
+/** Return `render(line)`, with dots for the spaces at the chosen edges. */
+export function markSpaces(line, render, { atStart, atEnd }) {
   const stop = line.length - /\r?\n?$/.exec(line.slice(-2))[0].length; // before a line end that is shown
   let [start, end] = [0, stop];
   while (atEnd && line[end - 1] === " ") end--;
