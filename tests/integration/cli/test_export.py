@@ -87,6 +87,14 @@ def test_a_checkout_loses_no_file_unasked_and_never_its_git(export, tmp_path):
     assert (read_tree(tmp_path), (tmp_path / "old").exists()) == (git | {"a": b"1", "db/host": b"h"}, False)
 
 
+@pytest.mark.parametrize("name", ["a", "data/default.slkv"])
+def test_the_log_of_a_store_in_the_folder_is_neither_replaced_nor_pruned(export, tmp_path, name):
+    files = {name: b"SLKVLOG3 file-1", "other": b""}
+    result = export(write_tree(tmp_path, files), "--prune", "--yes")
+    assert (result.status, read_tree(tmp_path)) == (ExitStatus.CONDITION_FAILED, files)
+    assert f"{name} is the log of a store" in result.notes
+
+
 def test_links_in_the_target_are_replaced_and_never_followed(export, tmp_path):
     outside = {"file": b"mine", "folder/host": b"mine", "folder/files/x": b"mine"}
     write_tree(tmp_path / "outside", outside)

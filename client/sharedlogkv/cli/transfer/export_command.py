@@ -151,6 +151,7 @@ def _write_file(items: Spool, format_name: str, arguments: Namespace) -> _Outcom
     is_regular = present is not None and stat.S_ISREG(present.st_mode)
     is_loss = is_regular and present is not None and present.st_size > 0
     if is_loss:
+        _refuse_log(path)
         if _has_content(path, _render(items, format_name, lambda: None)):
             return _Outcome(0)
         _ask([(os.fsencode(arguments.target), b"~")], arguments)
@@ -163,11 +164,16 @@ def _write_file(items: Spool, format_name: str, arguments: Namespace) -> _Outcom
     return _Outcome(1, replaced=int(is_loss))
 
 
+def _refuse_log(path: Path) -> None:
+    """Protect the data of `slkv serve`, which is in the working folder by default."""
+    with contextlib.suppress(OSError), path.open("rb") as file:
+        if file.read(len(_LOG_MAGIC)) == _LOG_MAGIC:
+            problem = f"nothing was written, because {path} is the log of a store; name another target"
+            raise CommandFailed(problem, ExitStatus.CONDITION_FAILED)
+
+
 def _has_content(path: Path, parts: Iterable[bytes]) -> bool:
     with path.open("rb") as file:
-        if file.read(len(_LOG_MAGIC)) == _LOG_MAGIC:
-            raise CommandFailed(f"{path} is the log of a store; name another file", ExitStatus.CONDITION_FAILED)
-        file.seek(0)
         return all(file.read(len(part)) == part for part in parts) and not file.read(1)
 
 
@@ -176,6 +182,9 @@ def _write_folder(items: Spool, path: Path, arguments: Namespace) -> _Outcome:
         with count_progress(len(items)) as advance:
             target.stage(items.read_items(descending=True), advance)
         target.compare(prunes=arguments.prune)
+        for name, _ in target.losses.read_items():
+            if stat.S_ISREG((lost := path / os.fsdecode(name)).lstat().st_mode):
+                _refuse_log(lost)
         if target.losses:
             _ask(target.losses.read_items(), arguments)
         if not arguments.dry_run:
