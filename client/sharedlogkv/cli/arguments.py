@@ -51,12 +51,14 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
 
     If `kubectl slkv` gets no name of a store, `store` is None, and `command` is the command or an empty text.
 
+    `connection_words` are the options that a suggested command needs to reach the same store as the same user.
+
     `kubectl slkv` ignores the environment variables, because they may hold the credentials of another store.
     """
-    defaults: dict[str, object] = {"output": "text", "timeout_seconds": None}
     access = read_store_access({} if is_plugin else environ)
-    defaults |= {name: getattr(access, name) for name in _CREDENTIAL_FILES}
-    defaults |= dict.fromkeys(["namespace", *KUBECTL_OPTIONS]) if is_plugin else {"url": access.url}
+    connection: dict[str, object] = dict.fromkeys(["namespace", *KUBECTL_OPTIONS]) if is_plugin else {"url": access.url}
+    connection |= {name: getattr(access, name) for name in _CREDENTIAL_FILES}
+    defaults = {"output": "text", "timeout_seconds": None, **connection}
     if completion.is_asked(environ):
         completion.complete(_build_parser(_list_commands(is_plugin=is_plugin), is_plugin=is_plugin))
     parser = _build_parser(_select_commands(words, is_plugin=is_plugin), is_plugin=is_plugin)
@@ -69,6 +71,8 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
         parser.error("`serve` takes only the options of `serve --help`; the others are for connecting to a store")
     if arguments.command == "check-kafka":
         parser.error("`check-kafka` has its own options, which must follow it")
+    given = (name for name, default in connection.items() if getattr(arguments, name) != default)
+    arguments.connection_words = [f"--{name.replace('_', '-')}={getattr(arguments, name)}" for name in given]
     if arguments.timeout_seconds is None:
         is_probe = arguments.command == "status" and not is_plugin
         arguments.timeout_seconds = STATUS_TIMEOUT_SECONDS if is_probe else DEFAULT_TIMEOUT_SECONDS

@@ -6,11 +6,11 @@ import pty
 import re
 import shlex
 import subprocess
-from argparse import Namespace
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from sharedlogkv.cli.arguments import parse_arguments
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.cli.plans import execution
 from sharedlogkv.cli.scope import Scope
@@ -97,10 +97,20 @@ def test_the_named_undo_works_for_an_odd_prefix_in_a_new_store(start_store, slkv
     assert read_values(url) == {}
 
 
+def test_the_named_undo_goes_to_the_store_of_the_options_with_their_token(start_store, slkv, save):
+    rules = [{"prefix": "p/", "actions": ["read", "write"]}]
+    other, url = start_store().url, start_store(policy=build_policy(build_user("ci", rules=rules))).url
+    put(other, {"p/a": b"other"})
+    folder = save({"a": token_of("ci").encode()})
+    output = slkv(other, "import", folder, "--prefix=p", "-y", "--url", url, "--token-file", folder / "a").output
+    assert "1 to delete" in slkv(other, *shlex.split(output.rpartition("slkv ")[2]), "-y").output
+    assert read_values(other) == {"p/a": b"other"}
+
+
 def test_the_undo_of_the_plugin_names_the_store_and_its_namespace():
-    arguments = Namespace(store="settings", namespace="shop", context=None)
+    arguments = parse_arguments(["import", "settings", ".", "--all", "-n", "shop", "--as", "ci"], {}, is_plugin=True)
     command = execution.format_undo(arguments, Scope(b"", is_prefix=True), 7)
-    assert command == "kubectl slkv undo settings --namespace shop --all --to 7"
+    assert command == "kubectl slkv undo settings --namespace=shop --as=ci --all --to 7"
 
 
 @pytest.mark.parametrize("words", [(), ("--prefix", ""), ("--prefix", "a", "--all")])

@@ -26,8 +26,7 @@ FIRST_REVISION: Final = 1
 def format_undo(arguments: Namespace, scope: Scope, revision: int) -> str:
     """Return the command that takes the keys of a scope back to a revision."""
     words = ["kubectl", "slkv", "undo", arguments.store] if hasattr(arguments, "store") else ["slkv", "undo"]
-    for option in ("context", "namespace"):
-        words += [f"--{option}", value] if (value := getattr(arguments, option, None)) else []
+    words += arguments.connection_words
     name = escape_bytes(scope.name)
     if name.startswith("-"):
         name = f"\\x2d{name[1:]}"  # it would be taken for an option
