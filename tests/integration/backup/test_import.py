@@ -249,6 +249,13 @@ def test_a_source_on_standard_input_leaves_the_question_to_the_terminal(start_st
     assert (status, read_values(url)) == (0, {"p/a": b"1"})
 
 
+def test_a_plan_that_can_not_be_shown_is_not_carried_out(start_store, save):
+    url = start_store().url
+    words = ["sh", "-c", 'slkv import "$0" --all --yes > /dev/full', save({"a": b"1"})]
+    result = subprocess.run(words, env=build_environ(SLKV_URL=url), capture_output=True, timeout=120, check=False)
+    assert (result.stderr, read_values(url)) == (b"slkv: can't write the output: No space left on device\n", {})
+
+
 def test_a_backup_brings_back_the_larger_values_of_etcds_api(start_store, slkv, tmp_path):
     source, target = start_store().url, start_store(value_limit_bytes=1_000_000).url
     put(source, {"p/large": bytes(1 << 20), "p/small": b"1", "q/other": b"1"})

@@ -66,9 +66,11 @@ class Execution:
         if not self._is_atomic:
             way_back = f"The state before it is revision {self._revision}."  # in case the command is killed
             lines = itertools.chain(lines, [f"This is too large for one transaction, so it is not atomic. {way_back}"])
-        output = sys.stderr if arguments.output == "json" else sys.stdout
-        output.writelines(f"{line}\n" for line in lines)
-        output.flush()
+        for line in lines:
+            if arguments.output == "json":
+                print(line, file=sys.stderr)
+            else:
+                streams.write_lines([line])
 
     async def carry_out(
         self, *, if_interrupted: str, unchanged: Sequence[Difference] | None = None, is_input_used: bool = False
