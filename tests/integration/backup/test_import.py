@@ -125,6 +125,8 @@ def test_an_empty_source_prunes_nothing(start_store, slkv, save):
     words = "import", save({".git/HEAD": b""}), "--prefix=key/", "--yes"
     assert slkv(url, *words, "--prune").status == ExitStatus.CONDITION_FAILED
     assert "has no keys" in slkv(url, *words).output
+    emptied = save({".gitkeep": b"", "db/.DS_Store": b"1"})
+    assert "only placeholders" in slkv(url, "import", emptied, "--prefix=key/", "--yes", "--prune").notes
     assert len(read_values(url)) == 1
 
 

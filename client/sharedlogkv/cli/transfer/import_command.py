@@ -24,8 +24,9 @@ async def run_import(store: Store, arguments: Namespace) -> None:
     """Run `slkv import`."""
     allowance = await Allowance.ask(store.transport)
     with open_source(arguments, arguments.prefix or b"", store_name=allowance.store_name) as source, Plan() as plan:
-        if arguments.prune and not source.count:
-            problem = f"nothing was written, because {source.name} has no keys, and --prune would delete all"
+        if arguments.prune and source.is_empty:
+            content = "only placeholders such as .gitkeep" if source.count else "no keys"
+            problem = f"nothing was written, because {source.name} has {content}, and --prune would delete all"
             raise CommandFailed(f"{problem}; check the source, or use `del --prefix`", ExitStatus.CONDITION_FAILED)
         scope, limit_bytes = Scope(source.prefix, is_prefix=True), allowance.value_limit_bytes
         planner = ImportPlanner(

@@ -4,7 +4,7 @@ import contextlib
 import os
 from argparse import Namespace
 from collections.abc import Iterator
-from typing import IO
+from typing import IO, Final
 
 from sharedlogkv.cli.backup.folder import read_folder as read_backups
 from sharedlogkv.cli.backup.locations import parse_backup_source
@@ -18,6 +18,9 @@ from sharedlogkv.cli.transfer.formats import backup, consul, env, json_object
 from sharedlogkv.cli.transfer.recognition import recognise_file, recognise_folder
 from sharedlogkv.cli.transfer.spool import Spool, open_spool
 from sharedlogkv.inputs.typed import parse_path
+
+_PLACEHOLDERS: Final = frozenset({b".gitkeep", b".keep", b".gitignore", b".DS_Store", b"Thumbs.db", b"desktop.ini"})
+"""Git holds no empty folder without such a file, and file managers add their own."""
 
 
 class Source:
@@ -40,6 +43,12 @@ class Source:
     def count(self) -> int:
         """The number of keys."""
         return len(self._keys)
+
+    @property
+    def is_empty(self) -> bool:
+        """True if there is no key, or only the files that an emptied folder still has."""
+        names = (key.removeprefix(self.prefix).rpartition(b"/")[2] for key, _ in self.read_items())
+        return all(name in _PLACEHOLDERS for name in names)
 
     def read_items(self) -> Iterator[tuple[bytes, bytes]]:
         """Return the whole keys with their values, in the order of the keys. Each call begins anew."""
