@@ -115,6 +115,17 @@ def test_a_left_out_file_is_named_and_protected_from_pruning(tmp_path, capfd, ta
     assert [line for line in capfd.readouterr().err.splitlines() if "in/link: left out" in line and reason in line]
 
 
+def test_a_submodule_that_is_not_checked_out_is_protected_from_pruning(tmp_path, capfd):
+    modules = b'[submodule "a"]\r\n\tpath = in/our lib\r\n[submodule "b"]\n\tpath = in/present\n'
+    write_tree(tmp_path, {".gitmodules": modules, "in/present/a": b"1"})
+    (tmp_path / "in/our lib").mkdir()
+    (tmp_path / "in/emptied").mkdir()
+    with open_source(parse_source(tmp_path / "in"), b"") as source:
+        assert list(source.read_items()) == [(b"present/a", b"1")]
+        assert [*map(source.is_left_out, [b"our lib/a", b"emptied/a", b"present/b"])] == [True, False, False]
+    assert "in/our lib: left out, because it is a submodule" in capfd.readouterr().err
+
+
 def test_folders_that_link_to_each_other_end(tmp_path):
     write_tree(tmp_path, {"a/x": b"1", "a/to-b": "../b", "b/y": b"2", "b/to-a": "../a"})
     assert set(read_source(tmp_path)) == {b"a/x", b"a/to-b/y", b"b/y", b"b/to-a/x"}
@@ -164,6 +175,6 @@ def test_an_unreadable_file_or_folder_ends_the_import(tmp_path, monkeypatch, cal
     real = getattr(os, call)
     with monkeypatch.context() as patch:
         patch.setattr(os, call, refuse)
-        with pytest.raises(CommandFailed, match=r"can't read .*/closed/a?: Permission denied") as raised:
+        with pytest.raises(CommandFailed, match=r"can't read .*/closed(/a)?: Permission denied") as raised:
             read_source(tmp_path)
     assert raised.value.status is ExitStatus.ACCESS_DENIED

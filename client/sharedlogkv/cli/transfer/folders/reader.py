@@ -3,8 +3,10 @@
 import collections
 import contextlib
 import os
+import re
 import stat
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Final
 
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
@@ -13,6 +15,7 @@ from sharedlogkv.cli.transfer.folders import names
 
 _VOLUME_LINK: Final = b"..data"
 """In a mounted ConfigMap or Secret, it leads to the present files. The visible names are links through it."""
+_SUBMODULE_PATH: Final = re.compile(rb'^[ \t]*path[ \t]*=[ \t]*"?(.*?)"?[ \t\r]*$', re.MULTILINE)
 _DEPTH_LIMIT: Final = 200
 _VISITS_LIMIT: Final = 1000
 """Links between folders can multiply a few files into billions of paths."""
@@ -66,7 +69,10 @@ class _Walk:
                 self._collector.leave_out(name, origin, reason, with_children=True)
                 return
         found = os.lstat(real)
-        if stat.S_ISDIR(found.st_mode):
+        if stat.S_ISDIR(found.st_mode) and _is_missing_submodule(real):
+            reason = "it is a submodule that is not checked out; run `git submodule update --init`"
+            self._collector.leave_out(name, origin, reason, with_children=True)
+        elif stat.S_ISDIR(found.st_mode):
             if entry.is_symlink():
                 self._count_visit(entry.path, origin)
             self._read_folder(path + b"/", real)
@@ -118,6 +124,19 @@ class _Walk:
         except OSError as error:
             status = ExitStatus.ACCESS_DENIED if isinstance(error, PermissionError) else ExitStatus.FAILED
             raise CommandFailed(f"can't read {self._show(path)}: {error.strerror}", status) from error
+
+
+def _is_missing_submodule(real: bytes) -> bool:
+    """Return whether a folder is empty, and the `.gitmodules` of a folder above it names it."""
+    with os.scandir(real) as entries:
+        if any(entry.name != names.GIT for entry in entries):
+            return False
+    folder = Path(os.fsdecode(real))
+    for top in folder.parents:
+        with contextlib.suppress(OSError):
+            if bytes(folder.relative_to(top)) in _SUBMODULE_PATH.findall(_read_file(bytes(top / ".gitmodules"), 0)):
+                return True
+    return False
 
 
 def _read_volume_link(folder: bytes) -> bytes | None:
