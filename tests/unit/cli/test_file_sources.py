@@ -122,6 +122,13 @@ def test_a_note_names_each_line_that_other_programs_read_differently(save, capfd
     assert all(note in line for note, line in zip(notes, lines, strict=True))
 
 
+@pytest.mark.parametrize("value", ["1 B=2", "1;", "one \\", r"$'a\nb'"])
+def test_a_note_names_a_line_that_a_shell_would_split(save, capfd, value):
+    assert read_source(save(f"DSN=a=1;b=2;\nexport A={value}\n"))[b"A"] == value.encode()
+    (note,) = capfd.readouterr().err.splitlines()
+    assert "line 2: the value is the whole rest of the line" in note
+
+
 def test_joined_env_files_may_each_have_a_byte_order_mark(save):
     assert read_source(save("\ufeffA=1\r\n\ufeffB=2\r\n\ufeff# note")) == {b"A": b"1", b"B": b"2"}
 

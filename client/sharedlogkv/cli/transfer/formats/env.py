@@ -29,6 +29,8 @@ _ESCAPE: Final = re.compile(r"\\(.)", re.DOTALL)
 _ESCAPES: Final = {"n": "\n", "r": "\r", "t": "\t", "\n": ""} | {each: each for each in "\\\"'$`"}
 _WINDOWS_PATH: Final = re.compile(r"[A-Za-z]:\\(?!\\)")
 _EXPANSION: Final = re.compile(r"(?<!\\)\$[A-Za-z_{(]|^`")
+_SHELL_SYNTAX: Final = re.compile(r"\s[A-Z_][A-Z0-9_]*=|\A[^;]*;\Z|\s\\\Z|\A\$'")
+"""A second assignment, the end of a command, a continued line, and the quotes of bash."""
 _EXPORTED_NAME: Final = re.compile(rb"[A-Za-z_][A-Za-z0-9_.-]*")
 _BARE_VALUE: Final = re.compile(r"[A-Za-z0-9_./:@%+,=-]*")
 _NOT_FOR_SINGLE_QUOTES: Final = re.compile(r"['\r]|\\\\|\\\Z")
@@ -57,6 +59,8 @@ def _read_value(window: TextWindow, origin: str, collector: Collector) -> str:
         value = written = _COMMENT.split(rest, maxsplit=1)[0].strip()
         if mark and mark in "\u201c\u201e\u2018":
             collector.remark(origin, "the typographic quotes are part of the value")
+        elif _SHELL_SYNTAX.search(value):
+            collector.remark(origin, "the value is the whole rest of the line, unlike in a shell; quotes say so")
     else:
         _take(window, _SPACE)
         quoted = _take(window, _QUOTED[mark])
