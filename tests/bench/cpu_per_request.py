@@ -15,6 +15,7 @@ from tests.bench.group import Group
 from tests.bench.programs import CLIENT_CORE, SERVER_CORE
 from tests.bench.replica import Replica
 from tests.bench.site import Site
+from tests.support.replica.access import token_of
 from tests.support.waiting import wait_until
 
 KEYS: Final = 100_000
@@ -59,9 +60,8 @@ def _fill_history(replica: Replica) -> None:
 
 
 def _put(replica: Replica) -> None:
-    load.drive(
-        replica.url, "put", connections=CONNECTIONS, seconds=SECONDS, keys=KEYS, core=CLIENT_CORE, warm_up_seconds=0
-    )
+    size = {"connections": CONNECTIONS, "seconds": SECONDS, "keys": KEYS}
+    load.drive(replica.url, "put", **size, core=CLIENT_CORE, warm_up_seconds=0, token=token_of("admin"))
 
 
 def _get(replica: Replica) -> None:

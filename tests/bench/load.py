@@ -105,6 +105,7 @@ def drive(
     depth: int = 1,
     core: int | None = None,
     warm_up_seconds: float = WARM_UP_SECONDS,
+    token: str = "",
 ) -> Load:
     """Keep `depth` requests in flight on each connection. Comma-separated targets share the connections.
 
@@ -115,7 +116,7 @@ def drive(
     """
     size = ["-connections", str(connections), "-depth", str(depth), "-seconds", str(seconds), "-keys", str(keys)]
     report = _run(
-        ["-target", url, "-operation", operation, *size],
+        ["-target", url, "-operation", operation, "-token", token, *size],
         timeout_seconds=seconds + 60,
         core=core,
         warm_up_seconds=warm_up_seconds,

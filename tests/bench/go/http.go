@@ -97,7 +97,11 @@ func connectHTTP(address string, s settings) (client, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &httpLoad{newHTTPClient(address), operation}, nil
+	c := newHTTPClient(address)
+	if s.token != "" {
+		c.request.Header.Set("Authorization", "Bearer "+s.token)
+	}
+	return &httpLoad{c, operation}, nil
 }
 
 func (l *httpLoad) do(key int) error {

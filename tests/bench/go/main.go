@@ -37,6 +37,7 @@ type settings struct {
 	keys        int
 	valueBytes  int
 	prefix      string
+	token       string
 	pause       time.Duration
 }
 
@@ -73,6 +74,7 @@ func main() {
 	flag.IntVar(&s.keys, "keys", 1_000_000, "keys, of 20 bytes, from which each request takes one at random")
 	flag.IntVar(&s.valueBytes, "value-bytes", 100, "size of a value")
 	flag.StringVar(&s.prefix, "keys-prefix", "", "observe: prefix of the written keys")
+	flag.StringVar(&s.token, "token", "", "put, get: the bearer token of a test user, over HTTP without pipelining")
 	flag.DurationVar(&s.pause, "pause", 10*time.Millisecond, "observe: from an answer to the next request")
 	flag.Parse()
 
