@@ -1,5 +1,6 @@
 """`slkv history`, and the times, users and moments of `watch`, `diff`, `get` and `ls`."""
 
+import gzip
 import json
 import re
 import shlex
@@ -153,6 +154,23 @@ def test_what_the_memory_has_beyond_the_log_is_shown_and_its_times_can_be_used(s
     assert slkv(url, "get", "a", "--at", "3d").status == ExitStatus.HISTORY_GONE
     assert slkv(url, "undo", "a", "--to", first, "--yes").status == ExitStatus.OK
     assert slkv(url, "get", "a").output == "1"
+
+
+def test_a_backup_reaches_as_far_as_an_undo(start_store, slkv, tmp_path):
+    url, service = start_store(policy=POLICY)
+    with_store(url, lambda store: store.put("leased", "", ttl_seconds=600), bearer_token=token_of("ann"))
+    points, path = write(url, "ann", "a", "1"), tmp_path / "backup"
+    assert slkv(url, "backup", path, **ANN).status == ExitStatus.OK
+    expected = gzip.decompress(path.read_bytes()).splitlines()[1:-1]
+    write(url, "bob", "b", "1")
+    write(url, "bob", "a", "2")
+    compact_all(service.broker)
+    for point in points:
+        result = slkv(url, "backup", path, "--at", point, "-o", "json", **ANN)
+        assert (result.json()["revision"], "has the present leases" in result.notes) == (points[0], True)
+        header, *pages, _ = gzip.decompress(path.read_bytes()).splitlines()
+        assert (json.loads(header)["expectedKeys"], pages) == (2, expected)
+    assert slkv(url, "backup", path, "--at", "3d", **ANN).status == ExitStatus.HISTORY_GONE
 
 
 def test_a_restored_store_shows_the_first_user_and_time_of_each_key(start_store, slkv, tmp_path):

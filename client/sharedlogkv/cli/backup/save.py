@@ -6,7 +6,7 @@ from argparse import Namespace
 from collections.abc import AsyncIterator
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from sharedlogkv.cli.backup.adoption import find_adopted_revision
 from sharedlogkv.cli.backup.catalog import build_name, find_store_id
@@ -19,17 +19,26 @@ from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.target import MARKER_KEY
 from sharedlogkv.cli.past.log_state import open_log_state
-from sharedlogkv.cli.past.states import ListedState, Present, State, read_pages
-from sharedlogkv.cli.points import format_moment
+from sharedlogkv.cli.past.states import ListedState, Present, State, read_pages, recall_refused
+from sharedlogkv.cli.points import Point, format_moment
 from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_count, shorten
-from sharedlogkv.client import Refused, Store, StoreError
+from sharedlogkv.client import HistoryGone, Refused, Store, StoreError
 from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.transport import Transport
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
+_KEYS_PATH: Final = "/v1/backup/keys"
+
+
+class _Content(NamedTuple):
+    """The keys of a backup, their number, and the pages of its leases."""
+
+    state: State
+    keys: int
+    leases: AsyncIterator[list[Json]]
 
 
 async def save_backup(store: Store, arguments: Namespace) -> None:
@@ -45,20 +54,52 @@ async def save_backup(store: Store, arguments: Namespace) -> None:
     header = _build_header(present, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
-    if arguments.at is None:
-        listed = ListedState(transport, "/v1/backup/keys", ALL_KEYS, present.revision)
-        leases = (
-            page["leases"]
-            async for page in read_pages(transport, "/v1/backup/leases", {"consistency": present.consistency})
-        )
-        summary = await _write(target, header, listed, leases, accounts, arguments)
-    else:
-        async with open_log_state(transport, ALL_KEYS, arguments.at, consistency=present.consistency) as past:
-            header = replace(header, revision=past.revision, expected_keys=past.count_keys())
-            summary = await _write(target, header, past, past.read_leases(), accounts, arguments)
+    async with _open_content(transport, present, arguments.at) as content:
+        header = replace(header, revision=content.state.revision, expected_keys=content.keys)
+        summary = await _write(target, header, content, accounts, arguments)
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
+
+
+@contextlib.asynccontextmanager
+async def _open_content(transport: Transport, present: Present, point: Point | None) -> AsyncIterator[_Content]:
+    """Yield the content at `point`; None is the present. The log is asked first, because only it has past leases."""
+    if point is None:
+        yield _list_content(transport, present, present.revision, present.document["keys"])
+        return
+    async with contextlib.AsyncExitStack() as stack:
+        try:
+            opening = open_log_state(transport, ALL_KEYS, point, consistency=present.consistency)
+            past = await stack.enter_async_context(opening)
+            content = _Content(past, past.count_keys(), past.read_leases())
+        except HistoryGone as refusal:
+            content = await _recall_content(transport, present, point, refusal)
+        yield content
+
+
+async def _recall_content(transport: Transport, present: Present, point: Point, refusal: HistoryGone) -> _Content:
+    """Return the content at a point that the log has refused, from the replica's history; or raise `refusal`."""
+    revision = point if isinstance(point, int) else await recall_refused(transport, ALL_KEYS, point, refusal)
+    keys = leased = 0
+    try:
+        async for page in read_pages(transport, _KEYS_PATH, {"revision": revision, "consistency": "eventual"}):
+            keys += len(page["items"])
+            leased += sum("lease" in item for item in page["items"])
+    except HistoryGone:
+        raise refusal from None
+    if leased:
+        streams.note(
+            "the log no longer has this point, so the backup has the present leases; "
+            "a key whose lease has ended since then expires soon after a restore"
+        )
+    return _list_content(transport, present, revision, keys)
+
+
+def _list_content(transport: Transport, present: Present, revision: int, keys: int) -> _Content:
+    pages = read_pages(transport, "/v1/backup/leases", {"consistency": present.consistency})
+    leases = (page["leases"] async for page in pages)
+    return _Content(ListedState(transport, _KEYS_PATH, ALL_KEYS, revision), keys, leases)
 
 
 async def _note_unfinished_copy(store: Store) -> None:
@@ -119,14 +160,7 @@ async def _place_in_folder(transport: Transport, folder: Folder, header: Header,
     return replace(header, store=store_id, sequence=sequence, adopted_revision=adopted)
 
 
-async def _write(
-    target: Location,
-    header: Header,
-    state: State,
-    leases: AsyncIterator[list[Json]],
-    accounts: Json,
-    arguments: Namespace,
-) -> Summary:
+async def _write(target: Location, header: Header, content: _Content, accounts: Json, arguments: Namespace) -> Summary:
     location = target.text + build_name(header) if target.is_folder else target.text
     replaced = None if target.is_folder else _find_replaced(target)
     if replaced is not None and not arguments.replace and (doubt := _doubt_replacement(replaced, header)):
@@ -136,9 +170,9 @@ async def _write(
         for kind in ("roles", "users"):
             for first in range(0, len(accounts.get(kind, ())), PAGE_ITEMS):
                 writer.add_page(kind, accounts[kind][first : first + PAGE_ITEMS])
-        async for page in leases:
+        async for page in content.leases:
             writer.add_page("leases", page)
-        async for page in state.read_items():
+        async for page in content.state.read_items():
             writer.add_page("items", page)
             advance(len(page))
         writer.finish()

@@ -117,21 +117,26 @@ async def open_states(transport: Transport, scope: Scope, points: Sequence[Point
                 try:
                     states.append(await stack.enter_async_context(opening))
                 except HistoryGone as error:
-                    if "oldestTime" not in error.problem or not (revision := await _recall(transport, scope, point)):
-                        raise
+                    revision = await recall_refused(transport, scope, point, error)
                     states.append(ListedState(transport, LIST_PATH, scope, revision))
         yield states
 
 
-async def _recall(transport: Transport, scope: Scope, moment: datetime) -> int:
-    """Return the revision at a moment by the replica's history; 0 if it is unknown, or before the first change."""
-    query = {**_select(scope), "from": encode_point(moment), "consistency": "eventual"}
-    try:
-        answer = await transport.open_stream(Request("GET", "/v1/watch", query))
-    except Refused:  # an earlier release takes no moment
-        return 0
-    with contextlib.closing(answer):
-        return int(answer.json()["revision"])
+async def recall_refused(transport: Transport, scope: Scope, moment: datetime, refusal: HistoryGone) -> int:
+    """Return the revision at a moment that the log has refused, by the replica's history.
+
+    Raises:
+        HistoryGone: `refusal`, unless the moment is merely too old for the log, and the history has an earlier change.
+    """
+    if "oldestTime" in refusal.problem:
+        query = {**_select(scope), "from": encode_point(moment), "consistency": "eventual"}
+        with (
+            contextlib.suppress(Refused),  # also by an earlier release, which takes no moment
+            contextlib.closing(await transport.open_stream(Request("GET", "/v1/watch", query))) as answer,
+        ):
+            if revision := int(answer.json()["revision"]):
+                return revision
+    raise refusal
 
 
 async def read_pages(transport: Transport, path: str, query: Query) -> AsyncIterator[Json]:
