@@ -111,6 +111,31 @@ def test_the_log_is_read_only_if_the_memory_does_not_suffice(start_store, slkv, 
     assert len(scans) == 1
 
 
+@pytest.mark.parametrize(("words", "values"), [((), "1234"), (("--from", 2), "234"), (("--limit", 1), "4")])
+def test_the_log_supplies_the_changes_that_the_memory_drops_meanwhile(start_store, slkv, monkeypatch, words, values):
+    url, service = start_store()
+    for value in "1234":
+        write(url, None, "a", value)
+    history, watches, read = service.replica.history, service.replica.watches, service.replica.watches.read
+
+    def read_one_and_forget_all(watch):
+        if changes := read(watch)[:1]:
+            watch.revision = changes[0].revision
+            history.forget_through(history.revision)
+            watches.wake(watch)
+        return changes
+
+    monkeypatch.setattr(watches, "read", read_one_and_forget_all)
+    assert list_rows(slkv(url, "history", "a", *words)) == [f"put a {value}" for value in values]
+
+
+def test_a_history_claims_no_revision_that_the_replica_lacks(start_store, slkv):
+    url, huge = start_store().url, 10**30
+    revision, _ = write(url, None, "a", "1")
+    document = slkv(url, "history", "--to", huge, "--limit", huge, "--consistency=eventual", "-o", "json").json()
+    assert (document["revision"], len(document["changes"])) == (revision, 1)
+
+
 @pytest.mark.parametrize("write_mode", [WriteMode.LEADER, WriteMode.LEADERLESS])
 def test_a_compacted_history_says_where_it_begins_and_names_the_last_writer(start_store, slkv, write_mode):
     age_seconds = 30 * 86400

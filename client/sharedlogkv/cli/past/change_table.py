@@ -21,6 +21,7 @@ _SCHEMA: Final = """
     );
     CREATE INDEX selected ON events (revision) WHERE is_selected;
 """
+_MAX_INTEGER: Final = (1 << 63) - 1
 _ROW: Final = "SELECT revision, time, user, key, version, lease, value FROM events"
 
 
@@ -61,7 +62,7 @@ class ChangeTable:
     def find_newest(self, count: int) -> int | None:
         """Return the oldest revision of the `count` newest changes; None if there are fewer."""
         query = "SELECT DISTINCT revision FROM events WHERE is_selected ORDER BY revision DESC LIMIT 1 OFFSET ?"
-        row = self._database.execute(query, (count - 1,)).fetchone()
+        row = self._database.execute(query, (min(count - 1, _MAX_INTEGER),)).fetchone()
         return None if row is None else int(row[0])
 
     def find_last(self, key: bytes) -> Change | None:

@@ -1,7 +1,8 @@
 """Reads the changes of a key or a prefix between two points.
 
 A watch supplies the changes that a replica has in memory. Only if older ones are wanted, the replica also scans the log
-(`GET /v1/changes`), up to the revision at which the memory begins. Compaction may have left holes there.
+(`GET /v1/changes`), up to the revision at which the memory begins. Compaction may have left holes there. If new
+writes push changes out of the memory before the watch has read them, the log supplies all changes.
 """
 
 import contextlib
@@ -157,6 +158,15 @@ class _Reader:
 
     async def read_memory(self, consistency: Consistency | None) -> int:
         """Read a watch to the present. Return the revision up to which wanted changes may be missing, or 0."""
+        try:
+            return await self._read_remembered(consistency)
+        except HistoryGone:
+            async with open_watch(self._store, self._scope, None, consistency=consistency) as watch:
+                self._present = watch.revision
+            self._changes.table.deselect_through(self._present)
+            return self._present
+
+    async def _read_remembered(self, consistency: Consistency | None) -> int:
         options: Json = {"consistency": consistency, "previous": self._with_neighbours, "progress": True}
         if self._after is not None:
             async with open_watch_if_remembered(self._store, self._scope, self._after.point, **options) as watch:
@@ -226,7 +236,7 @@ class _Reader:
         """Keep only the `newest` changes, and set the revisions between which the changes are complete."""
         changes = self._changes
         until = None if self._until is None else self._until.point
-        changes.revision = until if isinstance(until, int) else min(self._present, self._first_later - 1)
+        changes.revision = min(self._present, until if isinstance(until, int) else self._first_later - 1)
         if self._after is not None:
             point = self._after.point
             changes.after = point if isinstance(point, int) else min(self._present, self._first - 1)
