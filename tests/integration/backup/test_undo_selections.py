@@ -8,6 +8,8 @@ import pytest
 
 from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv.client import Delete, Put
+from sharedlogkv_replica.core.records import Entry
+from tests.support.log.memory import MemoryBroker
 from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.contents import take_moment, with_store
 
@@ -123,6 +125,15 @@ def test_a_store_without_names_says_so(start_store, slkv):
     write(url, "ada", {"a": "1"})
     result = slkv(url, "undo", "--user=ada", "--to=0", "-y")
     assert (result.status, "has names turned off" in result.notes) == (ExitStatus.NOT_FOUND, True)
+
+
+def test_the_plan_for_a_user_warns_of_writes_without_a_name(start_store, slkv):
+    broker = MemoryBroker(compaction_lag_seconds=600)
+    broker.append([Entry(b"b", b"1"), Entry(b"b", None)])
+    url = start_store(policy=POLICY, broker=broker).url
+    write(url, "ada", {"a": "1"})
+    assert "not know who wrote the values of 1 change" in slkv(url, "undo", "--user=ada", "--to=0", "--dry-run").notes
+    assert not slkv(url, "undo", "--user=ada", "--to=1", "--dry-run").notes
 
 
 def test_a_user_who_may_read_only_a_part_takes_back_no_part_of_a_revision_unasked(start_store, slkv):

@@ -14,7 +14,7 @@ from sharedlogkv.cli.plans.plan import Plan, Reason
 from sharedlogkv.cli.points import Point, describe_moment, describe_point
 from sharedlogkv.cli.scope import Scope
 from sharedlogkv.cli.terminal import streams
-from sharedlogkv.cli.terminal.text import escape_text, format_names
+from sharedlogkv.cli.terminal.text import escape_text, format_count, format_names
 from sharedlogkv.cli.undo.leases import open_lease_rules
 from sharedlogkv.cli.undo.outline import Outline
 from sharedlogkv.cli.undo.trails import follow
@@ -57,6 +57,7 @@ async def plan_user(plan: Plan, store: Store, scope: Scope, arguments: Namespace
         span = f"since {describe_point(arguments.to, changes.after, now=now)}"
         if until is not None:
             span += f" up to {f'revision {until}' if isinstance(until, int) else describe_moment(until, now=now)}"
+        _note_nameless(changes)
         if not await _fill(plan, store, changes, is_selected, arguments):
             raise CommandFailed(_explain_no_change(user, scope, changes, span), ExitStatus.NOT_FOUND)
     subject = f"the changes of '{escape_text(user)}'{f' to {scope.describe()}' if scope.name else ''} {span}"
@@ -83,6 +84,13 @@ def _is_reversed(first: Point, last: Point | None) -> bool:
     if isinstance(first, int):
         return isinstance(last, int) and last < first
     return isinstance(last, datetime) and last < first
+
+
+def _note_nameless(changes: Changes) -> None:
+    """Warn if only some changes name a user. Mere deletions do not count, because each expiry is one."""
+    count = sum(change.user is None and any(event.item for event in change.events) for change in changes)
+    if count and changes.users:
+        streams.note(f"the store does not know who wrote the values of {format_count(count, 'change')}, so these stay")
 
 
 def _explain_no_change(user: str, scope: Scope, changes: Changes, span: str) -> str:
