@@ -117,6 +117,27 @@ def test_pasted_text_and_all_other_lines_keep_their_bytes(store, log_in) -> None
     assert save(window, store, "4") == b"x\n\\\nz\n"
 
 
+def test_the_browser_corrects_nothing_and_its_undo_brings_back_all_bytes(store, log_in) -> None:
+    values = {"text": "\ufeffa\r\nb\nc\r\n".encode(), "binary": b"\xff\\"}
+    window = log_in()
+    window.see("Live")
+    for key, value in values.items():
+        store.put(key, value)
+        window.open_key(key)
+        window.select(1000, 1000)
+        window.paste("!")
+        window.select(*ALL)
+        window.paste("x\ny\n")
+        window.expect("#value", "x\ny\n")
+        window.press("z", control=True)
+        assert save(window, store, key) == value + b"!"
+
+    window.click("[aria-label='New key']")
+    window.click("#new-key")
+    fields = "[...document.querySelectorAll('#value, #search, #new-key')]"
+    assert window.tab.evaluate(f"{fields}.map(each => each.autocorrect || each.spellcheck)") == [False] * 3
+
+
 def test_hidden_characters_are_marked_and_a_new_name_keeps_them_after_a_warning(store, log_in) -> None:
     store.transact({"put": "host", "value": ""}, {"put": "host ", "value": "on"})
     window = log_in(key="host%20")

@@ -4,6 +4,7 @@ import { END_NAMES } from "./field.js";
 import { formatCount } from "./format.js";
 import { frameHidden, labelHidden, markSpaces } from "./marks.js";
 import { html, useMemo } from "./view.js";
+import { VERBATIM } from "./widgets.js";
 
 // Each line and each colour is an element, so a larger text would slow down the typing.
 const MAX_CHARACTERS = 64 << 10;
@@ -45,7 +46,7 @@ export function CodeField({ text, language, faultyLine, ends, area, ...field }) 
     <div class="code ${isLarge ? "large" : ""}">
       <div class="layers">
         <div class="lines" aria-hidden="true">${!isLarge && lines.map(renderLine)}</div>
-        <textarea ref=${area} value=${text} spellcheck=${false} autocapitalize="off" autocorrect="off" ...${field} />
+        <textarea ref=${area} value=${text} ...${VERBATIM} ...${field} />
       </div>
     </div>
   `;

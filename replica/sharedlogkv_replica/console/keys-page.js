@@ -9,7 +9,7 @@ import { useLive, useStore } from "./live.js";
 import { listHidden, Name } from "./marks.js";
 import { Tree } from "./tree.js";
 import { html, useLayoutEffect, useRef, useState } from "./view.js";
-import { Dialog, Icon, Notice } from "./widgets.js";
+import { Dialog, Icon, Notice, VERBATIM } from "./widgets.js";
 
 const TYPING_MS = 150;
 
@@ -67,7 +67,7 @@ function Browser({ selected, onCreate, onDelete }) {
           <${Icon} name="search" />
           <input
             id="search" ref=${input} type="search" placeholder="Search keys" aria-label="Search keys" maxlength="1000"
-            aria-keyshortcuts="/" autocomplete="off" spellcheck=${false} onInput=${onInput} onKeyDown=${onKeyDown}
+            aria-keyshortcuts="/" ...${VERBATIM} onInput=${onInput} onKeyDown=${onKeyDown}
           />
           <select aria-label="Kind of search" onChange=${(event) => setMode(event.target.value)}>
             <option value="contains">contains</option>
@@ -109,8 +109,8 @@ function NewKeyDialog({ near, onClose }) {
     >
       <label for="new-key">Name</label>
       <input
-        id="new-key" class="mono" value=${text} required autocomplete="off" autocapitalize="off" autocorrect="off"
-        spellcheck=${false} onInput=${(event) => setText(event.target.value)} onPaste=${onPaste}
+        id="new-key" class="mono" value=${text} required ...${VERBATIM}
+        onInput=${(event) => setText(event.target.value)} onPaste=${onPaste}
       />
       <p class="hint">
         A slash makes a folder. Write <code>\\xNN</code> for any byte, and <code>\\\\</code> for a backslash. You enter

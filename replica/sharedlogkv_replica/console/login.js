@@ -2,7 +2,7 @@
 
 import { basic } from "./api.js";
 import { html, useLayoutEffect, useRef } from "./view.js";
-import { ProblemNotice } from "./widgets.js";
+import { ProblemNotice, VERBATIM } from "./widgets.js";
 
 export function Login({ problem, onSubmit }) {
   const input = useRef();
@@ -23,7 +23,7 @@ export function Login({ problem, onSubmit }) {
         <h1>Log in to SharedLogKV</h1>
         <p class="muted">${location.host}</p>
         <label for="user">User (not needed with a token)</label>
-        <input id="user" ref=${user} autocomplete="off" autocapitalize="off" spellcheck="false" />
+        <input id="user" ref=${user} ...${VERBATIM} />
         <label for="token">Token or password</label>
         <input id="token" ref=${input} type="password" autocomplete="off" aria-describedby="token-hint" />
         <${ProblemNotice} problem=${problem} />

@@ -22,6 +22,8 @@ export function ValueField({ name, field, original, wantsEscapes, mayWrite, plac
   const [wantsFormatted, setWantsFormatted] = useState(false);
   const [acceptsDelay, setAcceptsDelay] = useState(false);
   const replacement = useRef(null); // the field that the running input makes, if it replaces the whole text
+  // The browser's undo and redo bring back only a text. These are the fields, by text, that another form has replaced.
+  const earlier = useRef(new Map()).current;
   const { text, isEscaped } = field;
   // A value stays JSON for the hint when an edit breaks its beginning.
   const language = isEscaped || !text ? null : (detectLanguage(name, text) ?? detectLanguage(name, field.model));
@@ -57,9 +59,10 @@ export function ValueField({ name, field, original, wantsEscapes, mayWrite, plac
     replacement.current = null;
     setWantsFormatted(false);
     setAcceptsDelay(true);
-    if (inputType?.startsWith("history") && value === original.text) onChange(original);
-    else if (replaced && value.replace(/^\ufeff/, "") === replaced.text) onChange(replaced);
-    else onChange({ ...field, text: value });
+    const restored = inputType?.startsWith("history") && (value === original.text ? original : earlier.get(value));
+    const other = restored || (value.replace(/^\ufeff/, "") === replaced?.text && replaced);
+    if (other) earlier.set(text, field);
+    onChange(other || { ...field, text: value });
   };
   const goTo = (at) => {
     setWantsFormatted(false);

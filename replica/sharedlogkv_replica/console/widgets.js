@@ -2,6 +2,12 @@
 
 import { html, useLayoutEffect, useRef, useState } from "./view.js";
 
+/**
+ * The attributes of a field whose text the browser must leave alone. The capitals keep Preact from setting the
+ * properties `autocorrect` and `spellcheck`, which take every string as true.
+ */
+export const VERBATIM = { autocomplete: "off", autocapitalize: "off", autoCorrect: "off", spellCheck: "false" };
+
 const ICONS = {
   check: "M3 8.5l3.2 3.2L13 4.8",
   chevron: "M6 4l4 4-4 4",
