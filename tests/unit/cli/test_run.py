@@ -26,6 +26,11 @@ def test_each_spelling_of_a_key_sets_the_same_variable(key):
     assert build_environ({key: b"a=\n\xff"}) == {"DB_HOST": os.fsdecode(b"a=\n\xff")}
 
 
+def test_only_a_value_of_one_line_loses_its_line_break():
+    values = {b"unix": b"db1\n", b"windows": b"db1 \r\n", b"pem": b"a\nb\n"}
+    assert build_environ(values) == {"UNIX": "db1", "WINDOWS": "db1 ", "PEM": "a\nb\n"}
+
+
 def test_the_case_can_be_kept():
     assert build_environ({b"db/Host": b"", b"DB_HOST": b"2"}, keeps_case=True) == {"db_Host": "", "DB_HOST": "2"}
 

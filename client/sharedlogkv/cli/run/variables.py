@@ -35,6 +35,9 @@ _TOTAL_LIMIT_BYTES: Final = 6 << 20
 _RESERVED_BYTES: Final = 8 << 10
 """For the path of the program, and for the interpreter of a script."""
 
+_ONE_LINE: Final = re.compile(rb"([^\r\n]*)\r?\n")
+"""A value as an editor or `echo` saves it. Its line break is no part of the setting, as in `$(cat FILE)`."""
+
 _POINTER_BYTES: Final = 8
 _USE_FILES: Final = "--dir gives keys as files"
 
@@ -74,6 +77,7 @@ class Variables:
     def apply(self, values: Mapping[bytes, bytes]) -> list[str]:
         """See `settings.Target`."""
         environ = dict(self._inherited)
+        values = {key: line[1] if (line := _ONE_LINE.fullmatch(value)) else value for key, value in values.items()}
         for name, key in self._choose_keys(values).items():
             self._check_value(name, key, values[key])
             environ[name] = os.fsdecode(values[key])
