@@ -61,6 +61,8 @@ async def delete(store: Store, arguments: Namespace) -> None:
         count, revision = await _delete_atomically(store, scope.name)
     else:
         revision = (await store.delete(scope.name, if_version=arguments.if_version)).revision
+        if scope.name.endswith((b"/", b"*")):
+            streams.note(f"this deletes only {scope.describe()}{scope.suggest()}")
     if count == 0:
         streams.note(scope.describe_no_match())
     document = {"revision": revision, **({} if count is None else {"deleted": count})}

@@ -4,6 +4,8 @@ from typing import Final, NamedTuple
 
 from sharedlogkv.cli.excerpts import format_visibly
 
+_ADD_PREFIX: Final = "; for the keys that begin with it, add --prefix"
+
 
 class Scope(NamedTuple):
     """One key, or with `is_prefix` all keys that begin with `name`."""
@@ -34,14 +36,14 @@ class Scope(NamedTuple):
         """
         name = format_visibly(self.name)
         statement = f"no key {'begins with' if self.is_prefix else 'is named'} '{name}'" if name else "there is no key"
-        return " ".join(filter(None, (statement, when))) + self.suggest()
+        return " ".join(filter(None, (statement, when))) + (self.suggest() or ("" if self.is_prefix else _ADD_PREFIX))
 
     def suggest(self) -> str:
         """Return a hint for a name that matches no key, beginning with `; `. It is empty if the name looks right."""
         if b"*" in self.name or b"?" in self.name:
             return "; there are no wildcards, and --prefix takes plain text"
         if not self.is_prefix and self.name.endswith(b"/"):
-            return "; for the keys that begin with it, add --prefix"
+            return _ADD_PREFIX
         return "; a leading / is part of the name" if self.name.startswith(b"/") else ""
 
 

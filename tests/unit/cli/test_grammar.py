@@ -21,6 +21,14 @@ def test_a_prefix_has_the_same_forms_in_each_command(command):
         assert parse_arguments([name, "shop", *options, *form.split()], {}, is_plugin=True).scope == PREFIX, form
 
 
+@pytest.mark.parametrize("line", ["import config {} --yes", "export - {}", "run {} -- ls a --prefix"])
+def test_a_prefix_has_these_forms_beside_a_file_or_a_program(line):
+    for form in ("--prefix p/", "--prefix=p/", "p/ --prefix"):
+        name, *words = line.format(form).split()
+        assert parse_arguments([name, *words], {}, is_plugin=False).prefix == b"p/", form
+        assert parse_arguments([name, "shop", *words], {}, is_plugin=True).prefix == b"p/", form
+
+
 @pytest.mark.parametrize(
     "line",
     [
@@ -53,6 +61,8 @@ def test_a_reading_command_takes_all_keys_without_a_name(words):
         ["undo", "--to", "1", "--prefix"],
         ["undo", "--to", "1", "--prefix", ""],
         ["get"],
+        ["import", "config", "--prefix", "--prune", "--yes"],
+        ["import", "config", "", "--prefix"],
     ],
 )
 def test_a_missing_name_never_means_all_keys_for_a_change(words):
@@ -62,6 +72,11 @@ def test_a_missing_name_never_means_all_keys_for_a_change(words):
 
 def test_a_prefix_without_a_separator_does_not_cover_its_neighbours():
     assert [as_folder(each) for each in (b"app", b"app/", b"app:", b"")] == [b"app/", b"app/", b"app:", b""]
+
+
+def test_a_name_that_matches_no_key_may_be_meant_as_a_prefix():
+    assert Scope(b"app", is_prefix=False).describe_no_match().endswith("add --prefix")
+    assert Scope(b"app", is_prefix=True).describe_no_match() == "no key begins with 'app'"
 
 
 def test_each_function_that_is_loaded_by_name_exists():

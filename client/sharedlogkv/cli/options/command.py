@@ -1,6 +1,7 @@
 """The description of a command, and the parser that all commands use."""
 
 import argparse
+import re
 from collections.abc import Callable, Sequence
 from typing import Any, NamedTuple, NoReturn
 
@@ -17,6 +18,7 @@ class Parser(argparse.ArgumentParser):
     Attributes:
         is_plugin: True in `kubectl slkv`.
         trailing_option: an option that takes a value only after `=`. See `scopes.add_scope`.
+        suffix_option: an option that takes the word before it if no value follows. See `scopes.add_prefix`.
         program_hint: says where another program's words belong. Each error has it if the words have no `--`.
     """
 
@@ -24,6 +26,7 @@ class Parser(argparse.ArgumentParser):
         super().__init__(allow_abbrev=False, **settings)
         self.is_plugin = is_plugin
         self.trailing_option: str | None = None
+        self.suffix_option: str | None = None
         self.program_hint: str | None = None
         self._hint = ""
 
@@ -32,10 +35,14 @@ class Parser(argparse.ArgumentParser):
         super().error(escape_text(message + self._hint))
 
     def parse_known_args(self, args: Any = None, namespace: Any = None) -> Any:
-        """Move `trailing_option` behind the other words, so that it takes none of them as its value."""
+        """Parse the words, after `trailing_option` and `suffix_option` have moved to where argparse needs them."""
         words = list(args)
         end = words.index("--") if "--" in words else len(words)
         words[:end] = sorted(words[:end], key=lambda word: word == self.trailing_option)
+        if self.suffix_option in words[1:end]:
+            at = words.index(self.suffix_option, 1)
+            if not words[at - 1].startswith("-") and (at + 1 == end or re.match("-.", words[at + 1])):
+                words[at - 1 : at + 1] = [f"{self.suffix_option}={words[at - 1]}"]
         self._hint = f"; {self.program_hint}" if self.program_hint and "--" not in words else ""
         arguments, rest = super().parse_known_args(words, namespace)
         if rest and self.program_hint:

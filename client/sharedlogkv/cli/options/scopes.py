@@ -57,6 +57,7 @@ def let_store_follow_prefix(command: Parser) -> None:
 def add_prefix(command: Parser, *, summary: str, is_required: bool = False) -> None:
     """Add `--prefix` to a command whose other arguments are no keys, as `arguments.prefix`. It is None if absent."""
     command.add_argument("--prefix", type=types.parse_key, required=is_required, help=summary)
+    command.suffix_option = "--prefix"
     _add_escaped(command)
 
 
