@@ -2,8 +2,10 @@
 
 import argparse
 import functools
+import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import Final
 
 from sharedlogkv import client
@@ -13,6 +15,7 @@ from sharedlogkv.cli.terminal import streams
 from sharedlogkv.inputs.saved import parse_token
 from sharedlogkv.inputs.store_access import follow_token_file, read_store_access
 
+_UTC_TIME: Final = re.compile(r"\b2\d{3}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z")
 _STATUSES: Final[Mapping[type[client.StoreError], ExitStatus]] = {
     client.LeaseNotFound: ExitStatus.NOT_FOUND,
     client.ConditionFailed: ExitStatus.CONDITION_FAILED,
@@ -109,4 +112,10 @@ def translate_error(error: client.StoreError) -> CommandFailed:
         advice = "; `--help` shows how to pass credentials"
     elif isinstance(error, client.HistoryGone) and error.oldest_revision is not None:
         advice = f"; use revision {error.oldest_revision} or a later one"
-    return CommandFailed(f"{error}{advice}", status)
+    message = _UTC_TIME.sub(_localize, str(error)) if isinstance(error, client.HistoryGone) else error
+    return CommandFailed(f"{message}{advice}", status)
+
+
+def _localize(found: re.Match[str]) -> str:
+    """Return a time of the store in local time, as the user has typed it. It stays one word, to be copied."""
+    return datetime.fromisoformat(found[0]).astimezone().isoformat(timespec="milliseconds").replace("+00:00", "Z")

@@ -6,7 +6,9 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
+from sharedlogkv.cli.connection import translate_error
 from sharedlogkv.cli.points import describe_point, format_local, format_moment, parse_point
+from sharedlogkv.client import HistoryGone
 
 NOW = datetime(2026, 3, 1, 13, 30, tzinfo=UTC)  # a Sunday
 
@@ -136,6 +138,11 @@ def test_each_time_that_is_shown_can_be_passed_as_the_same_moment(start):
     for minutes in range(0, 240, 10):
         moment = datetime.fromisoformat(start) + timedelta(minutes=minutes)
         assert parse_point(format_local(moment), now=moment + timedelta(days=2)) == moment
+
+
+def test_a_moment_out_of_reach_is_named_in_local_time():
+    error = HistoryGone("history-gone: 2026-03-01T13:05:00.412Z is out of reach")
+    assert str(translate_error(error)) == "history-gone: 2026-03-01T14:05:00.412+01:00 is out of reach"
 
 
 def test_a_plan_shows_local_time_and_age():
