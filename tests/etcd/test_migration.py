@@ -301,6 +301,7 @@ def test_mistakes_get_a_clear_error(move):
         (store, etcd, 2, "the store's URL leads to an etcd"),
         (etcd, move.target.members[0].admin_url(), 1, "does not answer as etcd's JSON gateway"),
         (f"127.0.0.1:{free_port()}", store, 6, "can't reach etcd"),
+        (f"{etcd}/v3", store, 1, "name it without a path"),
         ("unix://socket", store, 2, "is no URL"),
         (" ", store, 2, "must not be empty"),
         (etcd, store, 1, r"1 key, starting at '\x00T': the store answers: key is reserved or too long"),

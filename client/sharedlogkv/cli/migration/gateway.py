@@ -125,6 +125,8 @@ class Gateway:
         match _parse_json(body):
             case {"result": {"header": _} as message} | ({"header": _} as message):  # a stream wraps its messages
                 return dict(message)
+            case {"message": "Not Found"} if urlsplit(url).path:
+                raise CommandFailed(f"{self.name} has no API at {url}; name it without a path", ExitStatus.FAILED)
             case {"error": {"code": int(code), "message": str(text)}} | {"code": int(code), "message": str(text)}:
                 raise CallRefused(self.name, code, text)
             case _:
