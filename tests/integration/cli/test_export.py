@@ -1,6 +1,7 @@
 """`slkv export` with a real replica, and the way back through `slkv import`."""
 
 import asyncio
+import contextlib
 import errno
 import fcntl
 import json
@@ -12,6 +13,7 @@ import pytest
 
 from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus, Signalled
+from sharedlogkv.cli.transfer import export_command
 from sharedlogkv.cli.transfer.folders.writer import FolderWriter
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.mock_s3 import BUCKET, mock_s3
@@ -70,6 +72,18 @@ def test_a_new_folder_is_private_and_a_second_export_changes_nothing(export, tmp
     inode = (target / "a").stat().st_ino
     assert export(target).output.endswith("no change.\n")
     assert ((target / "a").stat().st_ino, sorted(path.name for path in target.iterdir())) == (inode, ["a", "db"])
+
+
+def test_each_step_of_a_repeated_export_shows_its_progress(export, tmp_path, monkeypatch):
+    def count_progress(total=None):
+        steps.append(step := [total])
+        return contextlib.nullcontext(lambda: step.append("+"))
+
+    steps = []
+    export(tmp_path)
+    monkeypatch.setattr(export_command, "count_progress", count_progress)
+    export(tmp_path)
+    assert steps == [[None, "+", "+"], *[[2, "+", "+"]] * 3]  # read; then write, compare and move
 
 
 def test_a_checkout_loses_no_file_unasked_and_never_its_git(export, tmp_path):

@@ -181,7 +181,8 @@ def _write_folder(items: Spool, path: Path, arguments: Namespace) -> _Outcome:
     with open_folder_target(path, is_dry_run=arguments.dry_run) as target:
         with count_progress(len(items)) as advance:
             target.stage(items.read_items(descending=True), advance)
-        target.compare(prunes=arguments.prune)
+        with count_progress(target.count) as advance:
+            target.compare(advance, prunes=arguments.prune)
         for name, _ in target.losses.read_items():
             if stat.S_ISREG((lost := path / os.fsdecode(name)).lstat().st_mode):
                 _refuse_log(lost)
@@ -189,7 +190,7 @@ def _write_folder(items: Spool, path: Path, arguments: Namespace) -> _Outcome:
             _ask(target.losses.read_items(), arguments)
         if not arguments.dry_run:
             try:
-                with count_progress(target.written) as advance:
+                with count_progress(target.count) as advance:
                     target.commit(advance)
             finally:
                 if target.is_half_done:

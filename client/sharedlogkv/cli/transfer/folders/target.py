@@ -49,9 +49,14 @@ class FolderTarget:
         self._stale_folders = stack.enter_context(open_spool())
 
     @property
+    def count(self) -> int:
+        """The number of files of the export."""
+        return len(self._staged)
+
+    @property
     def written(self) -> int:
         """The number of files that are new or different."""
-        return len(self._staged) - len(self._unchanged)
+        return self.count - len(self._unchanged)
 
     def stage(self, items: Iterable[tuple[bytes, bytes]], advance: Callable[[], None]) -> None:
         """Write the files for names in descending order."""
@@ -61,12 +66,12 @@ class FolderTarget:
                 self._staged.add(path)
             advance()
 
-    def compare(self, *, prunes: bool) -> None:
+    def compare(self, advance: Callable[[], None], *, prunes: bool) -> None:
         """Find the losses. Raises `CommandFailed` if a folder that must stay has the place of a file."""
         if os.path.exists(self._root):
-            self._compare(b"", prunes=prunes, in_the_way=None)
+            self._compare(b"", advance, prunes=prunes, in_the_way=None)
 
-    def _compare(self, folder: bytes, *, prunes: bool, in_the_way: bytes | None) -> None:
+    def _compare(self, folder: bytes, advance: Callable[[], None], *, prunes: bool, in_the_way: bytes | None) -> None:
         if folder.count(b"/") > _DEPTH_LIMIT:
             raise CommandFailed(f"{self._show(folder)} is nested more than {_DEPTH_LIMIT} deep; remove it")
         with os.scandir(self._root + folder) as entries:
@@ -76,8 +81,9 @@ class FolderTarget:
                     if in_the_way is not None:
                         raise self._build_conflict(in_the_way, "it has a git checkout, so move it away")
                 elif entry.is_dir(follow_symlinks=False):
-                    self._compare_folder(path, prunes=prunes, in_the_way=in_the_way)
+                    self._compare_folder(path, advance, prunes=prunes, in_the_way=in_the_way)
                 elif path in self._staged:
+                    advance()
                     if entry.is_file(follow_symlinks=False) and _is_equal(entry.path, self._staging + path):
                         self._unchanged.add(path)
                     else:
@@ -87,7 +93,9 @@ class FolderTarget:
                 else:
                     self.stale += 1
 
-    def _compare_folder(self, path: bytes, *, prunes: bool, in_the_way: bytes | None) -> None:
+    def _compare_folder(
+        self, path: bytes, advance: Callable[[], None], *, prunes: bool, in_the_way: bytes | None
+    ) -> None:
         if not self._staged.has_prefix(path + b"/"):
             in_the_way = path if os.path.lexists(self._staging + path) else in_the_way
             if not prunes and in_the_way is not None:
@@ -96,7 +104,7 @@ class FolderTarget:
                 self.stale += 1
                 return
             self._stale_folders.add(path)
-        self._compare(path + b"/", prunes=prunes, in_the_way=in_the_way)
+        self._compare(path + b"/", advance, prunes=prunes, in_the_way=in_the_way)
 
     def _build_conflict(self, path: bytes, advice: str) -> CommandFailed:
         problem = f"nothing was written, because a key needs the place of the folder {self._show(path)}"
@@ -116,8 +124,7 @@ class FolderTarget:
         for path, _ in self._staged.read_items():
             if path in self._unchanged:
                 os.unlink(self._staging + path)
-                continue
-            if moved is None or not path.startswith(moved + b"/"):
+            elif moved is None or not path.startswith(moved + b"/"):
                 with self._open_nearest(path) as (parent, name, moved):
                     if moved in self.losses:
                         _copy_mode(name, parent, self._staging + moved)
