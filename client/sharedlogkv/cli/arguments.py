@@ -62,6 +62,8 @@ def parse_arguments(words: Sequence[str], environ: Mapping[str, str], *, is_plug
     if completion.is_asked(environ):
         completion.complete(_build_parser(_list_commands(is_plugin=is_plugin), is_plugin=is_plugin))
     parser = _build_parser(_select_commands(words, is_plugin=is_plugin), is_plugin=is_plugin)
+    if moment := scopes.find_split_moment(words):
+        parser.error(f"put the moment in quotes: '{moment}'")
     arguments = _parse_without_store(words, defaults) if is_plugin else None
     if arguments is None:
         arguments = parser.parse_args(words, argparse.Namespace(**defaults))

@@ -74,6 +74,15 @@ def test_a_prefix_without_a_separator_does_not_cover_its_neighbours():
     assert [as_folder(each) for each in (b"app", b"app/", b"app:", b"")] == [b"app/", b"app/", b"app:", b""]
 
 
+@pytest.mark.parametrize("moment", ["2026-03-01 14:05:07.412", "yesterday 2pm", "10 minutes ago"])
+def test_no_part_of_a_moment_passes_for_a_key(moment, capsys):
+    with pytest.raises(SystemExit, match=r"^2$"):
+        parse_arguments(["undo", "--user", "bob", "--to", *moment.split()], {}, is_plugin=False)
+    assert f"in quotes: '{moment}'" in capsys.readouterr().err
+    assert parse_arguments(["history", "--from", moment, "14:05"], {}, is_plugin=False).scope.name == b"14:05"
+    assert parse_arguments(["lock", "a", "--", "job", "--to", *moment.split()], {}, is_plugin=False).program
+
+
 def test_a_name_that_matches_no_key_may_be_meant_as_a_prefix():
     assert Scope(b"app", is_prefix=False).describe_no_match().endswith("add --prefix")
     assert Scope(b"app", is_prefix=True).describe_no_match() == "no key begins with 'app'"

@@ -9,6 +9,8 @@
 
 import argparse
 import os
+import re
+from collections.abc import Sequence
 from typing import Any, Final
 
 from sharedlogkv.cli import argument_types as types
@@ -22,6 +24,11 @@ POINT: Final[dict[str, Any]] = {"metavar": "MOMENT|REVISION", "type": types.pars
 POINT_FORMS: Final = "a revision, 14:05, 10m (ago), 'yesterday 2pm', or 2026-03-01T14:05:00Z"
 
 _ESCAPED_ARGUMENTS: Final = ("key", "prefix", "from_prefix", "start", "end")
+_SPLIT_MOMENT: Final = re.compile(
+    r"\0--(?:from|to|until|at|revision|before)[\0=]"
+    r"((?:\d{4}-\d\d-\d\d|today|yesterday)\0\d\d?(?::\d\d[\d:.+-]*|[ap]m)|\d+\0[a-z]+\0ago)\0"
+)
+"""A moment of several words, with a zero byte around each word of the command line."""
 
 
 def add_key(command: Parser, *, metavar: str = "KEY", summary: str | None = None) -> None:
@@ -59,6 +66,12 @@ def add_prefix(command: Parser, *, summary: str, is_required: bool = False) -> N
     command.add_argument("--prefix", type=types.parse_key, required=is_required, help=summary)
     command.suffix_option = "--prefix"
     _add_escaped(command)
+
+
+def find_split_moment(words: Sequence[str]) -> str | None:
+    """Return a moment that lacks its quotes, as in `--from 2026-03-01 14:05`. Its second word would pass for a key."""
+    found = _SPLIT_MOMENT.search("\0".join(["", *words, ""]).partition("\0--\0")[0] + "\0")
+    return found[1].replace("\0", " ") if found else None
 
 
 def finish(arguments: argparse.Namespace) -> None:
