@@ -151,6 +151,14 @@ async def test_a_restart_kills_what_ignores_sigterm_after_the_grace_time(replica
         )
 
 
+@pytest.fixture(params=[signal.SIG_DFL, signal.SIG_IGN], ids=["plain", "nohup"])
+def with_and_without_nohup(request):
+    before = signal.signal(signal.SIGHUP, request.param)
+    yield
+    signal.signal(signal.SIGHUP, before)
+
+
+@pytest.mark.usefixtures("with_and_without_nohup")
 async def test_a_signal_tells_only_the_command_that_its_files_have_changed(replica, store, output):
     script = """sleep 100 & echo $! > child; trap 'echo "$(cat d/a) $(ls d)"' HUP
         echo "start $A"; while :; do sleep 0.01; done"""

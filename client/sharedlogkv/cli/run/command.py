@@ -45,6 +45,9 @@ async def run_with_settings(store: Store, arguments: Namespace) -> None:
     bursts = Bursts(arguments.pause_seconds, arguments.max_pause_seconds)
     async with contextlib.AsyncExitStack() as stack:
         stack.enter_context(relay.handle_signals())
+        if isinstance(number := arguments.on_change, signal.Signals) and signal.getsignal(number) == signal.SIG_IGN:
+            # As under nohup. The command would inherit this, and a shell can't trap a signal that it finds ignored.
+            stack.callback(signal.signal, number, signal.signal(number, lambda *_: None))
         following = await stack.enter_async_context(contextlib.AsyncExitStack())
         mirror = await following.enter_async_context(store.mirror(arguments.prefix, on_change=lambda _: bursts.add()))
         target = _build_target(arguments)
