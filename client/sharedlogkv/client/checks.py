@@ -1,10 +1,13 @@
-"""Checks the types of arguments before anything is sent. Messages name the argument and the type, never the value."""
+"""Checks the types of arguments before anything is sent. Messages name the argument and the type, never the value.
+
+Earlier releases checked no types. A form that worked there and has only one meaning is still accepted. For example,
+an id, a token or a number may have been stored as a value, and so be bytes.
+"""
 
 import contextlib
 import inspect
-import operator
 from collections.abc import Callable, Iterable
-from typing import Any, Final, NoReturn, SupportsFloat, SupportsIndex, TypeVar
+from typing import Any, Final, NoReturn, SupportsFloat, SupportsInt, TypeVar
 
 from sharedlogkv.inputs.typed import parse_whole_seconds
 
@@ -50,16 +53,14 @@ def value(name: str, given: object) -> str | bytes:
 
 def text(name: str, given: object) -> str:
     """Return a string."""
-    if not isinstance(given, str):
+    if not isinstance(given := _decode(given), str):
         refuse(name, given, "str")
     return given
 
 
 def lease_id(name: str, given: object) -> str:
-    """Return the id of a lease. It may have been stored as a value, and so be bytes."""
-    if isinstance(given, bytes):
-        return given.decode(errors="replace")
-    if not isinstance(given, str):
+    """Return the id of a lease."""
+    if not isinstance(given := _decode(given), str):
         refuse(name, given, "the id of a lease as str", "pass `lease.id`" if hasattr(given, "id") else "")
     return given
 
@@ -73,29 +74,31 @@ def flag(name: str, given: object) -> bool:
 
 def integer(name: str, given: object, advice: str = "") -> int:
     """Return a whole number. `NO_VERSION` stays the same object."""
-    if isinstance(given, bool) or not isinstance(given, SupportsIndex):
+    if isinstance(given, bool) or not isinstance(given, SupportsInt) or not _is_whole(given):
         refuse(name, given, "int", advice)
-    return given if isinstance(given, int) else operator.index(given)
+    return given if isinstance(given, int) else int(given)
 
 
 def revision(name: str, given: object) -> int:
     """Return a revision or a version, also from its digits. "0" is refused, because `NO_VERSION` prints so too."""
-    if isinstance(given, str) and given.isdecimal() and int(given):
-        return int(given)
+    if given is False:  # as from `exists and version`
+        return 0
+    if isinstance(digits := _decode(given), str) and digits.isdecimal() and int(digits):
+        return int(digits)
     field = next((field for field in ("version", "revision") if hasattr(given, field)), None)
     return integer(name, given, f"pass its `.{field}`" if field else "")
 
 
 def state(name: str, given: object) -> int | str:
     """Return a revision or a consistency token."""
-    return given if isinstance(given, str) else revision(name, given)
+    return text(name, given) if isinstance(given, str | bytes) else revision(name, given)
 
 
 def ttl_seconds(name: str, given: object) -> int:
     """Return a time to live, also from the text that the HTTP API takes."""
-    if isinstance(given, str):
+    if isinstance(given, str | bytes):
         with contextlib.suppress(ValueError):
-            return parse_whole_seconds(given)
+            return parse_whole_seconds(text(name, given))
     return integer(name, given, "give whole seconds")
 
 
@@ -129,3 +132,14 @@ def sequence(name: str, given: Iterable[_T], kinds: tuple[type, ...]) -> tuple[_
         if not isinstance(member, kinds):
             refuse(f"{name}[{index}]", member, expected)
     return members
+
+
+def _is_whole(number: SupportsInt) -> bool:
+    try:
+        return number == int(number)
+    except (OverflowError, ValueError):  # infinite, or NaN
+        return False
+
+
+def _decode(given: object) -> object:
+    return given.decode(errors="replace") if isinstance(given, bytes) else given

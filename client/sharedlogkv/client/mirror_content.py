@@ -5,7 +5,7 @@ import math
 import time
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import TYPE_CHECKING, Final, TypeAlias, cast
+from typing import TYPE_CHECKING, Any, Final, TypeAlias, cast
 
 from sharedlogkv.client import checks
 from sharedlogkv.client.errors import LogChanged, StoreError
@@ -170,5 +170,6 @@ class MirrorContent(Mapping[str, Value]):
         return to_key(self._prefix) + to_key(key)
 
 
-def _check_key(key: object) -> str:
-    return key if isinstance(key, str) else to_key(checks.key("the key", key))
+def _check_key(key: object) -> Any:
+    """Return a key as text. None stays, and so counts as missing, as in `mirror.get(request.GET.get("name"))`."""
+    return key if isinstance(key, str | None) else to_key(checks.key("the key", key))

@@ -107,7 +107,7 @@ class Store:
         server_name: str | None = None,
         timeout_seconds: float = 20.0,
     ) -> None:
-        if not isinstance(bearer_token, str | None) and not callable(bearer_token):
+        if bearer_token and not isinstance(bearer_token, str) and not callable(bearer_token):
             checks.refuse("bearer_token", bearer_token, "str or a function")
         ca = checks.optional(checks.text, "ca", ca)
         timeout_seconds = checks.seconds("timeout_seconds", timeout_seconds)
@@ -524,7 +524,7 @@ def _build_condition_headers(version: int | None) -> dict[str, str]:
 
 def _build_range_query(prefix: str | bytes, start: str | bytes | None, end: str | bytes | None) -> Query:
     return {
-        "prefix": checks.prefix("prefix", prefix) or None,
+        "prefix": checks.optional(checks.key, "prefix", prefix) or None,
         "start": checks.optional(checks.key, "start", start),
         "end": checks.optional(checks.key, "end", end),
     }

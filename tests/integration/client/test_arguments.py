@@ -2,6 +2,7 @@
 
 import os
 from collections.abc import AsyncIterator
+from decimal import Decimal
 from pathlib import Path
 
 import pytest
@@ -37,7 +38,7 @@ async def test_the_variables_count_only_without_a_url(echo_url: str) -> None:
     os.environ.update(SLKV_TOKEN="one\n", SLKV_TOKEN_FILE="")
     assert await read_credentials(Store()) == await read_credentials(Store.from_environment()) == b"Bearer one"
     assert await read_credentials(Store(bearer_token="two")) == b"Bearer two"
-    assert await read_credentials(Store(bearer_token="")) == b""
+    assert await read_credentials(Store(bearer_token="")) == await read_credentials(Store(bearer_token=False)) == b""
     os.environ.update(SLKV_CA_FILE="/no/file")
     assert await read_credentials(Store(echo_url)) == b""
 
@@ -92,3 +93,21 @@ async def test_buffers_and_numbers_as_text_are_accepted(store: Store) -> None:
     await store.transaction(if_=[Compare("key", value=bytearray(b"two"))], then=puts)
     assert (await store.get("key", revision=str(first.revision))).value == b"one"
     assert [item.value for item in await store.list(bytearray(b"k"))] == [b"three"]
+
+
+@pytest.mark.asyncio
+async def test_a_watch_continues_at_a_token_that_was_stored_as_a_value(store: Store) -> None:
+    await store.put("jobs/a", "")
+    written = await store.put("checkpoint", store.token)
+    async with store.watch(None, key="checkpoint", after=(await store.get("checkpoint")).value) as watch:
+        assert (await anext(watch)).revision == written.revision
+
+
+@pytest.mark.asyncio
+async def test_other_forms_that_worked_before_the_checks_are_accepted(store: Store) -> None:
+    first = await store.put("key", "one", if_version=False, ttl_seconds=b"600")
+    await store.put("key", "two", if_version=Decimal(first.revision))
+    assert (await store.get("key", revision=b"%d" % first.revision)).value == b"one"
+    assert [item.key for item in await store.list(None, start="k")] == ["key"]
+    async with store.lock("job", value=None) as lock, store.mirror() as mirror:
+        assert (mirror[lock.key], mirror.get(None, "default"), None in mirror) == (b"", "default", False)
