@@ -1,11 +1,11 @@
 """A program that forks with a `BlockingStore` in use, and ends without closing it. It prints only its last words."""
 
 import atexit
+import contextlib
 import logging
 import multiprocessing
 import os
 import signal
-import socket
 import subprocess
 import sys
 import threading
@@ -39,16 +39,13 @@ def join(pid: int) -> None:
     assert os.waitpid(pid, 0)[1] == 0
 
 
-def count(folder: str) -> int:
-    """Return the number of this process's threads (`task`) or connections (`fd`)."""
-    paths = list(Path("/proc/self", folder).iterdir())
-    return sum(folder == "task" or (path.is_socket() and int(path.name) > 2 and is_connection(path)) for path in paths)
-
-
-def is_connection(path: Path) -> bool:
-    """Return True if the descriptor is a TCP socket."""
-    with socket.socket(fileno=os.dup(int(path.name))) as copy:
-        return copy.family != socket.AF_UNIX
+def list_sockets() -> set[Path]:
+    """Return this process's sockets, as `socket:[INODE]`."""
+    targets = set()
+    for path in Path("/proc/self/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):  # It was closed meanwhile.
+            targets.add(path.readlink())
+    return {target for target in targets if target.name.startswith("socket:")}
 
 
 def child_follows_and_leaves_the_parent_alone() -> None:
@@ -73,12 +70,12 @@ def child_follows_and_leaves_the_parent_alone() -> None:
     until(lambda: any(changes.get("dark") == "on" for changes in seen))
 
 
-def work_in_a_pool(parent_connections: int) -> bool:
-    """Check that the child has started nothing, and that its first read of the mirror makes it follow."""
-    assert count("task") == 1
-    assert count("fd") < parent_connections
-    flags.wait(store.put("flags/pool", "yes").revision)
-    return flags.is_on("pool")
+def work_in_a_pool(parent_sockets: set[Path]) -> bool:
+    """Check that the child has given up the parent's connections, and that it gets changes before it reads."""
+    assert len(parent_sockets & list_sockets()) <= 1  # the socket that wakes the parent's loop
+    store.put("flags/pool", str(os.getpid()))
+    until(lambda: any("pool" in changes for changes in seen))
+    return flags["pool"] == str(os.getpid())
 
 
 def fork_beside_calls() -> None:
@@ -151,9 +148,9 @@ def call_after_the_main_thread() -> None:
     BlockingStore().put("flags/dark", "late")
 
 
-connections = count("fd")
+sockets = list_sockets()
 with multiprocessing.get_context("fork").Pool(1) as pool:
-    assert pool.map(work_in_a_pool, [connections]) == [True]
+    assert pool.map(work_in_a_pool, [sockets]) == [True]
 child_follows_and_leaves_the_parent_alone()
 subprocess.run(["true"], preexec_fn=os.setsid, check=True)  # It makes the hooks of a fork run
 fork_beside_calls()

@@ -9,6 +9,7 @@ import threading
 import weakref
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
+from copy import deepcopy
 
 import pytest
 
@@ -242,6 +243,11 @@ def test_a_callback_may_be_slow_fail_and_call_the_store(store: BlockingStore, ca
     may_return.set()
     assert calls.get(timeout=LONG_SECONDS) == ({"a": None, "b": 2}, b"0")
     assert "on_change of the mirror of 'called/' has failed" in caplog.text
+
+
+def test_a_deep_copy_of_a_mirror_says_what_to_use(store: BlockingStore) -> None:
+    with pytest.raises(TypeError, match=r"`mirror\.copy\(\)`"):
+        deepcopy({"flags": store.mirror("flags/")})
 
 
 def test_an_async_callback_is_refused(store: BlockingStore) -> None:

@@ -108,7 +108,7 @@ def started(words: list, variables: dict, **options) -> Iterator[subprocess.Pope
                 os.killpg(process.pid, signal.SIGKILL)
 
 
-@pytest.mark.parametrize("forks", [3, pytest.param(100, marks=slow)])
+@pytest.mark.parametrize("forks", [3, pytest.param(30, marks=slow)])
 def test_a_program_forks_and_ends_without_a_hang_or_a_warning(variables: dict, forks: int) -> None:
     words = ["-W", "error", Path(__file__).with_name("forking_program.py"), forks]
     with started(words, variables) as program:

@@ -24,9 +24,6 @@ RESTART_DELAY_SECONDS: Final = 0.25
 RELOAD_WAIT_SECONDS: Final = 1.0
 """A read that restarts a mirror waits this long for the load. It then gets the inherited content."""
 
-_LAUNCHERS: Final = ("subprocess", "multiprocessing", "asyncio", "gevent.subprocess")
-"""The children of these modules restart a mirror only if they read it."""
-
 _mirrors: Final["weakref.WeakValueDictionary[int, BlockingMirror[Any]]"] = weakref.WeakValueDictionary()
 
 
@@ -36,9 +33,8 @@ class BlockingMirror(MirrorContent[Value]):
     Any thread may read it, and no read waits for a lock. `copy()`, `dict(mirror)`, `items()` and `values()` show the
     store at one revision. Two separate reads may see two revisions. Each burst of changes copies the dictionary.
 
-    In a forked child, it has the inherited content until it has loaded again, which it does by itself. A child of
-    `multiprocessing` does so at its first read. It follows the store until `close`. Without a callback, it also ends
-    when nothing refers to it.
+    In a forked child, it has the inherited content until it has loaded again, which it does by itself. It follows
+    the store until `close`. Without a callback, it also ends when nothing refers to it.
     """
 
     def __init__(
@@ -120,6 +116,9 @@ class BlockingMirror(MirrorContent[Value]):
     def __exit__(self, *_: object) -> None:
         self.close()
 
+    def __reduce__(self) -> str:
+        raise TypeError("a mirror can't be copied or pickled; `mirror.copy()` returns its content as a dict")
+
     def _peek(self) -> State:
         return self._follower.state
 
@@ -178,13 +177,7 @@ def _identify_call(frame: FrameType) -> object:
 
 def _restart_in_child() -> None:
     """Restart the mirrors in the worker of a server. It may have only a callback, or get its first request late."""
-    if not any(mirror._is_open for mirror in _mirrors.values()):
-        return
-    caller = sys._getframe().f_back
-    while caller is not None and caller.f_globals.get("__name__") == "gevent.os":  # It wraps `os.fork`.
-        caller = caller.f_back
-    module = "" if caller is None else caller.f_globals.get("__name__", "")
-    if not f"{module}.".startswith(tuple(f"{launcher}." for launcher in _LAUNCHERS)):
+    if any(mirror._is_open for mirror in _mirrors.values()):
         start_thread(_restart_later)
 
 
