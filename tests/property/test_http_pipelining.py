@@ -52,8 +52,8 @@ LAST = st.sampled_from([*UNANSWERED, request("GET", "/v1/kv/present", connection
 
 
 def comparable(output: bytes) -> bytes:
-    """Return `output` without the fields that depend on timing: dates and the map's progress."""
-    output = re.sub(rb"Date: [^\r]*\r\n", b"", output)
+    """Return `output` without the fields that depend on timing: dates, times and the map's progress."""
+    output = re.sub(rb'Date: [^\r]*\r\n|"time":"[^"]*"', b"", output)
     return re.sub(rb"SLKV-Token: [^\r]*\r\n", b"", output)
 
 

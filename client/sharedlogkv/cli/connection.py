@@ -74,7 +74,7 @@ def parse_connection(arguments: argparse.Namespace, environ: Mapping[str, str]) 
     if given_urls := getattr(arguments, "store_urls", None):
         urls = given_urls
     elif access.url is None:
-        require_local_store()
+        urls = [require_local_store()]
     return Connection(
         urls, token, access.ca_file, access.cert_file, access.key_file, arguments.timeout_seconds, ca=access.ca
     )

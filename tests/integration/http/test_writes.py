@@ -74,7 +74,7 @@ async def test_a_foreign_record_has_a_weak_etag_until_the_key_is_written_again()
         weak = f'W/"{weak_version(bytes(2_000))}"'
         for _ in range(3):  # a repeated GET could take the fast path
             assert version_of(await client.ask("GET", "/v1/kv/a")) == weak
-        assert (await client.ask("GET", "/v1/kv")).body.endswith(b'"version":0}]}')
+        assert b'"version":0,' in (await client.ask("GET", "/v1/kv")).body
         assert (await client.ask("PUT", "/v1/kv/a", body=b"2", if_match=weak)).problem == "precondition-failed"
         written = await client.ask("PUT", "/v1/kv/a", body=b"2")
         assert version_of(await client.ask("GET", "/v1/kv/a" + LINEARIZABLE)) == version_of(written) == '"3"'

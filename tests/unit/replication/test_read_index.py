@@ -27,6 +27,7 @@ class LateAcknowledgements:
     async def append(self, entries: Sequence[Entry], *, timeout_seconds: float) -> Offset:
         """Append, and return later."""
         base = await self.writer.append(entries, timeout_seconds=timeout_seconds)
+        self.appended_ms = self.writer.appended_ms
         await self.acknowledge.wait()
         return base
 
