@@ -1,10 +1,6 @@
 """Finds repeated members in JSON. The usual parsers keep only the last, so a second `if` would drop a condition."""
 
-from typing import TypeVar
-
 import orjson
-
-_T = TypeVar("_T")
 
 
 def has_repeated_member(text: bytes) -> bool:
@@ -17,11 +13,3 @@ def has_repeated_member(text: bytes) -> bool:
 
 def _count_quotes(text: bytes) -> int:
     return text.replace(b"\\\\", b"").replace(b'\\"', b"").count(b'"')
-
-
-def build_object(members: list[tuple[str, _T]]) -> dict[str, _T]:
-    """Return an object, as the `object_pairs_hook` of Python's parser. Raises `ValueError` if a member is repeated."""
-    document = dict(members)
-    if len(document) < len(members):
-        raise ValueError("an object has two members with the same name")
-    return document

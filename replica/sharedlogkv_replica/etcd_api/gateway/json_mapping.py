@@ -20,7 +20,6 @@ from google.protobuf.descriptor import FieldDescriptor
 from google.protobuf.message import DecodeError, Message
 from google.protobuf.message_factory import GetMessageClass
 
-from sharedlogkv_replica.core.json_members import build_object
 from sharedlogkv_replica.etcd_api.encoding import encode_field, encode_number
 from sharedlogkv_replica.etcd_api.errors import REQUEST_TOO_LARGE, build_error
 from sharedlogkv_replica.grpc_server.status import INVALID_ARGUMENT, StatusError
@@ -35,8 +34,8 @@ _NUMBER: Final = re.compile(rb"-?[0-9]+(\.[0-9]+)?([eE][+-]?[0-9]+)?")
 _MAX_DIGITS: Final = 20  # of a number with 64 bits
 _URL_ALPHABET: Final = bytes.maketrans(b"-_", b"+/")
 _LONG_TYPES: Final = (FieldDescriptor.TYPE_INT64, FieldDescriptor.TYPE_UINT64)
-_DECODER: Final = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode, object_pairs_hook=build_object)
-"""It keeps numbers as text, because a float would round a lease's id."""
+_DECODER: Final = json.JSONDecoder(parse_int=str.encode, parse_float=str.encode, object_pairs_hook=tuple)
+"""Numbers stay text, because a float would round a lease's id. Objects stay pairs, so that a repeated field shows."""
 
 
 def parse_requests(body: bytes, kind: type[Message]) -> Iterator[bytes]:
@@ -80,14 +79,14 @@ def _index_values(enum_type: Any) -> dict[str, int]:
 
 def _parse_fields(document: object, descriptor: Any, depth: int) -> dict[str, Any]:
     """Return the arguments for the constructor of a message."""
-    if not isinstance(document, dict):
+    if not isinstance(document, tuple):
         raise ValueError(f"a {descriptor.name} must be an object")  # noqa: TRY004 # the client's mistake
     if depth > _MAX_DEPTH:
         raise RecursionError
     fields, parsed, used = _index_fields(descriptor), {}, set()
-    for name, value in document.items():
+    for name, value in document:
         field = fields.get(name)
-        if field is None or value is None:
+        if field is None or (value is None and name not in parsed):
             continue
         place = field.containing_oneof or field
         if place in used:
