@@ -31,7 +31,7 @@ from confluent_kafka.admin import (
 )
 
 from sharedlogkv_replica.core.records import Entry, Position
-from sharedlogkv_replica.log.base import REV_HEADER
+from sharedlogkv_replica.log.base import REV_HEADER, USER_HEADER
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
 from sharedlogkv_replica.log.kafka.produce import build_headers
 from sharedlogkv_replica.log.kafka.topic_settings import format_topic_id
@@ -236,9 +236,9 @@ class KafkaCluster:
                 for message in consumer.consume(1000, 0.1):
                     error, offset = message.error(), message.offset()
                     if error is None:
-                        rev = dict(message.headers() or []).get(REV_HEADER)
-                        assert rev is None or isinstance(rev, bytes)
-                        entries.append(Entry(message.key() or b"", message.value(), rev))
+                        headers = dict(message.headers() or [])
+                        rev, user = headers.get(REV_HEADER), headers.get(USER_HEADER, b"")
+                        entries.append(Entry(message.key() or b"", message.value(), rev, user))
                     # The last entry may be the marker of a transaction. Then the client only reports the end.
                     if (offset or 0) >= end - 1 and (error is None or error.code() == KafkaError._PARTITION_EOF):
                         return entries

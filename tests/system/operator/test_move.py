@@ -133,7 +133,8 @@ class Stores(LocalStores):
         """Wait until the store serves. Check that it has these items, and gives the next write a far higher version."""
         await self.await_condition(name, "Ready", "Serving")
         with await self.connect(name) as client:
-            assert client.items() == items
+            copied = [item | {"time": None} for item in client.items()]  # a copied record has the time of its copy
+            assert copied == [item | {"time": None} for item in items]
             highest = max(item["version"] for item in items)
             kept = items[0]
             headers = {"If-Match": f'"{kept["version"]}"'}
