@@ -54,6 +54,11 @@ def test_the_plugin_serves_an_admin_and_a_viewer_and_outlasts_its_pod(
     assert re.search(r"^  tenant/ +908B +1Ki +88%$", screen, re.MULTILINE), screen
     assert "A quota has reached 80%" in screen
 
+    run(*plugin, "import", "settings", "-", "--prefix=app/", "--yes", stdin="DB_HOST=db1\n", environ=environ)
+    assert (
+        run(*plugin, "run", "settings", "--prefix=app/", "--", "printenv", "DB_HOST", environ=environ).strip() == "db1"
+    )
+
     with subprocess.Popen([*plugin, "console", "settings"], env=environ, stdout=subprocess.PIPE, text=True) as console:
         try:
             page, _, token = console.stdout.readline().strip().partition("#token=")
