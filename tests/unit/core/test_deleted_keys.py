@@ -5,11 +5,12 @@ from random import Random
 import pytest
 
 from sharedlogkv_replica.core.changes.deleted_keys import BOUND_BYTES, MAX_SPANS, DeletedKeys
+from sharedlogkv_replica.core.packed_origins import NO_PACKED_ORIGIN
 from sharedlogkv_replica.core.storage.store import prefix_end
 
 
 def delete(deleted: DeletedKeys, keys: list[bytes], revision: int) -> None:
-    deleted.add([(key, b"%d" % revision, None, None) for key in keys])
+    deleted.add([(key, b"%d" % revision, None, None, NO_PACKED_ORIGIN) for key in keys])
 
 
 def find_revisions(deleted: DeletedKeys, prefix: bytes) -> list[tuple[int, int]]:
