@@ -112,7 +112,7 @@ def _waiting_suites(options: Options) -> Pipeline:
     background = [*images, *builds.ETCD_PROGRAMS, builds.CONTROL_PLANE_IMAGES, builds.CHAOS_PROGRAMS, model]
     return [
         SideBySide([with_pods, without_pods], background),
-        system_testbed.inside(options.pytest("system exclusive", 90, "tests/system", "-m", "exclusive")),
+        system_testbed.inside(options.pytest("system exclusive", 150, "tests/system", "-m", "exclusive")),
         *system_testbed.stop(),
     ]
 

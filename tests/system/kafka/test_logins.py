@@ -248,6 +248,15 @@ async def test_the_operator_reports_a_token_for_another_audience(
     assert not site.find_leaks()
 
 
+# An append has 10 s, whatever the request's timeout. Beside other suites, eleven logins at once may take longer.
+@pytest.mark.parametrize(
+    "pace",
+    [
+        pytest.param(QUICK, id="quick", marks=pytest.mark.exclusive),
+        pytest.param(LONG, id="long", marks=pytest.mark.slow),
+    ],
+    indirect=True,
+)
 def test_no_request_fails_while_tokens_expire(site: LoginSite, replicas: list[Replica], pace: Pace) -> None:
     earlier_logins = len(site.broker.logins)
     end = time.time() + pace.lifetimes * (pace.lifetime_seconds + 1)  # the services round the end of a token up
