@@ -4,7 +4,9 @@ import urllib.request
 
 import pytest
 
+from sharedlogkv.cli.__main__ import run
 from sharedlogkv.cli.errors import ExitStatus
+from tests.integration.backup.conftest import Result
 from tests.support.log.kafka import COMPACTED
 from tests.support.replica.led_store import HTTP_PORT, LONG_TIMEOUTS, running_store
 from tests.support.waiting import wait_until
@@ -15,6 +17,12 @@ CLEANED_SOON = {
     "min.cleanable.dirty.ratio": "0.01",
     "segment.ms": "3000",
 }
+
+
+@pytest.fixture
+def slkv(capfd):
+    """Runs a command for the store at a URL."""
+    return lambda url, *words: Result(run([*map(str, words)], {"SLKV_URL": url}), *capfd.readouterr())
 
 
 @pytest.mark.slow
