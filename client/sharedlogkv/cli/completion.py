@@ -23,6 +23,6 @@ def is_asked(environ: Mapping[str, str]) -> bool:
 
 def complete(parser: argparse.ArgumentParser) -> None:
     """Print the completions and exit."""
-    import argcomplete  # noqa: PLC0415 -- as above
+    import argcomplete  # noqa: PLC0415 -- other commands need not wait for it
 
     argcomplete.autocomplete(parser, always_complete_options=False)

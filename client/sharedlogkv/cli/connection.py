@@ -64,7 +64,7 @@ class Connection:
 
 
 def parse_connection(arguments: argparse.Namespace, environ: Mapping[str, str]) -> Connection:
-    """Return the connection of `slkv`: that of the Python client, with the options in place of their variables."""
+    """Return the connection of `slkv`. It reads the Python client's variables, and an option overrides its variable."""
     files = {name: getattr(arguments, name) for name in ("token_file", "ca_file", "cert_file", "key_file")}
     access = read_store_access(environ)._replace(url=arguments.url, **files)
     try:

@@ -46,7 +46,7 @@ async def claim_run(
 
 
 def _parse_run(value: bytes) -> LastRun | None:
-    """Return None for a value that somebody else has written, so that it can't stop the job for ever."""
+    """Return the last run, or None if the value has another format. So a foreign value never blocks the job."""
     try:
         document = json.loads(value)
         return LastRun(datetime.fromisoformat(document["time"]).astimezone(), str(document["holder"]))

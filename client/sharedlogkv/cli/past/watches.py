@@ -16,7 +16,7 @@ from sharedlogkv.client import Consistency, HistoryGone, Refused, Store, Watch
 async def open_watch(
     store: Store, scope: Scope, after: int | str | None, *, consistency: Consistency | None = None, **options: Any
 ) -> AsyncIterator[Watch]:
-    """Yield a started watch. `after` and `options` are those of `Store.watch`."""
+    """Yield a started watch. `Store.watch` describes `after` and `options`."""
     prefix, key = (scope.name, None) if scope.is_prefix else (b"", scope.name)
     async with contextlib.AsyncExitStack() as stack:
 

@@ -42,7 +42,7 @@ class Execution:
     Args:
         store: the store.
         plan: the filled plan.
-        arguments: the command's arguments, with those of `options.plans`.
+        arguments: the command's arguments; `options/plans.py` defines them.
         allowance: what the store accepts.
         revision: the revision that the plan has seen.
     """

@@ -42,7 +42,7 @@ LEASE_REASONS: Final = frozenset({Reason.LOCK, Reason.LEASED, Reason.WAS_LEASED,
 def is_in_lock_queue(key: bytes, lease: str) -> bool:
     """Return whether a key is named after its lease, as in the locks and elections of etcd and of our own client.
 
-    No plan writes such a key: nobody would release a revived lock, and two clients could hold a removed one.
+    No plan writes such a key. A restored lock would never be released, and a deleted lock could get a second holder.
     """
     number = int.from_bytes(bytes.fromhex(lease), "big", signed=True)
     return key.endswith((lease.encode(), b"/%x" % number, b"/%x" % int(lease, 16)))
@@ -163,7 +163,7 @@ class _Spool(Generic[_Row]):
 
     def close(self) -> None:
         if self._file is not None:
-            with contextlib.suppress(OSError):  # a full disk has no room for the buffer, which nobody needs
+            with contextlib.suppress(OSError):  # on a full disk the last flush fails; the file is temporary
                 self._file.close()
 
 

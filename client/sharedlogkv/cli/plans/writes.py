@@ -1,6 +1,6 @@
 """Sends the writes of a plan. Each has the condition that its key is still as the plan has seen it.
 
-A key that somebody else has given its wanted value meanwhile is no conflict. So two equal plans both succeed.
+It is no conflict if another client has already written the planned value. So two equal plans both succeed.
 """
 
 import asyncio

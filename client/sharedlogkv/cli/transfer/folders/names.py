@@ -83,7 +83,7 @@ def list_file_names(rest: bytes) -> list[bytes]:
 
 
 def find_name_file(file_name: bytes) -> bytes | None:
-    """Return the file beside this one that has its escaped name; None if the file's own name tells it."""
+    """Return the name of the file that holds this file's overlong key; None if the key fits the file's name."""
     has_digest = file_name.endswith(KEY_SUFFIX) and _DIGEST_SIGN in file_name
     return file_name.removesuffix(KEY_SUFFIX) + NAME_SUFFIX if has_digest else None
 

@@ -30,7 +30,7 @@ _DELETE: Final = b"-"
 
 
 class FolderTarget:
-    """One export into a folder. Paths are relative to it, and that of a subfolder ends with `/`.
+    """One export into a folder. Paths are relative to the folder. A subfolder's path ends with `/`.
 
     Attributes:
         losses: the files that the export replaces or deletes, each with the sign `~` or `-`.
