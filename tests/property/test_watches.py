@@ -14,7 +14,7 @@ from dataclasses import dataclass
 from random import Random
 from unittest.mock import patch
 
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from sharedlogkv_replica.aio import clock
@@ -57,7 +57,7 @@ class Scenario:
         compacts: compaction removes records.
         has_foreign_records: another program writes to the log.
         changes_numbering: the store is taken over, or changes its write mode.
-        is_fault_free: the replicas have no faults and no small histories, so no watch may fail.
+        is_fault_free: the replicas have no faults and no small histories, so no accepted watch may fail.
         has_quiet_keys: most keys stay unchanged for long, and clients often return after a long time.
     """
 
@@ -122,6 +122,7 @@ class Client:
         self.with_previous = random.random() < 0.5
         self.revision = 0
         self.is_reading = True
+        self.is_before_history = False  # the replica may need several reads to find out that it must refuse the watch
         self.replica: Replica | None = None
         self.watch: Watch | None = None
 
@@ -146,7 +147,9 @@ class Client:
             on_ready=self.read,
             takes_last_write=self.world.random.random() < 0.5,
         )
-        self.replica = replica
+        self.replica, history = replica, replica.history
+        oldest = history.oldest_exact_revision if self.with_previous else history.oldest_revision
+        self.is_before_history = self.revision < oldest
         replica.watches.wake(self.watch)
 
     def disconnect(self) -> None:
@@ -162,7 +165,7 @@ class Client:
         try:
             self._check(self.replica.watches.read(self.watch), self.watch.revision)
         except (HistoryGone, NotReady) as error:
-            if self.world.scenario.is_fault_free:
+            if self.world.scenario.is_fault_free and not self.is_before_history:
                 self.world.failures.append(error)
             self.disconnect()
         except AssertionError as error:
@@ -174,6 +177,7 @@ class Client:
         assert self.revision <= progress <= max(self.revision, self.replica.history.revision)
         crossed = [each for each in self.world.log.discontinuities if self.revision < each <= progress]
         assert not crossed, f"the watch went from {self.revision} to {progress}"
+        self.is_before_history = self.is_before_history and progress == self.revision
         for line in lines:
             self._check_line(line)
             self.revision = line.revision
@@ -441,6 +445,7 @@ def check(random: Random, scenario: Scenario) -> None:
 
 
 @given(SEEDS)
+@example(8418)  # a read of the compiled replica refuses a watch from before the history
 @settings(max_examples=20)
 def test_no_watch_fails_while_the_replicas_follow_the_log(seed: int) -> None:
     random = Random(seed)
