@@ -4,12 +4,16 @@ Unlike the faults in `faults.py`, all of these are enabled in every run that has
 """
 
 import asyncio
+import sys
 from contextlib import ExitStack, asynccontextmanager, contextmanager, suppress
 from functools import partial
 from typing import Final
 from unittest import mock
 
+from sharedlogkv_replica.core.snapshot.keys import KeySink
 from sharedlogkv_replica.core.snapshot.layout import Section
+from sharedlogkv_replica.core.storage.store import Store
+from sharedlogkv_replica.errors import BadSnapshot
 from tests.simulation.world.log import BROKER_HOST
 from tests.support.eventually import eventually
 
@@ -94,7 +98,9 @@ def _lying(replica, *, chance):
         elif chance.random() < 0.8:
             changed = bytearray(part)
             changed[chance.randrange(len(part))] ^= 1 << chance.randrange(8)
-            add(section, bytes(changed))
+            # No digest covers times and users (ADR 38), so the donor does not lie about these alone.
+            is_unverified = section is Section.KEYS and _read_keys(bytes(changed)) == _read_keys(part)
+            add(section, part if is_unverified else bytes(changed))
 
     @asynccontextmanager
     async def donate_wrongly(*arguments):
@@ -104,6 +110,16 @@ def _lying(replica, *, chance):
             yield donation
 
     return mock.patch.object(replica.app.replica.donor, "donate", donate_wrongly)
+
+
+def _read_keys(part):
+    """Return the keys of a snapshot's part with their revisions and values; None if the part is malformed."""
+    store = Store()
+    try:
+        KeySink(store, sys.maxsize).add(part)
+    except (BadSnapshot, ValueError, IndexError):
+        return None
+    return list(store.scan(b"", None))
 
 
 @contextmanager
