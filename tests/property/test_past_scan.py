@@ -22,6 +22,7 @@ class TimedLog:
         self.written = written = WrittenLog(self.broker, random)
         self.revisions = {}
         self.take_over_ms = 0
+        self.claims_ms = set()
         self.refusal = None  # of the last scan
         if is_led:
             written.claim()
@@ -34,11 +35,17 @@ class TimedLog:
                 self.take_over_ms = self.now_ms
             elif is_led and random.random() < 0.1:
                 written.claim()
+                self.claims_ms.add(self.now_ms)
             else:
                 written.write()
             if compacts and random.random() < 0.2:  # the cleaner may stop anywhere
                 self.broker.compact_below(Position(random.randint(0, self.broker.end)))
         self.revisions[self.now_ms] = written.revision
+
+    def find_first_young_batch_ms(self):
+        """Return the time of the first batch that is younger than the lag. A claim is no batch."""
+        young_ms = range(self.now_ms - LAG_MS + 1000, self.now_ms, 1000)
+        return next((time_ms for time_ms in young_ms if time_ms not in self.claims_ms), self.now_ms)
 
     def creates_key(self, revision):
         """Answer as the history of a replica that has seen every change."""
@@ -80,6 +87,7 @@ class TimedLog:
 
 @given(st.integers(), st.booleans(), st.booleans(), st.booleans())
 @example(106, True, True, True)  # compaction has removed the record of the earlier owner
+@example(1168, True, True, False)  # a claim follows the last gap
 def test_a_state_in_reach_is_true_and_all_moments_from_the_oldest_on_are_in_reach(seed, is_led, compacts, takes_over):
     log = TimedLog(Random(seed), is_led=is_led, compacts=compacts, takes_over=takes_over)
     for time_ms, revision in log.revisions.items():
@@ -89,7 +97,7 @@ def test_a_state_in_reach_is_true_and_all_moments_from_the_oldest_on_are_in_reac
                 assert (found_revision, state) == (revision, log.written.state_at(revision))
                 assert time_ms >= log.take_over_ms
             else:
-                assert time_ms < oldest_ms <= max(log.take_over_ms, log.now_ms - LAG_MS + 1000)
+                assert time_ms < oldest_ms <= max(log.take_over_ms, log.find_first_young_batch_ms())
                 assert compacts or time_ms < log.take_over_ms
                 assert log.scan(ScanTarget(time_ms=oldest_ms))[0] is None
 
