@@ -5,6 +5,7 @@ import os
 import signal
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -75,7 +76,8 @@ def test_up_works_after_a_process_has_died(other: Bed) -> None:
 def test_up_works_after_every_process_has_died(other: Bed) -> None:
     other.up(nodes=1, brokers=1)
     for pid in cgroup.pids(other.instance.cgroup):
-        os.kill(pid, signal.SIGKILL)
+        with suppress(ProcessLookupError):  # it has ended since it was listed
+            os.kill(pid, signal.SIGKILL)
     assert "clearing away" in other.up(nodes=1, brokers=1)
 
 
