@@ -171,8 +171,10 @@ async def test_input_in_tiny_parts_is_counted_with_the_memory_that_it_takes(data
     client = port.send(b"")
     with tracing_memory():
         client.connection.data_received(data)
-        await eventually(lambda: not count_jobs(port.transfers, Room.NONE))
+        for _ in range(200):  # a limit in seconds would depend on the machine, because tracing can be very slow
+            await turn()
         allocated_bytes, _ = tracemalloc.get_traced_memory()
+    assert count_jobs(port.transfers, Room.NONE) == 0
     assert allocated_bytes < 2 * port.budget.transfer_bytes
 
 
