@@ -13,6 +13,8 @@ import shutil
 import sys
 import tempfile
 import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import quote
 
@@ -31,6 +33,8 @@ CACHE = layout.CACHE / "release" / time.strftime("%Y-%m-%d")
 
 _LOCAL_REPOSITORY = "localhost/sharedlogkv"
 _BASE_IMAGE = "localhost/base"
+_BUILD_STAGE = "localhost/build-stage"
+_CROSS_CONTAINERFILE = layout.REPOSITORY / "tools/cross-compile.Containerfile"
 
 
 def build_release(registry: str) -> None:
@@ -68,7 +72,7 @@ def write_installers(folder: Path, *, repository: str, helm: str | Path) -> None
 def _build_base(architecture: str) -> str:
     """Build the base image of an architecture, and return its name."""
     print(f"Building the base image for {architecture}", flush=True)
-    if ARCHITECTURES[architecture] != os.uname().machine:
+    if architecture != _find_native_architecture():
         run("update-binfmts", "--enable", f"qemu-{ARCHITECTURES[architecture]}")
     folder, name = CACHE / architecture, f"{_BASE_IMAGE}:{architecture}"
     if not (folder / "base.tar").exists():
@@ -85,11 +89,12 @@ def _build_image(architecture: str) -> str:
     """Build and check the image of an architecture, write its SBOM, and return its name."""
     print(f"Building the image for {architecture}", flush=True)
     name = f"{_LOCAL_REPOSITORY}:{architecture}"
-    with images.pip_options() as options:
-        arguments = (f"--build-arg=BASE_IMAGE={_BASE_IMAGE}", f"--build-arg=COMMIT={find_commit()}")
-        _build(name, architecture, *options, *arguments, str(layout.REPOSITORY))
-    container = _buildah("from", "--pull-never", name)
-    try:
+    if architecture == _find_native_architecture():
+        _build_dockerfile(name, architecture)
+    else:
+        with _cross_compile(architecture) as options:
+            _build_dockerfile(name, architecture, *options)
+    with _open_container(name) as container:
         # Python ignores compiled modules of another architecture, and silently runs their sources instead.
         check = f"""
 import os, sharedlogkv_operator.app, sharedlogkv_replica.app
@@ -99,10 +104,26 @@ assert COMPILED, "the replica is not compiled"
 """
         _buildah("run", container, "python3", "-c", check, log=LOG)
         sbom = build_sbom(Path(_buildah("mount", container)))
-    finally:
-        _buildah("rm", container)
     (OUTPUT / f"sharedlogkv-{VERSION}-{architecture}.cdx.json").write_text(json.dumps(sbom, indent=2) + "\n")
     return name
+
+
+@contextmanager
+def _cross_compile(architecture: str) -> Iterator[list[str]]:
+    """Compile the replica for another architecture, and yield the options that give the result to the Dockerfile."""
+    native, name = _find_native_architecture(), f"localhost/cross-compiled:{architecture}"
+    _build_dockerfile(_BUILD_STAGE, native, "--target=build")
+    arguments = (
+        f"--build-arg=BUILD_STAGE={_BUILD_STAGE}",
+        f"--build-arg=ARCHITECTURE={architecture}",
+        f"--build-arg=MACHINE={ARCHITECTURES[architecture]}",
+    )
+    _build(name, native, f"--file={_CROSS_CONTAINERFILE}", *arguments, str(_CROSS_CONTAINERFILE.parent))
+    # The layer cache does not see a mount's content, so the path contains the image's id.
+    inside = f"/run/compiled-{_buildah('images', '--quiet', name)}"
+    with _open_container(name) as container:
+        volume = f"--volume={_buildah('mount', container)}/build/cross:{inside}:ro"
+        yield [volume, "--build-arg=COMPILE=0", f"--build-arg=PRECOMPILED={inside}"]
 
 
 def build_sbom(root: Path) -> dict[str, object]:
@@ -133,6 +154,26 @@ def _create_index(name: str, members: list[str]) -> None:
     if f"{name}:latest" in _buildah("images", "--format={{.Name}}:{{.Tag}}").split():
         _buildah("manifest", "rm", name)
     _buildah("manifest", "create", name, *(f"containers-storage:{member}" for member in members))
+
+
+def _find_native_architecture() -> str:
+    return run("dpkg", "--print-architecture").strip()
+
+
+@contextmanager
+def _open_container(image: str) -> Iterator[str]:
+    """Yield the name of a new container of an image, and remove the container afterwards."""
+    container = _buildah("from", "--pull-never", image)
+    try:
+        yield container
+    finally:
+        _buildah("rm", container)
+
+
+def _build_dockerfile(name: str, architecture: str, *options: str) -> None:
+    with images.pip_options() as pip_options:
+        arguments = (f"--build-arg=BASE_IMAGE={_BASE_IMAGE}", f"--build-arg=COMMIT={find_commit()}")
+        _build(name, architecture, *pip_options, *arguments, *options, str(layout.REPOSITORY))
 
 
 def _build(name: str, architecture: str, *options: str) -> None:
