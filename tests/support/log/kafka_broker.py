@@ -20,6 +20,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import BinaryIO, Final
 
+from confluent_kafka import KafkaException, Producer
+
 from tools.testbed import build, kafka, machine, steps
 from tools.testbed.errors import TestbedError
 from tools.testbed.processes import wait_for
@@ -147,6 +149,21 @@ def _free_ports(host: str, count: int) -> list[int]:
         return [server.getsockname()[1] for server in sockets]
 
 
+def _await_transaction_coordinator(address: str) -> None:
+    """Make a new broker create its transaction log, which an election needs, and wait for it.
+
+    On a slow machine, this takes longer than a test waits for its first leader.
+
+    Raises:
+        TestbedError: the broker has no coordinator in time.
+    """
+    producer = Producer({"bootstrap.servers": address, "transactional.id": "await-coordinator", "log_level": 0})
+    try:
+        producer.init_transactions(START_SECONDS)
+    except KafkaException as error:
+        raise TestbedError(f"the Kafka broker has no transaction coordinator: {error}") from error
+
+
 def main() -> int:
     """Run the command of the command line beside a broker, and return its exit status."""
     try:
@@ -154,6 +171,7 @@ def main() -> int:
             fetch_kafka()
             return 0
         with broker() as address:
+            _await_transaction_coordinator(address)
             process = subprocess.Popen(sys.argv[1:], env={**os.environ, "SLKV_KAFKA": address})
             # The terminal sends Ctrl-C to both processes; `kill` reaches this one only.
             signal.signal(signal.SIGINT, signal.SIG_IGN)
