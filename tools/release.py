@@ -33,7 +33,7 @@ CACHE = layout.CACHE / "release" / time.strftime("%Y-%m-%d")
 
 _LOCAL_REPOSITORY = "localhost/sharedlogkv"
 _BASE_IMAGE = "localhost/base"
-_BUILD_STAGE = "localhost/build-stage"
+_BUILD_STAGE_IMAGE = "localhost/build-stage"
 _CROSS_CONTAINERFILE = layout.REPOSITORY / "tools/cross-compile.Containerfile"
 
 
@@ -112,18 +112,18 @@ assert COMPILED, "the replica is not compiled"
 def _cross_compile(architecture: str) -> Iterator[list[str]]:
     """Compile the replica for another architecture, and yield the options that give the result to the Dockerfile."""
     native, name = _find_native_architecture(), f"localhost/cross-compiled:{architecture}"
-    _build_dockerfile(_BUILD_STAGE, native, "--target=build")
+    _build_dockerfile(_BUILD_STAGE_IMAGE, native, "--target=build")
     arguments = (
-        f"--build-arg=BUILD_STAGE={_BUILD_STAGE}",
+        f"--build-arg=BUILD_STAGE={_BUILD_STAGE_IMAGE}",
         f"--build-arg=ARCHITECTURE={architecture}",
         f"--build-arg=MACHINE={ARCHITECTURES[architecture]}",
     )
     _build(name, native, f"--file={_CROSS_CONTAINERFILE}", *arguments, str(_CROSS_CONTAINERFILE.parent))
     # The layer cache does not see a mount's content, so the path contains the image's id.
-    inside = f"/run/compiled-{_buildah('images', '--quiet', name)}"
+    mount_path = f"/run/compiled-{_buildah('images', '--quiet', name)}"
     with _open_container(name) as container:
-        volume = f"--volume={_buildah('mount', container)}/build/cross:{inside}:ro"
-        yield [volume, "--build-arg=COMPILE=0", f"--build-arg=PRECOMPILED={inside}"]
+        volume = f"--volume={_buildah('mount', container)}/build/cross:{mount_path}:ro"
+        yield [volume, "--build-arg=COMPILE=0", f"--build-arg=PRECOMPILED={mount_path}"]
 
 
 def build_sbom(root: Path) -> dict[str, object]:
@@ -171,6 +171,7 @@ def _open_container(image: str) -> Iterator[str]:
 
 
 def _build_dockerfile(name: str, architecture: str, *options: str) -> None:
+    """Build the product's Dockerfile on the release's base image."""
     with images.pip_options() as pip_options:
         arguments = (f"--build-arg=BASE_IMAGE={_BASE_IMAGE}", f"--build-arg=COMMIT={find_commit()}")
         _build(name, architecture, *pip_options, *arguments, *options, str(layout.REPOSITORY))
