@@ -150,7 +150,7 @@ def _free_ports(host: str, count: int) -> list[int]:
 
 
 def _await_transaction_coordinator(address: str) -> None:
-    """Make a new broker create its transaction log, which an election needs, and wait for it.
+    """Make a new broker create its transaction log, which replicas need to elect a leader, and wait for it.
 
     On a slow machine, this takes longer than a test waits for its first leader.
 

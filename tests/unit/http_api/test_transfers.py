@@ -171,7 +171,7 @@ async def test_input_in_tiny_parts_is_counted_with_the_memory_that_it_takes(data
     client = port.send(b"")
     with tracing_memory():
         client.connection.data_received(data)
-        for _ in range(200):  # a limit in seconds would depend on the machine, because tracing can be very slow
+        for _ in range(200):  # the input needs fewer turns on any machine; tracing is too slow for a deadline
             await turn()
         allocated_bytes, _ = tracemalloc.get_traced_memory()
     assert count_jobs(port.transfers, Room.NONE) == 0
