@@ -21,7 +21,7 @@ Document = Mapping[str, Any]
 
 _OURS: Final = "SharedLogKV"
 _ETCD: Final = "etcd"
-_EQUAL: Final = "equal"
+_NO_WINNER: Final = "no clear winner"
 
 
 @dataclass(frozen=True, slots=True)
@@ -103,10 +103,10 @@ HEADLINE: Final = (
 
 
 def find_better_side(figure: Document) -> str:
-    """Return the side that was better in every pair, or "equal". More is better for a rate, and less for all else."""
+    """Return the side that was better in every pair, if any. More is better for a rate, and less for all else."""
     sign = 1 if figure["unit"].startswith("/") else -1
     leads = [sign * (our - peer) for our, peer in zip(figure["our_runs"], figure["peer_runs"], strict=True)]
-    return _OURS if min(leads) > 0 else _ETCD if max(leads) < 0 else _EQUAL
+    return _OURS if min(leads) > 0 else _ETCD if max(leads) < 0 else _NO_WINNER
 
 
 def format_section(name: str, results: Document) -> str:

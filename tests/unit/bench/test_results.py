@@ -52,10 +52,10 @@ def test_a_repeated_measurement_joins_only_results_of_the_same_conditions(tmp_pa
     [
         ("/s", [(1000, 2000), (1234, 3702), (2000, 3000)], "1,230/s | 2.0 (1.5 to 3.0) | SharedLogKV"),
         ("/s", [(100, 50), (100, 90)], "100/s | 0.70 (0.50 to 0.90) | etcd"),
-        ("/s", [(100, 200), (100, 200), (100, 99)], "100/s | 2.0 (0.99 to 2.0) | equal"),
+        ("/s", [(100, 200), (100, 200), (100, 99)], "100/s | 2.0 (0.99 to 2.0) | no clear winner"),
         ("s", [(1, 2)], "1.0 s | 2.0 | etcd"),
         ("ms", [(-0.1, 0.3)], "-0.10 ms |  | etcd"),
-        ("", [(0, 0)], "0 |  | equal"),
+        ("", [(0, 0)], "0 |  | no clear winner"),
     ],
 )
 def test_a_side_is_better_only_if_it_is_better_in_every_pair(tmp_path, unit, pairs, cells):
