@@ -84,10 +84,11 @@ async def test_a_missing_or_denied_topic_has_no_offsets(code, message) -> None:
 async def test_closing_destroys_the_client_although_a_reference_is_left() -> None:
     queries = TopicQueries("127.0.0.1:1", "topic", security=PLAINTEXT, timeout_seconds=1.0)
     client = await queries._open_client()
-    pending = client.describe_cluster(request_timeout=10)
+    client.describe_cluster(request_timeout=10)  # not awaited: a destroyed client may leave its futures pending
     queries.close()
-    with pytest.raises(KafkaException, match="_DESTROY"):
-        await asyncio.wrap_future(pending)
+    await asyncio.get_running_loop().shutdown_default_executor()  # waits for the thread that destroys the client
+    with pytest.raises(RuntimeError, match="closed"):
+        client.list_topics(timeout=0)
 
 
 @pytest.mark.asyncio
