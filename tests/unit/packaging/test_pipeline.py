@@ -181,7 +181,12 @@ def test_a_failure_stops_what_follows_but_for_the_clean_up():
     results = run_with_failure(plan("test-rest"), "system")
     assert (results["system"], results["system down"]) == ("FAILED", "ok")
     assert ("test up" in results) == ("test down" in results)
-    assert not {"etcd clients", "system exclusive", "chaos down"} & results.keys()
+    assert not {"system exclusive", "etcd kubernetes", "chaos down"} & results.keys()
+
+
+def test_a_failure_also_stops_the_other_lanes():
+    lanes = SideBySide([[Stage("failing", (), 1)], [Stage("waiting", (), 1, after=("failing",)), Stage("next", (), 1)]])
+    assert run_with_failure([lanes], "failing") == {"failing": "FAILED"}
 
 
 def test_a_testbed_that_failed_to_come_up_is_removed():
