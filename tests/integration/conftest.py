@@ -1,4 +1,4 @@
-"""Lets a replica run on asyncio's own event loop, beside the client or the command that a test needs there."""
+"""Patches asyncio's event loop for tests that run a replica and a client on it."""
 
 import errno
 from asyncio.selector_events import _SelectorSocketTransport
@@ -10,8 +10,8 @@ import pytest
 def _write_eof_as_in_uvloop():
     """Make `write_eof` end a connection that the peer has reset, instead of raising an error.
 
-    The replica's program runs on uvloop, and relies on this behaviour. The tests of `slkv run` and `slkv lock` can't
-    use uvloop, because it allows no handler for SIGCHLD.
+    In production a replica runs on uvloop, whose `write_eof` does not raise after a reset. The tests of `slkv run` and
+    `slkv lock` can't use uvloop, because it allows no handler for SIGCHLD.
     """
     original = _SelectorSocketTransport.write_eof
 
@@ -19,7 +19,7 @@ def _write_eof_as_in_uvloop():
         try:
             original(transport)
         except OSError as error:
-            if error.errno != errno.ENOTCONN:
+            if error.errno != errno.ENOTCONN:  # the error of `shutdown` after a reset
                 raise
             transport.abort()
 

@@ -1,4 +1,4 @@
-"""A replica stops cleanly on uvloop, as its program does, and on asyncio's loop, as in the tests of the clients."""
+"""A replica stops after a connection reset: on uvloop, and on asyncio's loop with the patch in `../conftest.py`."""
 
 import asyncio
 import socket
@@ -11,17 +11,20 @@ from tests.support.replica.http import LOOPBACK, request, serving
 
 
 @pytest.mark.parametrize("run", [uvloop.run, asyncio.run], ids=["uvloop", "asyncio"])
-def test_a_server_stops_although_a_watcher_has_just_closed_its_socket(run):
+def test_stopping_does_not_raise_if_a_watcher_has_just_closed_its_socket(run):
     async def main():
         async with serving(write_mode=WriteMode.LEADER) as replica:
             with socket.create_connection((LOOPBACK, replica.server.port)) as watcher:
                 watcher.sendall(request("GET", "/v1/watch?prefix=a"))
                 watcher.setblocking(False)
                 answer = b""
-                while not answer.endswith(b"\n\r\n") or b"revision" not in answer:  # until the first progress line
-                    answer += await asyncio.wait_for(asyncio.get_running_loop().sock_recv(watcher, 4096), 30)
+                while not (b"revision" in answer and answer.endswith(b"\n\r\n")):  # a whole chunk with a progress line
+                    data = await asyncio.wait_for(asyncio.get_running_loop().sock_recv(watcher, 4096), 30)
+                    assert data, f"the server closed the connection after {answer!r}"
+                    answer += data
             assert answer.startswith(b"HTTP/1.1 200")
-            await replica.server.stop(timeout_seconds=30)  # the loop has had no turn in which to notice the close
+            # Without an `await` since the close, the server has not noticed it. Its last write causes a reset.
+            await replica.server.stop(timeout_seconds=30)
             assert list(replica.server._connections) == []
 
     run(main())

@@ -184,7 +184,7 @@ def test_a_failure_stops_what_follows_but_for_the_clean_up():
     assert not {"system exclusive", "etcd kubernetes", "chaos down"} & results.keys()
 
 
-def test_a_failure_also_stops_the_other_lanes():
+def test_after_a_failure_no_stage_starts_in_another_lane():
     lanes = SideBySide([[Stage("failing", (), 1)], [Stage("waiting", (), 1, after=("failing",)), Stage("next", (), 1)]])
     assert run_with_failure([lanes], "failing") == {"failing": "FAILED"}
 

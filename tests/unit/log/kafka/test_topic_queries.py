@@ -84,7 +84,7 @@ async def test_a_missing_or_denied_topic_has_no_offsets(code, message) -> None:
 async def test_closing_destroys_the_client_although_a_reference_is_left() -> None:
     queries = TopicQueries("127.0.0.1:1", "topic", security=PLAINTEXT, timeout_seconds=1.0)
     client = await queries._open_client()
-    client.describe_cluster(request_timeout=10)  # not awaited: a destroyed client may leave its futures pending
+    client.describe_cluster(request_timeout=10)  # a request in flight, whose future may never finish after the close
     queries.close()
     await asyncio.get_running_loop().shutdown_default_executor()  # waits for the thread that destroys the client
     with pytest.raises(RuntimeError, match="closed"):
