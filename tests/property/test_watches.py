@@ -468,6 +468,7 @@ def test_with_a_short_compaction_lag_a_watch_gets_the_differences_between_true_s
 
 
 @given(SEEDS)
+@example(3010)  # the history drops a deletion while a check of the range is unfinished
 @settings(max_examples=40)
 def test_no_watch_continues_across_a_take_over_or_into_a_numbering_by_offsets(seed: int) -> None:
     random = Random(seed)

@@ -88,3 +88,17 @@ def test_a_check_that_was_given_up_does_not_end_a_later_watch() -> None:
     store.change(b"b", b"")
     store.drop_history()
     assert store.finish(later) == seen + 1
+
+
+def test_a_check_that_was_given_up_does_not_let_a_later_watch_skip_a_deletion() -> None:
+    store = QuietStore()
+    later = store.watch()
+    later.revision = store.history.revision
+    store.change(KEYS[0], None)
+    missed = store.history.revision
+    for value in (b"new", None, b"new", None):  # a span has the revisions of only two deletions
+        store.change(KEYS[0], value)
+    store.quiet.advance(store.watch())
+    store.history.forget_through(missed)
+    store.feeds.trim()
+    assert store.finish(later) is None

@@ -177,12 +177,14 @@ class _Check:
             yield True
 
     def _note_deletions(self) -> None:
+        """Note the last two deletions of each span. Only the history can show its earlier ones."""
+        unsearchable_through = max(self._point, self._history.oldest_revision)  # the history may have passed the point
         self._note_unknown(self._deletions.known_after)
         for key_range in self._ranges:
             for _, _, newest, earlier in self._deletions.keys.find(key_range):
                 self._note_change(newest)
                 self._note_change(earlier)
-                self._note_unknown(min(earlier, self._point))  # the span may have had any number of earlier deletions
+                self._note_unknown(min(earlier, unsearchable_through))
 
     def _note_write(self, key: bytes, found: WithOrigin) -> None:
         revision, last = revision_of(found[0]), self.last_write
