@@ -17,6 +17,7 @@ import ssl
 from collections.abc import Callable, Iterable
 from typing import Any, Final, cast
 
+from sharedlogkv_replica.aio.half_close import half_close
 from sharedlogkv_replica.aio.long_work import WorkQueue
 
 logger = logging.getLogger(__name__)
@@ -278,8 +279,7 @@ class TlsTransport(asyncio.Protocol):
     def write_eof(self) -> None:
         """End the output after the buffered data. Input continues."""
         self._end_output()
-        if not self._tcp.is_closing():
-            self._tcp.write_eof()
+        half_close(self._tcp)
 
     def close(self) -> None:
         """Close the connection after the buffered data, without waiting for the other side's close_notify."""

@@ -23,6 +23,7 @@ from collections.abc import Callable
 from typing import Final, final
 
 from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.aio.half_close import half_close
 from sharedlogkv_replica.aio.listener import Listener
 from sharedlogkv_replica.aio.long_work import SLICE_SECONDS
 from sharedlogkv_replica.core.health.memory_budget import Shortage
@@ -334,8 +335,7 @@ class Http2Connection(ServedConnection):
         """End the output, and drop further input until the client closes, so that no reset overtakes the GOAWAY."""
         self._drop_everything()
         self._pause_or_resume_reading()
-        if not self._transport.is_closing():
-            self._transport.write_eof()
+        half_close(self._transport)
 
     def finish(self) -> None:
         """Send the client elsewhere, end the calls that may stay open for any time, and answer the others."""

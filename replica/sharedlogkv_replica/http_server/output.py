@@ -10,6 +10,7 @@ clients read it. The transport gets one piece at a time, because it keeps a copy
 import asyncio
 from typing import Final, final
 
+from sharedlogkv_replica.aio.half_close import half_close
 from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.ledger import TransferLedger
@@ -138,4 +139,4 @@ class Output:
         if self._closes_at_end:
             self._transport.close()
         else:
-            self._transport.write_eof()
+            half_close(self._transport)

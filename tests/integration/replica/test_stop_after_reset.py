@@ -1,4 +1,4 @@
-"""A replica stops after a connection reset: on uvloop, and on asyncio's loop with the patch in `../conftest.py`."""
+"""A replica stops after a connection reset, on uvloop and on asyncio's event loop."""
 
 import asyncio
 import socket
