@@ -1,6 +1,6 @@
 """A watch from before the history skips no change, whatever happens between two steps of its check.
 
-`test_watches.py` checks the same on whole replicas. These runs are much shorter, so they reach rarer orders of events.
+`test_watches.py` checks the same on whole replicas. These runs are cheaper, so they try more orders of events.
 """
 
 from random import Random
@@ -43,7 +43,7 @@ class WatchedStore(RecordedStore):
         self.feeds.trim()
 
     def watch(self):
-        """Open a watch shortly before the history, check some of its reads, and give it up."""
+        """Open a watch a few revisions before the history begins, check some reads, and abandon it."""
         after = max(0, self.history.oldest_revision - self.random.choice((1, 1, 2, 5)))
         watch = Watch(self.feeds.open((self.range,)), after, with_previous=False, on_ready=list)
         watch.takes_last_write = self.random.random() < 0.5
@@ -53,16 +53,23 @@ class WatchedStore(RecordedStore):
             except HistoryGone:
                 result = self.quiet.advance(watch)
             if result is None:
+                assert self.is_refused_by_a_new_check(watch)
                 return
             lines, reached = result
             sent = [(line.revision, event[0]) for line in lines for event in line.events]
             assert sent == [change for change in self.changes if watch.revision < change[0] <= reached]
             watch.revision = reached
 
+    def is_refused_by_a_new_check(self, watch):
+        quiet = quiet_ranges.QuietRanges(self.store, self.history, self.feeds.history_index)
+        while (result := quiet.advance(watch)) == ([], watch.revision):
+            pass
+        return result is None
+
 
 @given(st.integers(min_value=0, max_value=1 << 32))
 @settings(max_examples=200)
-def test_a_watch_skips_no_change_although_it_shares_its_check_with_earlier_watches(seed):
+def test_a_check_of_earlier_watches_skips_no_change_and_refuses_no_more_than_a_new_one(seed):
     random = Random(seed)
     with (
         patch.object(quiet_ranges, "STEP_KEYS", random.choice((1, 256))),

@@ -3,7 +3,7 @@
 Such a watch continues, although the history no longer reaches back to it. A client resumes a watch after the last
 revision that it was told, and for a quiet range this may be days ago. tests/models/Watch.tla checks the rules.
 
-A check looks for the last changes of the ranges up to its *point*, at which the history begins:
+A check looks for the last changes of the ranges up to its *point*, where the history began when the check started:
 
 | a key at the point | its last change is |
 |---|---|
@@ -62,7 +62,8 @@ class QuietRanges:
             check.step()
         if check.is_overtaken(feed):  # the history may have dropped a previous version that the check needs
             del self._checks[feed]
-            return ([], watch.revision) if after > check.quiet_through else None  # a later watch gets a new check
+            may_pass_a_new_check = last_write_limit > check.quiet_through
+            return ([], watch.revision) if may_pass_a_new_check else None
         if not check.allows(after, last_write_limit):
             return None
         if not check.is_finished:
@@ -177,8 +178,8 @@ class _Check:
             yield True
 
     def _note_deletions(self) -> None:
-        """Note the last two deletions of each span. Only the history can show its earlier ones."""
-        unsearchable_through = max(self._point, self._history.oldest_revision)  # the history may have passed the point
+        """Note the last two deletions of each span. Older ones may lie at any revision that the history has dropped."""
+        unsearchable_through = max(self._point, self._history.oldest_revision)  # it rises while the check runs
         self._note_unknown(self._deletions.known_after)
         for key_range in self._ranges:
             for _, _, newest, earlier in self._deletions.keys.find(key_range):
