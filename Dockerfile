@@ -12,7 +12,7 @@ print(*tomllib.load(open("pyproject.toml", "rb"))["project"]["dependencies"], se
 FROM ${BASE_IMAGE} AS build
 # Optional path of a mounted CA bundle for pip, if the system's CAs are not enough.
 ARG PIP_CERT
-# With 0, this build compiles nothing, and is minutes faster. The replica is then slower, unless PRECOMPILED is set.
+# 0 skips compilation, which saves minutes. The replica then runs slower, unless PRECOMPILED supplies compiled modules.
 ARG COMPILE=1
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore
 RUN [ "$COMPILE" != 0 ] || exit 0; \

@@ -1,4 +1,4 @@
-"""Property tests have no deadline for an example, and a long one for a test, so that they pass on a busy machine.
+"""Examples have no deadline, and each test has a long timeout, so that the tests pass on a busy machine.
 
 If `CI` is set, Hypothesis draws the same examples each time, so that a failure can be reproduced. Otherwise it draws
 new examples.
@@ -10,7 +10,7 @@ import pytest
 from hypothesis import settings
 
 TIMEOUT_SECONDS = 900
-"""Hypothesis may shrink a failing example for 300 s. A timeout in this time would end the process without a report."""
+"""Hypothesis may shrink a failing example for 300 s. A timeout during shrinking ends the process without a report."""
 
 settings.register_profile("untimed", settings.get_profile("ci" if os.environ.get("CI") else "default"), deadline=None)
 settings.load_profile("untimed")

@@ -23,7 +23,7 @@ def test_stopping_does_not_raise_if_a_watcher_has_just_closed_its_socket(run):
                     assert data, f"the server closed the connection after {answer!r}"
                     answer += data
             assert answer.startswith(b"HTTP/1.1 200")
-            # Without an `await` since the close, the server has not noticed it. Its last write causes a reset.
+            # Nothing was awaited since the close, so the server still writes to the socket, which causes a reset.
             await replica.server.stop(timeout_seconds=30)
             assert list(replica.server._connections) == []
 

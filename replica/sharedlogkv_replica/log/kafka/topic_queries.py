@@ -250,7 +250,7 @@ class TopicQueries:
         return LogUnavailable(f"{where}: {self._last_error}")
 
     def close(self) -> None:
-        """End all queries with `LogUnavailable`, at the latest when their time is up."""
+        """Make each query fail with `LogUnavailable`, no later than its timeout."""
         self._closed = True
         self._drop_client()
 
