@@ -28,6 +28,7 @@ ETCD_PORT: Final = 2379
 HISTORY_BYTES: Final = 1 << 20
 """Size of each replica's history. It is small, so that some watches and past reads get a 410 `history-gone`."""
 
+_ANSWER_SECONDS = 20.0
 _READY_SECONDS = 120.0
 _STOP_SECONDS = 20.0
 
@@ -175,37 +176,45 @@ class Replica:
         what = f"{self.name} to have revision {revision}"
         wait_until(lambda: self.status()["store"]["revision"] >= revision, what=what, timeout_seconds=timeout_seconds)
 
-    def status(self) -> Mapping[str, Any]:
-        """Return the `/status` document; an empty one if the replica does not answer."""
+    def status(self, *, timeout_seconds: float = _ANSWER_SECONDS) -> Mapping[str, Any]:
+        """Return the `/status` document.
+
+        Raises:
+            OSError: the replica does not answer. For `wait_until`, that means "not yet".
+        """
+        with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=timeout_seconds) as client:
+            document: Mapping[str, Any] = json.loads(client.request("GET", "/status").body)
+        return document
+
+    def _status_or_empty(self) -> Mapping[str, Any]:
+        """Return `/status`, or an empty document after a second: a search for the leader also asks stopped replicas."""
         try:
-            with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=1) as client:
-                document: Mapping[str, Any] = json.loads(client.request("GET", "/status").body)
+            return self.status(timeout_seconds=1)
         except (OSError, ValueError):
             return {}
-        return document
 
     def metric(self, name: str) -> float:
         """Return the value of a metric without labels."""
-        with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=2) as client:
+        with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=_ANSWER_SECONDS) as client:
             lines = client.request("GET", "/metrics").body.decode().splitlines()
         return float(next(line for line in lines if line.startswith(f"{name} ")).removeprefix(f"{name} "))
 
     def clock_error_seconds(self) -> float:
         """Return how far the replica's wall clock is ahead of the machine's clock, according to its HTTP responses."""
-        with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=2) as client:
+        with ReplicaClient(self.address, ADMIN_PORT, timeout_seconds=_ANSWER_SECONDS) as client:
             date = client.request("GET", "/livez").headers["date"]
         return parsedate_to_datetime(date).timestamp() - time.time()
 
     @property
     def role(self) -> str:
         """Role in `/status` (`leader`, `follower`, `candidate` or `none`), or `silent` without an answer."""
-        status = self.status()
+        status = self._status_or_empty()
         return str(status.get("leader", {}).get("role", "none")) if status else "silent"
 
     @property
     def term(self) -> int | None:
         """Term of the leader in `/status`; None if the replica knows no leader, or does not answer."""
-        term: int | None = self.status().get("leader", {}).get("term")
+        term: int | None = self._status_or_empty().get("leader", {}).get("term")
         return term
 
     def items(self, *, prefix: str = "") -> Mapping[str, tuple[int, str]]:

@@ -153,7 +153,7 @@ class _Run:
         """Return the topic's changes, once replicas and watches have them all. Otherwise the checks say who lags."""
 
         def is_reached() -> bool:
-            revisions = {replica.status().get("store", {}).get("revision") for replica in self._replicas}
+            revisions = {replica.status()["store"]["revision"] for replica in self._replicas}
             revisions |= {cache.revision for cache in self._seen.caches if not cache.is_ended}
             return revisions == {self._read_topic()[-1].revision}
 
@@ -193,7 +193,7 @@ class _Run:
 
 def _serves_with_warning(replica: Replica) -> bool:
     status = replica.status()
-    return bool(status) and status["ready"] and reports_loss(status)
+    return status["ready"] and reports_loss(status)
 
 
 def _read_map(replica: Replica) -> State:

@@ -27,7 +27,7 @@ async def limit_producer_quota(scene: Scene) -> str:
     term = scene.watch.term
 
     def find_throttled() -> list[Replica]:
-        warnings = {replica: replica.status().get("warnings", []) for replica in scene.replicas}
+        warnings = {replica: replica.status()["warnings"] for replica in scene.replicas}
         return [
             replica for replica in scene.replicas if any(w["reason"] == "WritesThrottled" for w in warnings[replica])
         ]
