@@ -31,7 +31,8 @@ async def recreate_the_log(scene: Scene, *, seed: int) -> None:
         shared = SharedState(before.hosts, recorder, before.log_id, token=before.token, prefix="r")
         async with Workload(shared, seed=seed, clients=_CLIENTS, abilities=ABILITIES[scene.write_mode]):
             await scene.until(lambda: len(recorder.writes_ended("ok")) > 50, "acknowledged writes")
-            longer = 2 * max(replica.status()["log"]["end"] for replica in scene.replicas)
+            statuses = [await asyncio.to_thread(replica.status) for replica in scene.replicas]
+            longer = 2 * max(status["log"]["end"] for status in statuses)
             scene.say(f"== recreation: {scene.topic} is deleted and created anew, with {longer} records")
             await asyncio.to_thread(_recreate, scene, longer, list(shared.keys))
             for replica in scene.replicas:

@@ -28,7 +28,7 @@ ETCD_PORT: Final = 2379
 HISTORY_BYTES: Final = 1 << 20
 """Size of each replica's history. It is small, so that some watches and past reads get a 410 `history-gone`."""
 
-_ANSWER_SECONDS = 20.0
+_ANSWER_SECONDS = 20.0  # on a busy machine, a replica that catches up may answer seconds late
 _READY_SECONDS = 120.0
 _STOP_SECONDS = 20.0
 
@@ -187,7 +187,7 @@ class Replica:
         return document
 
     def _status_or_empty(self) -> Mapping[str, Any]:
-        """Return `/status`, or an empty document after a second: a search for the leader also asks stopped replicas."""
+        """Return `/status`, or `{}` if no answer comes within a second, as from a replica that SIGSTOP has paused."""
         try:
             return self.status(timeout_seconds=1)
         except (OSError, ValueError):

@@ -81,7 +81,8 @@ class _Run:
             await asyncio.to_thread(replica.await_ready)
         async with self._clients.running():
             await self._until_written(_WRITES)
-            self._report.breaches += check_no_loss_reported({each.name: each.status() for each in self._replicas})
+            statuses = {each.name: await asyncio.to_thread(each.status) for each in self._replicas}
+            self._report.breaches += check_no_loss_reported(statuses)
             for name in self._options.nemeses:
                 self._options.say(f"== {name}")
                 try:

@@ -46,7 +46,7 @@ async def start_slow_replica(scene: Scene) -> str:
             scene.note(f"  {replica.name} continues with a fifth of the processor time")
             async with sessions.reading_at(replica), _slowed(replica):  # sends SIGCONT
                 await _use(scene, replica)
-            seconds = replica.status()["replay"]["seconds"]
+            seconds = (await asyncio.to_thread(replica.status))["replay"]["seconds"]
     if seconds < _COMPACTION_LAG_SECONDS:
         raise NoEffect(f"the replay took only {seconds:.1f} s")
     return f"compaction removed records during a replay of {seconds:.0f} s"
@@ -107,7 +107,7 @@ async def damage_record(scene: Scene) -> str:
             await scene.until_effect(has_noticed, f"an error of {replica.name} at the damaged record")
             proxy.end_damage()
             await _use(scene, replica)
-            if replica.metric("slkv_replica_log_undecodable_records_total"):
+            if await asyncio.to_thread(replica.metric, "slkv_replica_log_undecodable_records_total"):
                 scene.breaches.append(f"{replica.name} has skipped a record that was damaged on the way")
     return "a replica has read a damaged record again"
 

@@ -31,6 +31,6 @@ def test_a_wait_asks_again_after_a_missing_answer(replica, admin_request, wait):
     assert admin_request.call_count == 2
 
 
-def test_a_silent_replica_has_no_role_and_no_term(replica, admin_request):
+def test_a_replica_without_an_answer_is_silent_and_has_no_term(replica, admin_request):
     admin_request.side_effect = TimeoutError
     assert (replica.role, replica.term) == ("silent", None)
