@@ -1,4 +1,4 @@
-"""What a run does when a replica does not answer on its admin port."""
+"""A chaos run tolerates a missing answer to `/status`."""
 
 import json
 from unittest.mock import MagicMock, Mock
