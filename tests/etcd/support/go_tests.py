@@ -67,9 +67,19 @@ def parse_verdicts(cases: Sequence[str], status: int, output: str) -> Verdicts:
     found = re.findall(r"--- (PASS|FAIL|SKIP): (\S+) \(", output)
     passed, failed, skipped = ([name for word, name in found if word == wanted] for wanted in ("PASS", "FAIL", "SKIP"))
     failed += [case for case in cases if case not in (*passed, *failed)]
-    if status and not failed:  # for example, a goroutine has leaked
-        failed = list(cases)
+    if status and not failed and not _reports_false_leak(output):
+        failed = list(cases)  # for example, a goroutine has leaked
     return Verdicts(failed, skipped)
+
+
+def _reports_false_leak(output: str) -> bool:
+    """Tell whether etcd's check for leaked goroutines has found only the cleanup of Go's certificate cache.
+
+    A garbage collection may start this cleanup at any time. etcd ignores it too, but only by its name in older Go.
+    """
+    report = output.partition("Unexpected goroutines running after all test(s).")[2]
+    stacks = report.split(" instances of:\n")[1:]
+    return bool(stacks) and all("crypto/tls.(*weakCertCache).newCert.func1(" in stack for stack in stacks)
 
 
 def _list_cases(suite: Suite) -> list[str]:

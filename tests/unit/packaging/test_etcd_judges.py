@@ -27,6 +27,20 @@ def test_a_go_test_has_failed_unless_its_output_and_its_exit_status_say_that_it_
     assert parse_verdicts(["TestA"], status, output) == Verdicts(failed, skipped)
 
 
+def test_the_cleanup_of_the_certificate_cache_is_no_leak_and_hides_no_other_failure():
+    report = "Unexpected goroutines running after all test(s).\n"
+    cleanup = "1 instances of:\ncrypto/tls.(*weakCertCache).newCert.func1({0x35da?})\nruntime.runCleanups()\n"
+    leak = "2 instances of:\nnet/http.(*persistConn).readLoop(...)\n"
+
+    def list_failed(verdict, stacks):
+        return parse_verdicts(["TestA"], 1, f"--- {verdict}: TestA (0.1s)\n{verdict}\n{report}{stacks}").failed
+
+    assert list_failed("PASS", cleanup) == []
+    assert list_failed("FAIL", cleanup) == ["TestA"]
+    for stacks in ("", leak, cleanup + leak, leak + cleanup):
+        assert list_failed("PASS", stacks) == ["TestA"]
+
+
 def test_each_case_that_is_left_out_has_one_reason_and_none_is_of_kubernetes():
     judges = tomllib.loads(left_out.LIST.read_text())
     assert not judges.keys() & {suite.name for suite in suites.KUBERNETES}
