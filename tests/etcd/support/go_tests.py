@@ -75,7 +75,7 @@ def parse_verdicts(cases: Sequence[str], status: int, output: str) -> Verdicts:
 def _reports_false_leak(output: str) -> bool:
     """Tell whether etcd's check for leaked goroutines has found only the cleanup of Go's certificate cache.
 
-    A garbage collection may start this cleanup at any time. etcd ignores it too, but only by its name in older Go.
+    A garbage collection may start this cleanup at any time. etcd ignores only its old name, `certCache.evict`.
     """
     report = output.partition("Unexpected goroutines running after all test(s).")[2]
     stacks = report.split(" instances of:\n")[1:]
