@@ -56,6 +56,21 @@ def store(environment: Environment, namespace: str, topic: str, *, policy: str =
     return build_store(namespace, servers=environment.kafka, **{"topic": fields, **spec})
 
 
+async def scale(api: KubeApi, namespace: str, replicas: int) -> None:
+    """Sets the store's replicas, and waits until the operator has observed the change.
+
+    The operator copies the spec to an annotation before it updates `observedGeneration`. An earlier edit or deletion
+    could conflict with that write, and the operator would log a warning.
+    """
+    await api.patch("SharedLogKV", namespace, "store", {"spec": {"replicas": replicas}})
+
+    async def is_observed() -> bool:
+        body = await api.get("SharedLogKV", namespace, "store")
+        return body is not None and body["status"]["observedGeneration"] == body["metadata"]["generation"]
+
+    await until(is_observed, what="a status of the new generation")
+
+
 async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
     environment: Environment, api: KubeApi, kubeconfig: Path, namespace: str, topic: str, admin: ConfluentAdmin
 ) -> None:
@@ -66,7 +81,7 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
         body = await until(lambda: ready_topic(api, namespace), what="a topic and a Deployment")
         assert body["metadata"]["finalizers"] == ["sharedlog.dev/topic"]
         assert list(body["metadata"]["annotations"]) == ["sharedlog.dev/saved-spec"]
-        await api.patch("SharedLogKV", namespace, "store", {"spec": {"replicas": 1}})
+        await scale(api, namespace, 1)
 
         async def budget_is_gone() -> bool:
             return await api.get("PodDisruptionBudget", namespace, "store") is None
@@ -74,7 +89,7 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
         await until(budget_is_gone, what="the end of the disruption budget")
         # A second event of the same kind is counted: that needs rights of its own.
         await admin.alter_topic(topic, {"cleanup.policy": "compact,delete"})
-        await api.patch("SharedLogKV", namespace, "store", {"spec": {"replicas": 2}})
+        await scale(api, namespace, 2)  # Kafka is not watched, so an edit must start the pass.
 
         async def reconfigured(times: int) -> bool:
             events = await api.list("Event", namespace)
@@ -84,8 +99,8 @@ async def test_the_namespaced_role_covers_the_life_cycle_of_a_store(
 
         await until(lambda: reconfigured(1), what="the setting set back")
         await admin.alter_topic(topic, {"cleanup.policy": "compact,delete"})
-        await api.patch("SharedLogKV", namespace, "store", {"spec": {"replicas": 3}})
-        await until(lambda: reconfigured(2), what="the setting set back again")
+        await scale(api, namespace, 3)
+        await until(lambda: reconfigured(2), what="a second count of the event")
 
         await api.delete("SharedLogKV", namespace, "store")
 

@@ -160,6 +160,27 @@ async def test_an_unchanged_spec_is_saved_once():
 
 
 @pytest.mark.asyncio
+async def test_the_next_pass_saves_the_spec_after_a_conflict():
+    world = await settled(spec={"replicas": 3})
+
+    def read_saved_replicas():
+        return json.loads(world.body["metadata"]["annotations"][ANNOTATION])["spec"]["replicas"]
+
+    def edit_before_the_patch(moment):
+        if moment == "before patch_resource":
+            world.kube.change_spec("demo", "store", replicas=5)
+
+    world.kube.change_spec("demo", "store", replicas=4)
+    set_interference(world, edit_before_the_patch)
+    await world.reconcile()
+    assert read_saved_replicas() == 3, "the edit to 5 makes the saving of 4 fail"
+
+    set_interference(world, lambda _: None)
+    await world.reconcile()
+    assert (read_saved_replicas(), world.deployment["spec"]["replicas"]) == (5, 5)
+
+
+@pytest.mark.asyncio
 async def test_the_secret_of_a_pruned_field_stays_and_is_valid_again_after_the_upgrade():
     world = await settled(spec={"access": copy.deepcopy(ACCESS)})
     spec, login, files = copy.deepcopy(world.body["spec"]), *map(world.read_secret, ("shop-login", "store-replica"))
