@@ -63,19 +63,23 @@ def judge(suite: Suite) -> None:
 
 
 def parse_verdicts(cases: Sequence[str], status: int, output: str) -> Verdicts:
-    """Read the verbose output of a process. Each of `cases` has failed unless the output says that it has passed."""
+    """Read the verbose output of a process. Each of `cases` has failed unless the output says that it has passed.
+
+    If the process has failed although no test has, all of `cases` fail, unless a leak was falsely reported.
+    """
     found = re.findall(r"--- (PASS|FAIL|SKIP): (\S+) \(", output)
     passed, failed, skipped = ([name for word, name in found if word == wanted] for wanted in ("PASS", "FAIL", "SKIP"))
     failed += [case for case in cases if case not in (*passed, *failed)]
-    if status and not failed and not _reports_false_leak(output):
+    if status and not failed and not _reports_only_certificate_cleanup(output):
         failed = list(cases)  # for example, a goroutine has leaked
     return Verdicts(failed, skipped)
 
 
-def _reports_false_leak(output: str) -> bool:
+def _reports_only_certificate_cleanup(output: str) -> bool:
     """Tell whether etcd's check for leaked goroutines has found only the cleanup of Go's certificate cache.
 
-    A garbage collection may start this cleanup at any time. etcd ignores only its old name, `certCache.evict`.
+    A garbage collection may start this cleanup at any time. etcd's list of ignored goroutines has only the name that
+    the cleanup had in older Go versions, `certCache.evict`.
     """
     report = output.partition("Unexpected goroutines running after all test(s).")[2]
     stacks = report.split(" instances of:\n")[1:]

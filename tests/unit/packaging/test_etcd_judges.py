@@ -27,7 +27,7 @@ def test_a_go_test_has_failed_unless_its_output_and_its_exit_status_say_that_it_
     assert parse_verdicts(["TestA"], status, output) == Verdicts(failed, skipped)
 
 
-def test_the_cleanup_of_the_certificate_cache_is_no_leak_and_hides_no_other_failure():
+def test_the_certificate_cleanup_is_ignored_but_real_leaks_and_failures_are_not():
     report = "Unexpected goroutines running after all test(s).\n"
     cleanup = "1 instances of:\ncrypto/tls.(*weakCertCache).newCert.func1({0x35da?})\nruntime.runCleanups()\n"
     leak = "2 instances of:\nnet/http.(*persistConn).readLoop(...)\n"
