@@ -12,6 +12,7 @@ from sharedlogkv_replica.log.kafka.delivery import BatchDelivery
 from sharedlogkv_replica.log.kafka.log import parse_location
 from sharedlogkv_replica.log.kafka.partition_leader import PartitionLeader
 from sharedlogkv_replica.log.kafka.protocol import Address, BrokerConnection, build_batch, connect
+from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaSite
 from tests.support.log.site import DEADLINE_SECONDS
 from tests.support.tcp_proxy import TcpProxy, tcp_proxy
@@ -53,7 +54,7 @@ class ProxiedPartition:
 
 async def connect_directly(address: Address) -> BrokerConnection:
     """Return a connection without the proxy."""
-    return await connect(address, timeout_seconds=DEADLINE_SECONDS, options={})
+    return await wait_for_connection(address, timeout_seconds=DEADLINE_SECONDS, options={})
 
 
 @asynccontextmanager

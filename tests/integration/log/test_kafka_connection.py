@@ -11,10 +11,11 @@ import uvloop
 
 from sharedlogkv_replica.core.records import Entry
 from sharedlogkv_replica.log.kafka.log import parse_location
-from sharedlogkv_replica.log.kafka.protocol import NO_PRODUCER, Address, BrokerConnection, build_batch, connect
+from sharedlogkv_replica.log.kafka.protocol import NO_PRODUCER, Address, BrokerConnection, build_batch
 from tests.integration.log.proxied_partition import connect_directly
 from tests.support.certificates import client_context, create_authority, issue
 from tests.support.eventually import eventually
+from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaCluster
 from tests.support.log.site import DEADLINE_SECONDS
 
@@ -57,7 +58,7 @@ async def relayed(broker: Address, *, tls: bool) -> AsyncIterator[tuple[BrokerCo
     options = {"security_protocol": "SSL", "ssl_context": client_context(AUTHORITY)} if tls else {}
     async with await asyncio.start_server(relay.serve, "127.0.0.1", 0, ssl=context if tls else None) as server:
         address = Address(*server.sockets[0].getsockname())
-        connection = await connect(address, timeout_seconds=2 * DEADLINE_SECONDS, options=options)
+        connection = await wait_for_connection(address, timeout_seconds=2 * DEADLINE_SECONDS, options=options)
         try:
             yield connection, relay
         finally:

@@ -29,8 +29,9 @@ from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_replica.errors import LogUnavailable
 from sharedlogkv_replica.log.kafka.log import KafkaLog, parse_location
-from sharedlogkv_replica.log.kafka.protocol import BrokerConnection, connect
+from sharedlogkv_replica.log.kafka.protocol import BrokerConnection
 from sharedlogkv_replica.log.kafka.security import KafkaSecurity, TokenEndpoint
+from tests.support.log.broker_connection import wait_for_connection
 from tests.support.log.kafka import KafkaCluster
 from tests.support.log.login_broker import AWS_REGION, AwsKey, Listener
 from tests.support.log.login_site import DEADLINE_SECONDS, LONG_LIFETIME_SECONDS, LoginSite, Program, login_site
@@ -160,7 +161,8 @@ async def log_in(site: LoginSite, listener: Listener, token: str) -> BrokerConne
     (address,) = parse_location(f"kafka://{site.broker.servers(listener)}/any").bootstrap
     file = site.write("token", site.note_secret(token))
     security = KafkaSecurity(True, site.broker.ca_file, sasl_mechanism="OAUTHBEARER", token_file=file)
-    return await connect(address, timeout_seconds=DEADLINE_SECONDS, options=await security.connection_options())
+    options = await security.connection_options()
+    return await wait_for_connection(address, timeout_seconds=DEADLINE_SECONDS, options=options)
 
 
 def check_kafka(site: LoginSite, *, is_wrong: bool) -> Mapping[str, tuple[int, str]]:
