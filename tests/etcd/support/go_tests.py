@@ -65,7 +65,7 @@ def judge(suite: Suite) -> None:
 def parse_verdicts(cases: Sequence[str], status: int, output: str) -> Verdicts:
     """Read the verbose output of a process. Each of `cases` has failed unless the output says that it has passed.
 
-    If the process has failed although no test has, all of `cases` fail, unless a leak was falsely reported.
+    A non-zero exit status without a failed test fails all of `cases`. A false report of a leak is the one exception.
     """
     found = re.findall(r"--- (PASS|FAIL|SKIP): (\S+) \(", output)
     passed, failed, skipped = ([name for word, name in found if word == wanted] for wanted in ("PASS", "FAIL", "SKIP"))

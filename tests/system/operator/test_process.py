@@ -59,8 +59,8 @@ def store(environment: Environment, namespace: str, topic: str, *, policy: str =
 async def scale(api: KubeApi, namespace: str, replicas: int) -> None:
     """Sets the store's replicas, and waits until the operator has observed the change.
 
-    The operator copies the spec to an annotation before it updates `observedGeneration`. An earlier edit or deletion
-    could conflict with that write, and the operator would log a warning.
+    The operator copies the spec to an annotation before it updates `observedGeneration`. Without the wait, the
+    test's next change could conflict with that write. The operator would then log a warning.
     """
     await api.patch("SharedLogKV", namespace, "store", {"spec": {"replicas": replicas}})
 
