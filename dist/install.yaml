@@ -15,7 +15,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
@@ -34,7 +34,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 ---
 apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
@@ -44,7 +44,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/name: sharedlogkv-operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: 0.3.0
+    app.kubernetes.io/version: 0.4.0
   name: sharedlogkvs.sharedlog.dev
 spec:
   group: sharedlog.dev
@@ -3657,7 +3657,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     rbac.authorization.k8s.io/aggregate-to-view: "true"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
@@ -3675,7 +3675,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     rbac.authorization.k8s.io/aggregate-to-edit: "true"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
@@ -3695,7 +3695,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
     rbac.authorization.k8s.io/aggregate-to-admin: "true"
 rules:
   # Lets administrators correct a status by hand when no operator runs.
@@ -3712,7 +3712,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [sharedlog.dev]
     resources: [sharedlogkvs]
@@ -3770,7 +3770,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: ClusterRole
@@ -3791,7 +3791,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [""]
     resources: [namespaces]
@@ -3809,7 +3809,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
@@ -3833,7 +3833,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -3853,7 +3853,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 roleRef:
   apiGroup: rbac.authorization.k8s.io
   kind: Role
@@ -3873,7 +3873,7 @@ metadata:
     app.kubernetes.io/instance: sharedlogkv
     app.kubernetes.io/component: operator
     app.kubernetes.io/part-of: sharedlogkv
-    app.kubernetes.io/version: "0.3.0"
+    app.kubernetes.io/version: "0.4.0"
 spec:
   # One replica holds the Lease and works. The others wait to take over.
   replicas: 2
@@ -3888,7 +3888,7 @@ spec:
         app.kubernetes.io/instance: sharedlogkv
         app.kubernetes.io/component: operator
         app.kubernetes.io/part-of: sharedlogkv
-        app.kubernetes.io/version: "0.3.0"
+        app.kubernetes.io/version: "0.4.0"
     spec:
       serviceAccountName: sharedlogkv
       # Service links would set variables that look like the operator's settings if a Service is named slkv-operator.
@@ -3900,12 +3900,12 @@ spec:
           type: RuntimeDefault
       containers:
         - name: operator
-          image: localhost/sharedlogkv:0.3.0
+          image: localhost/sharedlogkv:0.4.0
           imagePullPolicy: IfNotPresent
           command: [sharedlogkv-operator]
           env:
             - name: SLKV_OPERATOR_REPLICA_IMAGE
-              value: "localhost/sharedlogkv:0.3.0"
+              value: "localhost/sharedlogkv:0.4.0"
             - name: SLKV_OPERATOR_NAMESPACES
               value: ""
             - name: SLKV_OPERATOR_TOPIC_PREFIXES
