@@ -30,6 +30,7 @@ from sharedlogkv_replica.aio.file_reloader import FileReloader
 from sharedlogkv_replica.aio.loop_lag import LAG_BOUNDS_SECONDS, measure_loop_lag
 from sharedlogkv_replica.aio.tls_client import TlsClient
 from sharedlogkv_replica.aio.tls_server import TlsServer
+from sharedlogkv_replica.client_load import measure_client_load
 from sharedlogkv_replica.config import Config
 from sharedlogkv_replica.core.access.access_policy import OPEN_POLICY, parse_access_policy
 from sharedlogkv_replica.core.digests import Donor
@@ -54,10 +55,12 @@ from sharedlogkv_replica.peers.remote_donor import connect_donor
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
+from sharedlogkv_replica.ports.mover import ClientMover
 from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
+from sharedlogkv_replica.replication.resources.load import READS
 from sharedlogkv_replica.replication.resources.meter import Meter, ProcessMeter
 from sharedlogkv_replica.replication.resources.shortage_limiter import ShortageLimiter
 from sharedlogkv_replica.replication.start.peer_start import SMALL_LOG_OFFSETS, PeerStartSettings
@@ -182,8 +185,6 @@ class App:
             manages_users=config.etcd_user_management,
             hasher=hasher,
         )
-        self.replica.state.load.count_served = lambda: service.counters.count_served(counters.count_responses())
-        self.replica.state.load.count_shed = lambda: service.counters.shed_reads
         self._shortage_limiter = ShortageLimiter(
             meter, budget, self.replica.store, self.replica.history, self.replica.window
         )
@@ -209,7 +210,11 @@ class App:
             peers=self._build_peer_collector(),
             etcd_methods=() if self.etcd is None else self.etcd.api.methods.values(),
         )
-        admin = AdminHandler(self.replica, metrics=metrics.exposition, guard=self._admin_guard)
+        mover = self._build_mover()
+        self._connect_load_meter(mover)
+        admin = AdminHandler(
+            self.replica, metrics=metrics.exposition, guard=self._admin_guard, move_clients=mover.begin
+        )
         # The admin port has a small budget of its own, so that probes are answered in any shortage.
         transfers = Transfers(MemoryBudget(max_transfer_bytes=MIN_TRANSFER_BYTES))
         self.admin = HttpServer(
@@ -218,6 +223,19 @@ class App:
         self.started = asyncio.Event()
         self._stop = asyncio.Event()
         self._stop_now = asyncio.Event()
+
+    def _build_mover(self) -> ClientMover:
+        ports = self._client_ports
+        return ClientMover(
+            lambda: [connection for port in ports for connection in port.list_connections()],
+            lambda: sum(port.state.closed_work for port in ports),
+            self.data.state.counters,
+        )
+
+    def _connect_load_meter(self, mover: ClientMover) -> None:
+        load, shared = self.replica.state.load, self.data.state
+        load.measure_clients = functools.partial(measure_client_load, self.service, shared.counters, mover)
+        shared.transfers.on_large_output = functools.partial(load.book_to, READS)
 
     def _build_etcd_port(self, config: Config, service: Service) -> "EtcdPort":
         """Return a server that shares certificate, guard, counters, limits and memory with the data port."""

@@ -82,7 +82,9 @@ counter follower_starts: Times that the replica began to follow the log. More th
 counter apply_cpu_seconds: CPU time for fetching, decoding and applying records.
 counter applied_bytes: Estimated size of the keys and values of the applied records.
 counter fetch_wait_seconds: Time spent waiting for records from the log.
-counter serve_cpu_seconds: CPU time for everything else, mostly requests.
+counter serve_cpu_seconds: CPU time for reads and watches, which more replicas would share.
+counter write_cpu_seconds: CPU time for the writes of clients, and for leading.
+counter cpu_wait_seconds: Time in which the replica had work, but its node or its limit gave it no CPU.
 gauge cpu_limit: CPUs that the replica can use.
 gauge shed_reads_ratio: Share of reads that are currently refused because of the map's lag, from 0 to 1.
 gauge start_seconds{source}: Duration of the last start, or of the current one until now, by source (`peer`, `log`).
@@ -158,6 +160,7 @@ counter http_sent_bytes: Bytes sent to clients.
 gauge http_connections: Open connections, without refused ones.
 counter http_accepted_connections: Connections accepted, refused ones included.
 counter http_refused_connections: Connections refused because too many were open.
+counter http_moved_connections: Connections ended so that their clients move to another replica.
 counter http_slow_client_aborts: Connections closed because the client did not read its responses.
 gauge http_held_body_bytes: Size of the request bodies in memory.
 counter http_overloads: Requests refused and connections ended for lack of memory, or after a long wait in a queue.
@@ -242,6 +245,7 @@ def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters
         "digest_differences": {check.value: count for check, count in replica.repairer.differences.items()},
         "follower_starts": follower.starts,
         **_select(state.load, "apply_cpu_seconds", "applied_bytes", "fetch_wait_seconds", "serve_cpu_seconds"),
+        **_select(state.load, "write_cpu_seconds", "cpu_wait_seconds"),
         "cpu_limit": read_cpu_limit(),
         "shed_reads_ratio": replica.load_shedder.share,
         "start_seconds": {start.source.value: start.seconds},
@@ -255,7 +259,9 @@ def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters
         "http_requests": {(method, status): count for method, status, count in http.requests()},
         "http_connections": http.open_connections,
         **_select(http, "received_bytes", "sent_bytes", "held_body_bytes", "slow_client_aborts", prefix="http_"),
-        **_select(http, "accepted_connections", "refused_connections", "overloads", prefix="http_"),
+        **_select(
+            http, "accepted_connections", "refused_connections", "moved_connections", "overloads", prefix="http_"
+        ),
         **_select(service, "shed_reads", "slowed_writes", "read_waits", "read_timeouts"),
         "write_duration_seconds": service.write_seconds,
         "read_wait_duration_seconds": service.read_wait_seconds,

@@ -277,7 +277,8 @@ def test_the_operator_understands_the_restore_that_the_replica_reports(phase, st
 def test_the_paths_that_are_probed_exist(path: str) -> None:
     log = MemoryLog(MemoryBroker())
     replica = build_replica(log, name="r", value_limit_bytes=1024)
-    answer = AdminHandler(replica, metrics=lambda: b"", guard=open_guard()).route(Request(b"GET", path.encode()))()
+    handler = AdminHandler(replica, metrics=lambda: b"", guard=open_guard(), move_clients=lambda _: 0)
+    answer = handler.route(Request(b"GET", path.encode()))()
     assert isinstance(answer, Response)
     assert answer.status in (200, 503)
 

@@ -117,7 +117,7 @@ function Replica() {
       />
       <${Chart}
         title="CPU" note="of one core"
-        points=${rates((each) => each.load.applyCpuSeconds + each.load.serveCpuSeconds)}
+        points=${rates((each) => sumCpuSeconds(each.load))}
         format=${percent} floor=${0.1}
       />
     </div>
@@ -136,3 +136,8 @@ const Tile = ({ title, figure, children }) => html`
     <dd class="muted">${children}</dd>
   </div>
 `;
+
+/** Returns all CPU time of a replica. During an upgrade, it may be of a release with fewer counters. */
+function sumCpuSeconds({ applyCpuSeconds, serveCpuSeconds, writeCpuSeconds = 0, backgroundCpuSeconds = 0 }) {
+  return applyCpuSeconds + serveCpuSeconds + writeCpuSeconds + backgroundCpuSeconds;
+}

@@ -35,7 +35,7 @@ from sharedlogkv_replica.grpc_server.output import Http2Output
 from sharedlogkv_replica.grpc_server.status import CANCELLED, StatusError
 from sharedlogkv_replica.grpc_server.stream import GrpcStream, is_grpc
 from sharedlogkv_replica.ports.connection import ServedConnection
-from sharedlogkv_replica.ports.ledger import TransferLedger
+from sharedlogkv_replica.ports.ledger import MESSAGE_WORK, TransferLedger
 from sharedlogkv_replica.ports.state import PortState
 from sharedlogkv_replica.ports.transfers import Room
 from sharedlogkv_replica.service.session import Session
@@ -49,6 +49,7 @@ MAX_CONTROL_FRAMES: Final = 1000
 
 _CHUNK_BYTES: Final = 4096  # at most about a hundred requests
 _UNANSWERED_BYTES: Final = 256 * 1024
+_RECENT_CALL_SECONDS: Final = 1.0
 _GONE: Final = StatusError(CANCELLED, "context canceled")
 
 
@@ -98,7 +99,7 @@ class Http2Connection(ServedConnection):
         self._control_frames = 0
 
         self._has_settings = self._is_pinged = self._is_ending = self._has_final_goaway = False
-        self._heard_at = self._unread_since = self._began_at = server.clock.now
+        self._heard_at = self._unread_since = self._began_at = self._called_at = server.clock.now
         self._taken_bytes = 0  # `Http2Output.taken_bytes` at the last sweep
         self._went_away_at: float | None = None
         self._closed_at: float | None = None
@@ -125,6 +126,7 @@ class Http2Connection(ServedConnection):
         self._connections.discard(self)
         self._context.guard.discard(self._session)
         self._counters.open_connections -= 1
+        self._server.closed_work += self.work
         self._drop_everything()
 
     def pause_writing(self) -> None:
@@ -162,6 +164,8 @@ class Http2Connection(ServedConnection):
         intake = self._intake
         stream = GrpcStream(intake, stream_id, fields) if is_grpc(fields) else self._open(intake, stream_id, fields)
         self._streams[stream_id] = stream
+        self._ledger.work += MESSAGE_WORK
+        self._called_at = self._clock.now
         if self._server.draining:
             self._go_away()
         calls = len(self._streams) + len(self._orphans)
@@ -343,6 +347,26 @@ class Http2Connection(ServedConnection):
         self._go_away()
         for stream in list(self._streams.values()):
             stream.stop()
+
+    def can_move(self) -> bool:
+        """See `ServedConnection`."""
+        return self._closed_at is None and (self._went_away_at is None or bool(self._list_resumable_calls()))
+
+    def move(self, *, ends_watches: bool) -> bool:
+        """See `ServedConnection`. After a recent call, the watches stay, because moving new calls may be enough."""
+        if self._closed_at is not None:
+            return False
+        is_first = self._went_away_at is None
+        self._go_away()
+        is_quiet = self._clock.now - self._called_at > _RECENT_CALL_SECONDS
+        watches = self._list_resumable_calls() if ends_watches and (is_quiet or not is_first) else []
+        for call in watches:
+            call.stop()
+        return is_first or bool(watches)
+
+    def _list_resumable_calls(self) -> list[RpcCall]:
+        calls = [stream.find_call() for stream in self._streams.values()]
+        return [call for call in calls if call is not None and call.is_resumable]
 
     def _has_unanswered_write(self) -> bool:
         return any(stream.is_working for stream in self._streams.values())

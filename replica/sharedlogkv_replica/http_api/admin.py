@@ -11,6 +11,9 @@ Endpoints:
         valid for 30 seconds. `/status` shows the new owner when the take-over has ended.
     POST /revisions/lost?through=REVISION: Makes the store skip revisions that its log has lost. `store.skippedTo` in
         `/status` shows the result. A repetition changes nothing.
+    POST /connections/move?share=SHARE: Moves clients (docs/production.md#moving-clients) with this share of the load,
+        or with `by=count` of the connections. It chooses at most `limit` connections, and by load none above
+        `maxShare`. It also ends up to `bounces` new ones. The body of the 202 is the number of chosen connections.
 """
 
 import functools
@@ -22,7 +25,9 @@ import orjson
 from sharedlogkv_replica.core.access.authorization import Action
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.lost_revisions import MAX_LOST_REVISION
+from sharedlogkv_replica.core.moves import MoveRequest
 from sharedlogkv_replica.errors import NoLeader
+from sharedlogkv_replica.http_api.move_options import parse_move_request
 from sharedlogkv_replica.http_server import cors
 from sharedlogkv_replica.http_server.messages import Answer, PendingResponse, Request, Response
 from sharedlogkv_replica.http_server.problems import RequestRefused, problem
@@ -48,16 +53,25 @@ class AdminHandler:
         replica: the replica that the pages describe.
         metrics: returns all metrics in Prometheus' text format.
         guard: the guard of the admin port.
+        move_clients: begins a move, and returns the number of chosen connections.
 
     Attributes:
         fields: names of the header fields that this handler reads.
         router: the endpoints.
     """
 
-    def __init__(self, replica: Replica, *, metrics: Callable[[], bytes], guard: Guard) -> None:
+    def __init__(
+        self,
+        replica: Replica,
+        *,
+        metrics: Callable[[], bytes],
+        guard: Guard,
+        move_clients: Callable[[MoveRequest], int],
+    ) -> None:
         self.fields = cors.FIELDS
         self.guard = guard
         self._replica = replica
+        self._move_clients = move_clients
         endpoints = [
             _build_page("/livez", PUBLIC, self._livez),
             _build_page("/readyz", PUBLIC, self._readyz),
@@ -66,6 +80,7 @@ class AdminHandler:
             _build_command("/leader/transfer", _ADMIN, self._transfer, parameter="to"),
             _build_command("/take-over", _ADMIN, self._take_over, parameter="store"),
             _build_command("/revisions/lost", _ADMIN, self._skip_revisions, parameter="through"),
+            Endpoint((b"POST",), "/connections/move", _ADMIN, self._route_move),
         ]
         self.router = Router(guard, endpoints)
 
@@ -109,6 +124,10 @@ class AdminHandler:
             return Response(200, _TEXT, b"ok\n")
         message = readiness.message if self.guard.is_open else "see /status"  # it may name brokers, topics and counts
         return Response(503, _TEXT, f"{readiness.reason.value}: {message}\n".encode())
+
+    def _route_move(self, _request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
+        move = parse_move_request(query)
+        return lambda: Response(202, _TEXT, b"%d\n" % self._move_clients(move))
 
     def _take_over(self, store_id: str) -> Response:
         """Request a take-over. `/status` shows when it has ended."""

@@ -34,6 +34,11 @@ class ScanStream:
         self._task: asyncio.Task[None] | None = None
 
     @property
+    def is_resumable(self) -> bool:
+        """See `Stream`."""
+        return False
+
+    @property
     def held_bytes(self) -> int:
         """See `Stream`."""
         return len(self._line)

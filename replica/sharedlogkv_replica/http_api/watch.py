@@ -64,7 +64,9 @@ class WatchEndpoint:
         )
         content_type = _EVENT_STREAM_TYPE if options.is_event_stream else JSON_LINES_TYPE
         headers = state_headers(self._state) + filter_header(request.require_caller(), options.key_range)
-        return Response(200, NO_BUFFERING + content_type + headers, stream=WatchStream(self, watcher, options))
+        stream = WatchStream(self, watcher, options)
+        # A move or a stop ends the connection with the watch. The client must not send a write on it just then.
+        return Response(200, NO_BUFFERING + content_type + headers, close=True, stream=stream)
 
 
 class WatchStream:
@@ -81,6 +83,11 @@ class WatchStream:
         self._is_first_line_due = True
         self._revision_due_at = clock.monotonic() + options.progress_seconds
         watcher.request_progress()
+
+    @property
+    def is_resumable(self) -> bool:
+        """See `Stream`."""
+        return not self._is_first_line_due
 
     @property
     def held_bytes(self) -> int:

@@ -125,6 +125,7 @@ class HttpConnection(ServedConnection):
         self._job: DeferredJob | None = None  # of the first request in progress; see `may_begin`
         self._decision: FutureLike | None = None  # the wait of `RequestParser.undecided`
         self._is_ending = False  # no request may wait for long
+        self._is_pipelined = False  # then it does not move, because requests behind the last one would be lost
 
         self._read_paused = False
         self._read_paused_at = 0.0
@@ -166,7 +167,7 @@ class HttpConnection(ServedConnection):
         if self._budget.transfer_bytes:
             self._transfers.end_overdraft()
         is_busy = bool(self._in_progress) or self._output.is_blocked or self._read_paused or self._server.draining
-        is_idle = parser.phase == IDLE and not is_busy
+        is_idle = parser.phase == IDLE and not (is_busy or parser.is_next_last)
         if is_idle and data.startswith(b"GET /"):
             response = self._header_cache.answer_get(data)
             if response is not None:
@@ -203,6 +204,7 @@ class HttpConnection(ServedConnection):
         """Free everything. Reads in progress are cancelled. Writes are not, because the client asked for them."""
         self._connections.discard(self)
         self._guard.discard(self._session)
+        self._server.closed_work += self.work
         if not self.is_refused:
             self._counters.open_connections -= 1
         self._drop_everything()
@@ -327,6 +329,8 @@ class HttpConnection(ServedConnection):
     def _begin_requests(self) -> None:
         """Pass requests to the handler as long as `may_begin` allows it. Send the responses that are ready at once."""
         waiting, in_progress = self._waiting, self._in_progress
+        if len(waiting) + len(in_progress) > 1:
+            self._is_pipelined = True
         while waiting and not self._output.is_blocked and may_begin(waiting[0], in_progress):
             request = waiting.pop(0)
             self._counters.held_body_bytes -= len(request.body)
@@ -642,6 +646,23 @@ class HttpConnection(ServedConnection):
         if self._parser.phase == IDLE and not self._unparsed and not self._mark_last_request():
             self._close()
         self._end_long_waits()
+
+    def can_move(self) -> bool:
+        """See `ServedConnection`."""
+        if self._stream is not None:
+            return self._stream.is_resumable and not self._is_ending
+        return self._parser.phase != CLOSED and not (self._parser.is_next_last or self._is_pipelined)
+
+    def move(self, *, ends_watches: bool) -> bool:
+        """See `ServedConnection`. An idle connection stays until its next response: a write may be on its way."""
+        if not self.can_move():
+            return False
+        if self._stream is None:
+            self._parser.is_next_last = True
+            return True
+        if ends_watches:
+            self.finish()
+        return ends_watches
 
     def _has_unanswered_write(self) -> bool:
         return any(_is_unanswered_write(request) for request in self._in_progress.values())

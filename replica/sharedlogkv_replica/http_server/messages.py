@@ -24,6 +24,11 @@ class Stream(Protocol):
         ...
 
     @property
+    def is_resumable(self) -> bool:
+        """True for a watch that its client could now continue at another replica."""
+        ...
+
+    @property
     def held_bytes(self) -> int:
         """Approximate memory that only this stream keeps in use, for the parts that are not read yet."""
         ...

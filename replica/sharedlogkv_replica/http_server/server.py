@@ -17,6 +17,7 @@ from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.http_server.connection import MIN_CONNECTIONS, HttpConnection
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.ports.connection import ServedConnection
+from sharedlogkv_replica.ports.ledger import fade
 
 _SWEEP_CONNECTIONS = 500  # connections checked in one turn of the loop, about a microsecond each
 _SHED_CONNECTIONS = 128  # connections that end at the same time in a shortage; with TLS, they free about 4 MiB
@@ -67,10 +68,15 @@ class HttpServer:
         """Return the protocol object of a new HTTP/1.1 connection."""
         return HttpConnection(self.state, self._connections)
 
+    def list_connections(self) -> list[ServedConnection]:
+        """Return the open connections, the oldest first, without refused ones."""
+        return [connection for connection in self._connections if not connection.is_refused]
+
     def _sweep(self) -> None:
         """Advance the clock and check the timeouts of all connections. One timer serves all of them."""
         state = self.state
         state.clock.tick()
+        state.closed_work = fade(state.closed_work)
         # The coarse clock may have been late by a sweep when a transfer began.
         hold_seconds = state.limits.hold_timeout_seconds + state.limits.sweep_seconds
         state.transfers.end_slow_holders(began_before=state.clock.now - hold_seconds)
@@ -80,6 +86,7 @@ class HttpServer:
         """Check some of `connections` now and the rest in later turns of the loop, so that requests do not wait."""
         for connection in connections[-_SWEEP_CONNECTIONS:]:
             if connection in self._connections:  # it may have been closed since the sweep began
+                connection.fade_work()
                 connection.sweep()
         del connections[-_SWEEP_CONNECTIONS:]
         if connections:
@@ -97,8 +104,7 @@ class HttpServer:
         transfers = self.state.transfers
         transfers.resume()
         if transfers.budget.shortage >= Shortage.SEVERE:
-            accepted = [connection for connection in self._connections if not connection.is_refused]
-            for connection in accepted[MIN_CONNECTIONS:][-_SHED_CONNECTIONS:]:
+            for connection in self.list_connections()[MIN_CONNECTIONS:][-_SHED_CONNECTIONS:]:
                 connection.shed()
 
     def drain(self) -> None:

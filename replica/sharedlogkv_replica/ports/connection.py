@@ -5,7 +5,7 @@ from abc import abstractmethod
 from typing import Final
 
 from sharedlogkv_replica.aio.listener import reset
-from sharedlogkv_replica.ports.ledger import TransferLedger
+from sharedlogkv_replica.ports.ledger import TransferLedger, fade
 from sharedlogkv_replica.ports.state import PortState
 
 UNCOUNTED_BYTES: Final = 4096
@@ -39,6 +39,26 @@ class ServedConnection(asyncio.Protocol):
     def tenant(self) -> str:
         """See `Holder`."""
         return self._ledger.tenant
+
+    @property
+    def work(self) -> int:
+        """See `TransferLedger.work`."""
+        return self._ledger.work
+
+    def fade_work(self) -> None:
+        """Let the work so far count less; called every `Limits.sweep_seconds`."""
+        self._ledger.work = fade(self._ledger.work)
+
+    @abstractmethod
+    def can_move(self) -> bool:
+        """Return whether `move` with `ends_watches` would change anything."""
+
+    @abstractmethod
+    def move(self, *, ends_watches: bool) -> bool:
+        """Make the client connect again, without a failed request. Return False if this has changed nothing.
+
+        Unlike `finish`, this ends no lock's wait, no stream of keepalives, and no watch that could not resume.
+        """
 
     @abstractmethod
     def sweep(self) -> None:

@@ -22,14 +22,15 @@ class PortCounters:
         open_connections: connections open now, without refused ones.
         accepted_connections: connections since the start, refused ones included.
         refused_connections: connections refused because too many were open.
+        moved_connections: connections ended so that their clients move to another replica.
         slow_client_aborts: connections closed because the client stopped reading its responses.
         overloads: requests that were refused and connections that were ended for lack of memory or processor time.
         held_body_bytes: size of the request bodies in memory now that no handler has got yet, complete or not.
     """
 
     __slots__ = (
-        "_requests", "accepted_connections", "fast_gets", "held_body_bytes", "open_connections", "overloads",
-        "received_bytes", "refused_connections", "sent_bytes", "slow_client_aborts",
+        "_requests", "accepted_connections", "fast_gets", "held_body_bytes", "moved_connections", "open_connections",
+        "overloads", "received_bytes", "refused_connections", "sent_bytes", "slow_client_aborts",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -40,6 +41,7 @@ class PortCounters:
         self.open_connections = 0
         self.accepted_connections = 0
         self.refused_connections = 0
+        self.moved_connections = 0
         self.slow_client_aborts = 0
         self.overloads = 0
         self.held_body_bytes = 0

@@ -1,24 +1,33 @@
 """The memory and the long work of one connection, which count for the tenant of its latest request."""
 
-from typing import final
+from typing import Final, final
 
 from sharedlogkv_replica.aio.long_work import Job
+from sharedlogkv_replica.core.health.memory_budget import LARGE_BYTES
 from sharedlogkv_replica.core.shares import NO_TENANT
 from sharedlogkv_replica.ports.transfers import Room, Transfers
 from sharedlogkv_replica.service.session import Session
 
+MESSAGE_WORK: Final = 4096
+"""A message takes about as much CPU time as this many bytes of a list."""
+
 
 @final
 class TransferLedger:
-    """One connection's use of `Transfers`. When the connection changes its tenant, its bytes move to the new one."""
+    """One connection's use of `Transfers`. When the connection changes its tenant, its bytes move to the new one.
 
-    __slots__ = ("_held_bytes", "_reserved_bytes", "_session", "_tenant", "_transfers")
+    Attributes:
+        work: estimates the connection's recent CPU time: its sent bytes, and `MESSAGE_WORK` for each message.
+    """
+
+    __slots__ = ("_held_bytes", "_reserved_bytes", "_session", "_tenant", "_transfers", "work")
 
     def __init__(self, transfers: Transfers, session: Session) -> None:
         self._transfers = transfers
         self._session = session
         self._tenant = NO_TENANT  # the bytes count in the share of this tenant
         self._held_bytes = self._reserved_bytes = 0
+        self.work = 0
 
     @property
     def tenant(self) -> str:
@@ -39,6 +48,9 @@ class TransferLedger:
 
     def note_sent(self, size_bytes: int) -> None:
         """Count bytes that the transport has got."""
+        self.work += MESSAGE_WORK + size_bytes
+        if size_bytes >= LARGE_BYTES:
+            self._transfers.on_large_output()
         if self._session.tenant:
             self._transfers.read_limiter.count(size_bytes, self._session.tenant)
 
@@ -73,3 +85,8 @@ class TransferLedger:
             self._tenant = tenant
         self._held_bytes += size_bytes
         transfers.charge(size_bytes, tenant)
+
+
+def fade(work: int) -> int:
+    """Return the part of `TransferLedger.work` that still counts after a sweep. It halves in about three seconds."""
+    return work * 9 // 10

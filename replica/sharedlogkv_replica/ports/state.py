@@ -17,6 +17,7 @@ class PortState:
         transfers: the memory that connections hold, and the connections that wait.
         activity: is told of all input. By default it belongs to no replica, so that probes wake no timer.
         draining: whether each new request is the last one of its connection.
+        closed_work: the `TransferLedger.work` of the connections that have ended.
     """
 
     def __init__(self, limits: Limits, clock: CoarseClock, counters: PortCounters, transfers: Transfers) -> None:
@@ -26,3 +27,4 @@ class PortState:
         self.transfers = transfers
         self.activity = idle.Activity()
         self.draining = False
+        self.closed_work = 0

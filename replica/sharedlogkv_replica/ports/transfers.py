@@ -20,6 +20,7 @@ A tenant above its `readBytesPerSecond` waits as if it had no room (`read_limite
 import enum
 import functools
 from collections import OrderedDict
+from collections.abc import Callable
 from typing import Final, Protocol, final
 
 from sharedlogkv_replica.aio.long_work import Job, WorkQueue
@@ -69,11 +70,13 @@ class Transfers:
     Attributes:
         budget: counts their memory.
         read_limiter: counts the bytes that they send.
+        on_large_output: called before a connection sends a large piece, which may be long after its request.
     """
 
     def __init__(self, budget: MemoryBudget) -> None:
         self.budget = budget
         self.read_limiter = ReadLimiter(self._resume_in_turns)
+        self.on_large_output: Callable[[], None] = lambda: None
         self._queues = {room: WorkQueue(functools.partial(self.may_go_on, room)) for room in Room}
         self._holders: OrderedDict[Holder, float] = OrderedDict()  # with the start of their transfers, the oldest first
         self._reserved_bytes = 0

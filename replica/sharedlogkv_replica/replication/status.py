@@ -28,12 +28,19 @@ Fields:
     warnings: Problems that need action, each with `reason` and `message` (docs/operations.md#runbook).
     load.uptimeSeconds: Age of the process, with which the counters of `load` begin. The autoscaler reads them.
     load.cpuLimit, load.memoryBytes: CPU limit of the control group, at most 1; and resident memory.
-    load.applyCpuSeconds, load.serveCpuSeconds: CPU time to fetch, decode and apply records; and for the rest, mostly
-        requests. Neither includes the check of a history from a peer.
+    load.serveCpuSeconds, load.writeCpuSeconds: CPU time for reads and watches; and for writes and leading.
+    load.applyCpuSeconds, load.backgroundCpuSeconds: CPU time to follow the log; and for starts, snapshots and checks.
+    load.cpuWaitSeconds: Time in which the replica had work, but its node or its limit gave it no CPU.
     load.appliedRecords, load.appliedBytes: Applied records, including the replay, and their estimated size.
     load.fetchWaitSeconds: Time without a record to apply. If the replica lags, a low value means too little CPU, and a
         high value means a slow log.
     load.servedRequests, load.shedRequests: Answered requests of both APIs, and reads refused because of the lag.
+    load.servedWrites: The writes among the answered requests.
+    load.connections, load.refusedConnections, load.movedConnections: Open connections; those refused for lack of room;
+        and those ended so that their clients move.
+    load.occupancy: The used share of the room for connections or for watches, whichever is larger.
+    load.userOccupancy: The largest share of its `limits.connections` that a user has open.
+    load.heaviestShare: The estimated share of the recent work that the busiest connection has caused.
     store.id, store.name: The store as its backups name it.
     store.revision, store.oldestRevision: The last change, and the oldest revision from which a watch can begin here.
     store.skippedTo: The revision to which the store has skipped after a loss.

@@ -61,7 +61,6 @@ class ServiceCounters:
     def count_served(self, responses: int) -> int:
         """Return the served requests for the autoscaler, from the `responses` of all protocols.
 
-        A shed read is not served. A delivery to a watch and a keepalive on a stream count as requests, because more
-        replicas share this work too.
+        A shed read is not served. A delivery to a watch and a keepalive on a stream count as requests.
         """
         return responses + self.watch_deliveries + self.keepalives - self.shed_reads

@@ -116,6 +116,11 @@ class Guard:
         session.count_for(usage)
         session.tenant = tenant
 
+    def measure_user_occupancy(self) -> float:
+        """Return the largest share of its own limit of connections that a caller uses; 0 without such limits."""
+        limited = [usage for usage in self._usages.values() if usage.connection_limit]
+        return max([0.0, *[usage.connections / usage.connection_limit for usage in limited]])
+
     def unauthenticated_seconds(self, session: Session) -> float:
         """Return the age of a connection that still has to send valid credentials; 0 for any other."""
         return self.clock.now - self._unauthenticated.get(session, self.clock.now)

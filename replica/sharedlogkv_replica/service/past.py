@@ -28,6 +28,7 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.log.base import LogDescription
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.resources.load import READS
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.tenants import require_share, tenant_of
@@ -144,6 +145,7 @@ class PastReads:
                 idle.note_activity()  # a scan takes memory without any input
                 for part in _split(batch):
                     await long_work.take_turn()
+                    self.replica.state.load.book_to(READS)
                     self.guard.admit_again(call)
                     require_rights()
                     yield part

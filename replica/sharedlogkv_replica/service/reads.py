@@ -19,6 +19,7 @@ from sharedlogkv_replica.core.revisions import FOREIGN_REV
 from sharedlogkv_replica.core.storage.store import Versioned, WithOrigin
 from sharedlogkv_replica.errors import Overloaded, WaitTimeout
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.resources.load import READS
 from sharedlogkv_replica.replication.state.singleflight import RETRY_PAUSE_SECONDS
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
@@ -70,6 +71,7 @@ class Reads:
         self._counters = counters
         self._store = replica.store
         self._foreign = replica.store.foreign.pending
+        self._load = replica.state.load
         self._load_shedder = replica.load_shedder
         self._waits = ReadWaits(replica, timeout_seconds=defaults.timeout_seconds)
         self._patience_seconds = max(defaults.timeout_seconds, replica.write_timeout_seconds)
@@ -84,6 +86,7 @@ class Reads:
             NotReady: this replica does not serve reads now.
         """
         self._state.require_ready()
+        self._load.book_to(READS)
         if not (self._load_shedder.share and self._load_shedder.sheds()):
             return True
         self._counters.shed_reads += 1
@@ -150,6 +153,7 @@ class Reads:
         Raises:
             ReplicaError: an error of the wait, or of `confirm`.
         """
+        self._load.book_to(READS)
         self._counters.read_wait_seconds.observe(clock.monotonic() - began_at)
         self._guard.admit_again(call)
         try:
@@ -166,6 +170,7 @@ class Reads:
             AccessDenied: see `Guard.admit_again`.
             NotReady: the map was dropped.
         """
+        self._load.book_to(READS)
         self._guard.admit_again(call)
         self._state.require_ready()
 

@@ -23,6 +23,7 @@ from sharedlogkv_replica.core.records import Revision
 from sharedlogkv_replica.core.shares import Pool
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, HistoryGone, Overloaded, TokenOfAnotherLog
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.resources.load import READS
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
@@ -49,6 +50,7 @@ class WatchService:
     Attributes:
         guard: checks the callers.
         counters: counters for the metrics.
+        load: books the CPU time.
         history: the events.
         watches: the cursors into the history.
         memory: memory of the watchers of `open_whole`.
@@ -59,6 +61,7 @@ class WatchService:
         self._replica = replica
         self.guard: Final = guard
         self.counters: Final = counters
+        self.load: Final = replica.state.load
         self.history: Final = replica.history
         self.watches: Final = replica.watches
         self.memory: Final = Pool("memory for watches", lambda: replica.budget.watchers_bytes)
@@ -131,9 +134,13 @@ class WatchService:
 
     def find_restart(self, gone: HistoryGone, *, with_previous: bool) -> int:
         """Return the oldest revision after which `open_whole` can start a watch that has ended with `gone`."""
+        return max(gone.oldest_revision, self.find_oldest_start(with_previous=with_previous))
+
+    def find_oldest_start(self, *, with_previous: bool) -> int:
+        """Return the oldest revision after which `open_whole` can start a watch of any range."""
         history = self.history
         oldest = history.oldest_exact_revision if with_previous else history.oldest_revision
-        return max(gone.oldest_revision, oldest, self._replica.state.compact_revision - 1)
+        return max(oldest, self._replica.state.compact_revision - 1)
 
     def can_afford(self, size_bytes: int) -> bool:
         """Return whether one message may take this much memory."""
@@ -254,6 +261,7 @@ class Watcher:
     def take(self) -> list[Changes]:
         """Like `read`, for a protocol that sends the changes at once. They do not become `unsent`."""
         service = self._service
+        service.load.book_to(READS)
         service.guard.admit_again(self._call)
         if self._call.caller is not self._checked_caller:
             self._check_ranges()

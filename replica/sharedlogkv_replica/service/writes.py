@@ -28,6 +28,7 @@ from sharedlogkv_replica.core.writes.transactions import (
 from sharedlogkv_replica.errors import AccessDenied, DenialReason, ReplicaError, RequestIdReused, ShareUsedUp, StoreFull
 from sharedlogkv_replica.replication.commit.write_room import WriteRoom
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.resources.load import WRITES
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.counters import ServiceCounters
 from sharedlogkv_replica.service.guard import Guard
@@ -67,6 +68,7 @@ class Writes:
     def __init__(self, replica: Replica, state: StoreState, guard: Guard, counters: ServiceCounters) -> None:
         self._replica = replica
         self._store = replica.store
+        self._load = replica.state.load
         self._state = state
         self._guard = guard
         self._counters = counters
@@ -85,6 +87,7 @@ class Writes:
             InvalidKey, InvalidTransaction, TransactionTooLarge: the transaction is not valid.
             AccessDenied: the caller lacks the right for a condition, or for an operation of either branch.
         """
+        self._load.book_to(WRITES)
         if idempotency_key is None and _is_plain(transaction):
             self._state.require_writable()
         else:
@@ -134,6 +137,7 @@ class Writes:
         This is a fast path for `check` and `send`: the transaction needs neither further checks nor a request id.
         Under load, it saves a compiled leader about 15 % of the processor time of a put.
         """
+        self._load.book_to(WRITES)
         self._state.require_writable()
         self._guard.require(call, Action.WRITE, (check_key(key), key_end(key)))
         operations = (Delete(key) if value is None else Put(key, value),)
@@ -159,6 +163,7 @@ class Writes:
             RequestIdReused: the idempotency key belongs to another write.
             ReplicaError: an error of `Replica.write`.
         """
+        self._load.book_to(WRITES)
         self._counters.write_seconds.observe(clock.monotonic() - began_at)
         try:
             result: WriteResult = future.result()

@@ -77,6 +77,7 @@ EXPECTED = {
         ("admin", "POST", "/leader/transfer", {"admin"}, 409),  # the command runs, but there is no leader
         ("admin", "POST", "/take-over", {"admin"}, 409),
         ("admin", "POST", "/revisions/lost", {"admin"}, 400),  # it needs a revision
+        ("admin", "POST", "/connections/move", {"admin"}, 400),  # it needs a share
     )
     for method in methods.split()
 }

@@ -33,6 +33,9 @@ class FixedMeter(Meter):
     def read_process_seconds(self) -> float:
         return 0.0
 
+    def read_cpu_wait_seconds(self) -> float:
+        return 0.0
+
     def read_age_seconds(self) -> float:
         return 0.0
 

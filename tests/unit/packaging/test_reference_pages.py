@@ -76,7 +76,9 @@ def test_every_field_of_the_status_is_described():
 
 
 def test_every_endpoint_of_the_admin_port_is_described():
-    handler = AdminHandler(build_replica(MemoryLog(MemoryBroker())), metrics=bytes, guard=open_guard())
+    handler = AdminHandler(
+        build_replica(MemoryLog(MemoryBroker())), metrics=bytes, guard=open_guard(), move_clients=lambda _: 0
+    )
     described = [term.partition("?")[0] for term in list_terms(AdminHandler.__module__, "Endpoints")]
     assert described == [f"{each.methods[0].decode()} {each.path}" for each in handler.router.endpoints]
 

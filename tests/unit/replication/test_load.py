@@ -2,6 +2,7 @@
 
 import asyncio
 import mmap
+import threading
 import time
 
 import pytest
@@ -11,32 +12,14 @@ from sharedlogkv_replica.core.records import Batch, Offset, Position
 from sharedlogkv_replica.log.memory import MemoryLog
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
-from sharedlogkv_replica.replication.resources.load import LoadMeter
+from sharedlogkv_replica.replication.resources.cpu_wait import CpuWait
+from sharedlogkv_replica.replication.resources.load import BACKGROUND, READS, RECORDS, WRITES, LoadMeter
 from sharedlogkv_replica.replication.resources.meter import ProcessMeter
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.app import build_follower
 from tests.support.replica.meter import FixedMeter
 
 BATCH = Batch([(Offset(0), b"key", b"value", None), (Offset(1), b"key", None, None)], Position(2), 1)
-
-
-def spin(seconds: float) -> None:
-    """Use the CPU for this time."""
-    end = time.thread_time() + seconds
-    while time.thread_time() < end:
-        pass
-
-
-def test_cpu_time_for_batches_is_measured_separately() -> None:
-    load = LoadMeter(ProcessMeter())
-    applied, served = load.apply_cpu_seconds, load.serve_cpu_seconds
-    load.begin_batch()
-    spin(0.2)
-    load.end_batch(BATCH)
-    spin(0.1)
-    # The meter reads two clocks one after the other, and some kernels count CPU time in steps of 10 ms.
-    assert load.apply_cpu_seconds - applied > 0.15
-    assert 0.05 < load.serve_cpu_seconds - served < 0.2
 
 
 def test_the_wait_for_a_batch_ends_when_the_batch_arrives() -> None:
@@ -48,16 +31,14 @@ def test_the_wait_for_a_batch_ends_when_the_batch_arrives() -> None:
     assert waiting >= 0.01
     load.end_wait()
     waited = load.fetch_wait_seconds
-    load.begin_batch()
-    load.end_batch(BATCH)
+    load.begin_batch(BATCH)
     assert load.fetch_wait_seconds == waited >= waiting
 
 
 def test_bytes_are_estimated_from_the_last_record_of_each_batch() -> None:
     load = LoadMeter(ProcessMeter())
     for batch in (BATCH, Batch([(Offset(2), b"key", b"value", None)], Position(3), 1), Batch([], Position(9), 0)):
-        load.begin_batch()
-        load.end_batch(batch)
+        load.begin_batch(batch)
     assert load.applied_bytes == 2 * 3 + 8
 
 
@@ -124,18 +105,43 @@ async def test_without_a_limit_no_read_is_refused() -> None:
         await LoadShedder(behind(1e6), limit_seconds=0.0).run()
 
 
-def test_the_check_of_a_snapshot_counts_neither_for_requests_nor_for_records() -> None:
-    class SteppedMeter(FixedMeter):
-        seconds = 1.0
+class SteppedMeter(FixedMeter):
+    """Reports the CPU time that the test sets, and counts the readings."""
 
-        def read_thread_seconds(self) -> float:
-            return self.seconds
+    seconds = 0.0
+    readings = 0
 
-    def step() -> bool:
-        meter.seconds += 5
-        return True
+    def read_thread_seconds(self):
+        self.readings += 1
+        return self.seconds
 
+
+def test_cpu_time_goes_to_the_account_of_the_latest_work_and_the_start_is_background():
     meter = SteppedMeter()
     load = LoadMeter(meter)
-    assert load.run_check(step)
-    assert (load.serve_cpu_seconds, load.apply_cpu_seconds) == (1, 0)
+    meter.seconds = 8
+    for account, seconds in ((READS, 1), (WRITES, 2), (RECORDS, 4), (BACKGROUND, 16), (READS, 32)):
+        load.book_to(account)
+        meter.seconds += seconds
+    status = load.status(applied_records=0)
+    assert [status[f"{name}CpuSeconds"] for name in ("serve", "write", "apply", "background")] == [33, 2, 4, 24]
+
+
+def test_a_run_of_reads_reads_the_clock_once():
+    meter = SteppedMeter()
+    load = LoadMeter(meter)
+    for _ in range(100):
+        load.book_to(READS)
+    assert meter.readings == 1
+
+
+def test_the_wait_for_the_cpu_does_not_fall_when_a_thread_ends(tmp_path):
+    wait = CpuWait(tmp_path)
+    assert wait.read_seconds() == 0
+    statistics = tmp_path / f"{threading.get_native_id()}/schedstat"
+    statistics.parent.mkdir()
+    for seconds in (2, 3):
+        statistics.write_text(f"7 {seconds}000000000 9\n")
+        assert wait.read_seconds() == seconds
+    statistics.unlink()
+    assert wait.read_seconds() == 3

@@ -164,7 +164,8 @@ class GatewayCall:
         if self._error is not None:
             response = build_error_response(*self._error, is_stream=self._is_stream)
         elif self._is_stream:
-            return Response(200, _STREAM_HEADERS, stream=self)
+            is_watch = self.call.can_resume is not None  # a move ends its connection too
+            return Response(200, _STREAM_HEADERS, close=is_watch, stream=self)
         else:
             parts = self.read()
             if not self.is_ended:
@@ -250,6 +251,11 @@ class GatewayCall:
     def is_ended(self) -> bool:
         """See `Stream`."""
         return self.call.is_ended and not self._output and not self._first_parts
+
+    @property
+    def is_resumable(self) -> bool:
+        """See `Stream`."""
+        return self.call.is_resumable
 
     @property
     def held_bytes(self) -> int:

@@ -129,6 +129,11 @@ class WebSocket:
         return self._is_closed and not self._frames
 
     @property
+    def is_resumable(self) -> bool:
+        """See `Stream`."""
+        return False
+
+    @property
     def held_bytes(self) -> int:
         """See `Stream`."""
         return self._carrier.held_bytes

@@ -31,6 +31,7 @@ from sharedlogkv_replica.replication.commit.commit_delay import CommitDelay
 from sharedlogkv_replica.replication.commit.in_doubt import InDoubtBatches, SentBatch
 from sharedlogkv_replica.replication.commit.in_flight import InFlightBatch
 from sharedlogkv_replica.replication.commit.write_queue import QueueLimits, WriteQueue
+from sharedlogkv_replica.replication.resources.load import WRITES
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 APPEND_TIMEOUT_SECONDS: Final = 10.0
@@ -120,19 +121,23 @@ class Committer(abc.ABC):
                         with self._commit_delay:
                             await self._wake.wait()
                     else:
-                        await self._commit()
+                        await self._begin_commit()
                 else:
                     self._idle.set()
                     self._wake.clear()
                     await self._wake.wait()
                     self._idle.clear()
                     if self._has_lone_write():  # waking took a turn of the loop, so other writes have had their chance
-                        await self._commit()
+                        await self._begin_commit()
         finally:
             self._idle.set()
             self._first_appends.clear()
             self.in_doubt.fail_all("the replica stopped")
             await self._stop()
+
+    def _begin_commit(self) -> Awaitable[None]:
+        self._state.load.book_to(WRITES)
+        return self._commit()
 
     def _has_lone_write(self) -> bool:
         """Return whether a single write waits, and neither other writes nor other records are expected to go first."""
@@ -167,6 +172,7 @@ class Committer(abc.ABC):
             self._in_flight.fail(batch, error)
             raise
         finally:
+            self._state.load.book_to(WRITES)  # for the responses; applying the batch has changed the account
             self._busy_since = None
             self._in_flight.end()
 

@@ -12,6 +12,7 @@ from sharedlogkv_replica.replication.commit.committer import APPEND_TIMEOUT_SECO
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
+from sharedlogkv_replica.replication.resources.load import WRITES
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 
@@ -34,6 +35,7 @@ class LocalLeader:
 
     def write(self, pending: PendingWrite) -> None:
         """See `Leader`."""
+        self._state.load.book_to(WRITES)
         self._committer.queue.submit(pending)
 
     async def read_index(self) -> Offset | None:

@@ -8,6 +8,7 @@ from typing import Final
 
 from sharedlogkv_replica.aio import idle, long_work
 from sharedlogkv_replica.core.storage.recount import Recount
+from sharedlogkv_replica.replication.resources.load import BACKGROUND
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 PASS_PAUSE_SECONDS: Final = 300.0
@@ -27,6 +28,7 @@ async def recount_once(state: AppliedState) -> None:
     recount = Recount(state.store)
     while True:
         await long_work.take_turn()
+        state.load.book_to(BACKGROUND)
         if state.has_map and not recount.next_slice():
             break
         await idle.sleep(SLICE_PAUSE_SECONDS, idle_seconds=IDLE_SLICE_PAUSE_SECONDS)

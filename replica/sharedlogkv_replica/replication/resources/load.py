@@ -1,38 +1,79 @@
 """Counters of the replica's work and its CPU time. The operator scales by them.
 
-CPU time is measured around each batch, never around a request:
+The CPU time of the event loop goes to one of four accounts:
 
-    requests: CPU time of the event loop's thread, without the time in which it applies batches or checks a snapshot
-    records:  CPU time in which it applies batches, and all CPU time of other threads (fetching and decoding)
+| account | work | with more replicas |
+|---|---|---|
+| `READS` | reads, and deliveries to watches | it is shared |
+| `WRITES` | taking writes from clients, and the leader's work | the store takes no more writes |
+| `RECORDS` | following the log; also all time of other threads | each replica repeats it |
+| `BACKGROUND` | a start, a snapshot for a peer, checks of the map | it ends soon |
+
+Each kind of work calls `book_to`, and the account stays open until another kind calls it. So an account also gets the
+system calls and the TLS around its work, which take most of the time. The clock is read only when the account changes.
 """
 
 from collections.abc import Callable
+from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.records import Batch
 from sharedlogkv_replica.replication.resources.meter import Meter
 
+READS: Final = 0
+WRITES: Final = 1
+RECORDS: Final = 2
+BACKGROUND: Final = 3
 
+
+class ClientLoad(NamedTuple):
+    """The figures about clients. `replication/status.py` explains them."""
+
+    served_requests: int = 0
+    served_writes: int = 0
+    shed_requests: int = 0
+    connections: int = 0
+    refused_connections: int = 0
+    moved_connections: int = 0
+    occupancy: float = 0.0
+    user_occupancy: float = 0.0
+    heaviest_share: float = 0.0
+
+
+@final
 class LoadMeter:
     """Counters of work; for use on the event loop's thread.
 
     Attributes:
         applied_bytes: size of the keys and values applied, estimated from one record of each batch.
-        count_served: returns the number of requests served so far; set by the server.
-        count_shed: returns the number of reads refused because of overload; set by the server.
+        measure_clients: returns the figures about clients; set by the server.
     """
 
     def __init__(self, meter: Meter) -> None:
         self._meter = meter
         self.applied_bytes = 0
-        self.count_served: Callable[[], int] = lambda: 0
-        self.count_shed: Callable[[], int] = lambda: 0
+        self.measure_clients: Callable[[], ClientLoad] = ClientLoad
         self._started = clock.monotonic()
-        self._apply_seconds = 0.0
-        self._check_seconds = 0.0
+        self._account = BACKGROUND
+        self._account_seconds = [0.0] * 4
+        self._booked_seconds = 0.0  # the thread's CPU time at the last booking
         self._waited_seconds = 0.0
         self._waiting_since: float | None = None
-        self._began = 0.0
+
+    def book_to(self, account: int) -> None:
+        """Book the CPU time from now on to `account`."""
+        if account != self._account:
+            self._book()
+            self._account = account
+
+    def _book(self) -> None:
+        thread_seconds = self._meter.read_thread_seconds()
+        self._account_seconds[self._account] += thread_seconds - self._booked_seconds
+        self._booked_seconds = thread_seconds
+
+    def _read_seconds(self, account: int) -> float:
+        self._book()
+        return self._account_seconds[account]
 
     def wait_for_batch(self) -> None:
         """Note that the follower waits for the next batch from now on."""
@@ -40,29 +81,16 @@ class LoadMeter:
 
     def end_wait(self) -> None:
         """Note that the next batch has arrived."""
+        self.book_to(RECORDS)
         self._waited_seconds = self.fetch_wait_seconds
         self._waiting_since = None
 
-    def begin_batch(self) -> None:
-        """Note that the follower begins to apply a batch."""
-        self._began = self._meter.read_thread_seconds()
-
-    def end_batch(self, batch: Batch) -> None:
-        """Note that the follower has applied the batch."""
-        self._apply_seconds += self._meter.read_thread_seconds() - self._began
+    def begin_batch(self, batch: Batch) -> None:
+        """Note that the replica begins to apply a batch."""
+        self.book_to(RECORDS)
         if batch.records:
             _, key, value, _ = batch.records[-1]
             self.applied_bytes += len(batch.records) * (len(key or b"") + len(value or b""))
-
-    def run_check(self, step: Callable[[], bool]) -> bool:
-        """Return the result of `step`, which checks a part of a snapshot. Its CPU time does not count.
-
-        Otherwise each added replica would look busy with requests for a while, and the operator might add another one.
-        """
-        began = self._meter.read_thread_seconds()
-        result = step()
-        self._check_seconds += self._meter.read_thread_seconds() - began
-        return result
 
     @property
     def fetch_wait_seconds(self) -> float:
@@ -74,12 +102,22 @@ class LoadMeter:
     def apply_cpu_seconds(self) -> float:
         """CPU time for fetching, decoding and applying records."""
         other_threads_seconds = self._meter.read_process_seconds() - self._meter.read_thread_seconds()
-        return self._apply_seconds + max(0.0, other_threads_seconds)
+        return self._read_seconds(RECORDS) + max(0.0, other_threads_seconds)
 
     @property
     def serve_cpu_seconds(self) -> float:
-        """CPU time for everything else, mostly requests."""
-        return max(0.0, self._meter.read_thread_seconds() - self._apply_seconds - self._check_seconds)
+        """CPU time for reads and watches."""
+        return self._read_seconds(READS)
+
+    @property
+    def write_cpu_seconds(self) -> float:
+        """CPU time for the writes of clients, and for leading."""
+        return self._read_seconds(WRITES)
+
+    @property
+    def cpu_wait_seconds(self) -> float:
+        """Time in which the replica had work, but got no CPU."""
+        return self._meter.read_cpu_wait_seconds()
 
     @property
     def uptime_seconds(self) -> float:
@@ -92,6 +130,7 @@ class LoadMeter:
         Args:
             applied_records: number of records applied since the start.
         """
+        clients = self.measure_clients()
         return {
             "uptimeSeconds": self.uptime_seconds,
             "cpuLimit": self._meter.read_cpu_limit(),
@@ -101,6 +140,16 @@ class LoadMeter:
             "appliedBytes": self.applied_bytes,
             "fetchWaitSeconds": self.fetch_wait_seconds,
             "serveCpuSeconds": self.serve_cpu_seconds,
-            "servedRequests": self.count_served(),
-            "shedRequests": self.count_shed(),
+            "writeCpuSeconds": self.write_cpu_seconds,
+            "backgroundCpuSeconds": self._read_seconds(BACKGROUND),
+            "cpuWaitSeconds": self.cpu_wait_seconds,
+            "servedRequests": clients.served_requests,
+            "servedWrites": clients.served_writes,
+            "shedRequests": clients.shed_requests,
+            "connections": clients.connections,
+            "refusedConnections": clients.refused_connections,
+            "movedConnections": clients.moved_connections,
+            "occupancy": clients.occupancy,
+            "userOccupancy": clients.user_occupancy,
+            "heaviestShare": clients.heaviest_share,
         }

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, Shortage
 from sharedlogkv_replica.replication.resources import cgroup
+from sharedlogkv_replica.replication.resources.cpu_wait import CpuWait
 
 if TYPE_CHECKING:
     from prometheus_client import CollectorRegistry
@@ -63,6 +64,10 @@ class Meter(abc.ABC):
         """Return the CPU time of all threads."""
 
     @abc.abstractmethod
+    def read_cpu_wait_seconds(self) -> float:
+        """Return the time in which the replica had work, but got no CPU; 0 if it is unknown."""
+
+    @abc.abstractmethod
     def read_age_seconds(self) -> float:
         """Return the time since the process began; 0 if it is unknown."""
 
@@ -88,6 +93,7 @@ class ProcessMeter(Meter):
 
     def __init__(self) -> None:
         self._sockets = cgroup.SocketMemory()
+        self._cpu_wait = CpuWait()
 
     def read_limit_bytes(self) -> int:
         """See `Meter.read_limit_bytes`."""
@@ -112,6 +118,10 @@ class ProcessMeter(Meter):
     def read_process_seconds(self) -> float:
         """See `Meter.read_process_seconds`."""
         return time.process_time()
+
+    def read_cpu_wait_seconds(self) -> float:
+        """See `Meter.read_cpu_wait_seconds`."""
+        return self._cpu_wait.read_seconds()
 
     def read_age_seconds(self) -> float:
         """See `Meter.read_age_seconds`. Source: proc_pid_stat(5), the field `starttime`."""

@@ -24,6 +24,7 @@ from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import BadSnapshot
+from sharedlogkv_replica.replication.resources.load import BACKGROUND
 from sharedlogkv_replica.replication.snapshot.writer import SnapshotWriter, find_refusal
 from sharedlogkv_replica.replication.start.exchange import Failure, SnapshotOffer, SnapshotTerms, StartFailed
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
@@ -74,6 +75,7 @@ class Donation:
         self._asked_at = clock.monotonic()
         idle.note_activity()
         await long_work.take_turn()
+        self._state.load.book_to(BACKGROUND)
         piece = None
         if not self._check():
             try:

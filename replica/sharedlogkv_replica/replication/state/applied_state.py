@@ -346,7 +346,7 @@ class AppliedState:
         return control_records
 
     def _advance(self, batch: Batch) -> Sequence[tuple[Offset, ControlRecord]]:
-        self.load.begin_batch()
+        self.load.begin_batch(batch)
         control_records: list[tuple[Offset, ControlRecord]] = []
         before_restart: list[Event] = []
         rest, may_merge = batch, self.has_map and not self.revisions.is_numbered_by_leader
@@ -373,7 +373,6 @@ class AppliedState:
         for waiters in self._all_waiters:
             if waiters.has_targets:
                 waiters.release()
-        self.load.end_batch(batch)
         return control_records
 
     def _apply_control_records(self, control_records: Sequence[tuple[Offset, ControlRecord]]) -> None:

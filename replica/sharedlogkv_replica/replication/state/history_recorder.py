@@ -40,7 +40,7 @@ from sharedlogkv_replica.core.records import Batch, Offset, Position, Revision
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.storage.store import Event, Store
 from sharedlogkv_replica.core.store_ids import is_take_over
-from sharedlogkv_replica.replication.resources.load import LoadMeter
+from sharedlogkv_replica.replication.resources.load import BACKGROUND, LoadMeter
 from sharedlogkv_replica.replication.state.watches import Watches
 
 logger = logging.getLogger(__name__)
@@ -207,7 +207,8 @@ class HistoryRecorder:
         check, history = self._check, self.history
         if check is None:
             return
-        if self._load.run_check(check.step):
+        self._load.book_to(BACKGROUND)
+        if check.step():
             asyncio.get_running_loop().call_later(CHECK_PAUSE_SECONDS, self._work.add, self._continue_check)
             return
         self._check = None

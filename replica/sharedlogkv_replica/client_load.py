@@ -1,0 +1,25 @@
+"""Collects the figures about clients in the `load` object of `/status`, from the ports and the service."""
+
+from sharedlogkv_replica.ports.counters import PortCounters
+from sharedlogkv_replica.ports.mover import ClientMover
+from sharedlogkv_replica.replication.resources.load import ClientLoad
+from sharedlogkv_replica.service.service import Service
+
+
+def measure_client_load(service: Service, ports: PortCounters, mover: ClientMover) -> ClientLoad:
+    """Return the present figures."""
+    watch_memory = service.watches.memory
+    return ClientLoad(
+        served_requests=service.counters.count_served(ports.count_responses()),
+        served_writes=sum(service.counters.write_seconds.counts),
+        shed_requests=service.counters.shed_reads,
+        connections=ports.open_connections,
+        refused_connections=ports.refused_connections,
+        moved_connections=ports.moved_connections,
+        occupancy=max(
+            ports.open_connections / service.guard.connections.find_capacity(),
+            watch_memory.total / max(1, watch_memory.find_capacity()),
+        ),
+        user_occupancy=service.guard.measure_user_occupancy(),
+        heaviest_share=mover.measure_heaviest_share(),
+    )

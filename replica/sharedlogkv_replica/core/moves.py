@@ -1,0 +1,49 @@
+"""Chooses the connections that a replica ends, so that their clients move to other replicas (`ports/mover.py`)."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Final, TypeVar
+
+MIN_RELIEF: Final = 0.02
+"""No connections are ended for less than this share of the load. So quiet watches stay beside a heavy connection."""
+
+Connection = TypeVar("Connection")
+
+
+@dataclass(frozen=True, slots=True)
+class MoveRequest:
+    """The operator's request to one replica.
+
+    Attributes:
+        share: the share of its load that the replica gives up, from 0 to 1.
+        is_by_count: `share` is a share of the open connections instead, because the replica is nearly full.
+        max_share: a connection with a larger share of the load stays, because it would overload its next replica.
+        limit: the largest number of connections to choose.
+        bounces: the largest number of new connections that the replica also ends during the move.
+    """
+
+    share: float
+    is_by_count: bool
+    max_share: float
+    limit: int
+    bounces: int
+
+
+def choose_by_load(shares: Mapping[Connection, float], request: MoveRequest) -> list[Connection]:
+    """Return few connections whose `shares` of the load come close to the requested share."""
+    candidates = [connection for connection, share in shares.items() if share <= request.max_share]
+    missing, available = request.share, sum(shares[connection] for connection in candidates)
+    chosen: list[Connection] = []
+    for connection in sorted(candidates, key=shares.__getitem__, reverse=True):
+        if min(missing, available) < MIN_RELIEF or len(chosen) >= request.limit:
+            break
+        available -= shares[connection]
+        if shares[connection] < 2 * missing:
+            chosen.append(connection)
+            missing -= shares[connection]
+    return chosen
+
+
+def choose_by_count(shares: Mapping[Connection, float], request: MoveRequest, *, open_count: int) -> list[Connection]:
+    """Return the requested share of `open_count` connections. The quietest go first, so the load stays where it is."""
+    return sorted(shares, key=shares.__getitem__)[: min(request.limit, int(request.share * open_count))]
