@@ -22,12 +22,16 @@ class Release:
         has_revisions: False for the release without revisions, leases, access control and a Python client. Its replicas
             can't serve a store together with later ones.
         has_etcd_api: False for the releases before etcd's API.
+        has_digests: False for the releases whose replicas do not compare their maps.
+        saves_spec: False for the releases whose operator does not keep a spec through a rollback (ADR 23).
         former_dependencies: The pure Python packages that its operator needs, and that today's image lacks.
     """
 
     commit: str
     has_revisions: bool = True
     has_etcd_api: bool = True
+    has_digests: bool = True
+    saves_spec: bool = True
     former_dependencies: tuple[str, ...] = ()
 
     def __str__(self):
@@ -63,12 +67,15 @@ class Release:
         return f"localhost/sharedlogkv:{self.commit}"
 
 
+RELEASE_0_2 = Release("563ddf4", has_digests=False, saves_spec=False, former_dependencies=("croniter==8.0.1",))
+RELEASE_0_3 = Release("caae855")
 RELEASES = (
-    Release("b693092", has_revisions=False, has_etcd_api=False),
-    Release("a98a1b3", has_etcd_api=False),
-    Release("563ddf4", former_dependencies=("croniter==8.0.1",)),
+    Release("b693092", has_revisions=False, has_etcd_api=False, has_digests=False, saves_spec=False),
+    Release("a98a1b3", has_etcd_api=False, has_digests=False, saves_spec=False),
+    RELEASE_0_2,
+    RELEASE_0_3,
 )
-EARLY_STATES = (Release("45c029e", has_etcd_api=False),)
+EARLY_STATES = (Release("45c029e", has_etcd_api=False, has_digests=False, saves_spec=False),)
 """Commits between two releases that already had the version and the formats of the later one. Only their replicas are
 tested."""
 
@@ -90,13 +97,15 @@ def for_each(releases, *, slow=()):
 
 _WITH_REVISIONS = [release for release in RELEASES if release.has_revisions]
 _JOINING = [*_WITH_REVISIONS, *EARLY_STATES]
+_SAVING_NO_SPEC = [release for release in _WITH_REVISIONS if not release.saves_spec]
 
 each_release = for_each(RELEASES, slow=RELEASES[:-1])
 each_release_with_revisions = for_each(_WITH_REVISIONS, slow=RELEASES[:-1])
 each_release_without_revisions = for_each(
     [release for release in RELEASES if not release.has_revisions], slow=RELEASES[:-1]
 )
-each_release_that_joins_a_store = for_each(_JOINING, slow=EARLY_STATES)
+each_release_that_joins_a_store = for_each(_JOINING, slow=[*RELEASES[:-1], *EARLY_STATES])
+each_release_that_saves_no_spec = for_each(_SAVING_NO_SPEC, slow=_SAVING_NO_SPEC[:-1])
 each_release_without_etcd_api = for_each([each for each in _JOINING if not each.has_etcd_api], slow=EARLY_STATES)
-each_release_without_tenants = for_each([release for release in RELEASES if release.commit == "563ddf4"])
+each_release_without_tenants = for_each([RELEASE_0_2])
 """Of the releases before quotas and the management of users, the one with etcd's API."""

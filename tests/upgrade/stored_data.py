@@ -79,6 +79,7 @@ def write_store(release, log, mode):
 def describe(client, *, has_leases):
     """Return the items and the leases of a store, as its API lists them. A sample does not keep the records' times."""
     page = client.request("GET", "/v1/kv?consistency=linearizable").json()
+    assert "items" in page, page
     assert "cursor" not in page
     return {
         "items": [{name: item[name] for name in item if name != "time"} for item in page["items"]],

@@ -19,8 +19,8 @@ def with_broker(stage: Stage) -> Stage:
 
 def list_all_upgrade_tests(options: Options) -> list[Stage]:
     """Return the stages that test the upgrade from each release."""
-    processes = options.pytest("upgrade processes", 240, "tests/upgrade/processes", "-n", "2")
-    cluster = options.pytest("upgrade cluster", 720, "tests/upgrade/cluster")
+    processes = options.pytest("upgrade processes", 300, "tests/upgrade/processes", "-n", "2")
+    cluster = options.pytest("upgrade cluster", 900, "tests/upgrade/cluster")
     return [with_broker(processes), *options.testbed("upgrade", nodes=1).around(cluster)]
 
 

@@ -12,7 +12,7 @@ from tools.project import CHART
 REPLICAS = 2
 DESTINATION = {"url": "s3://none/", "endpoint": "http://127.0.0.1:1", "secretRef": {"name": "s3"}}
 NEW_FIELDS = {"backup": {"schedule": "0 0 29 2 *", "destination": DESTINATION | {"addressingStyle": "Path"}}}
-"""No earlier release knows all of these fields. The backup is not due."""
+"""Only the releases that save the spec know all of these fields. The backup is not due."""
 
 
 @pytest.mark.timeout(900)
@@ -36,7 +36,7 @@ def test_no_request_of_a_client_with_retries_fails_and_no_field_is_lost_in_upgra
         store.await_ready()
         spec = store.get()["spec"]
         roll_out(release.image, "rollback")
-        assert store.get()["spec"] != spec
+        assert (store.get()["spec"] == spec) == release.saves_spec
         roll_out(today, "upgrade", str(CHART), "--reuse-values", *image_settings(today))
         assert store.get()["spec"] == spec
     assert load.violations == []

@@ -18,7 +18,7 @@ from tests.support.cluster.kubectl import Cluster
 from tests.support.cluster.kubernetes import load_configuration
 from tests.support.waiting import wait_until
 from tests.upgrade.cluster.installation import HELM_RELEASE, NAMESPACE, OPERATOR_NAMESPACE
-from tests.upgrade.releases import each_release_with_revisions
+from tests.upgrade.releases import each_release_that_saves_no_spec
 from tools.commands import CommandFailed
 from tools.project import CHART, CRD
 
@@ -169,7 +169,7 @@ def test_a_rollback_from_the_next_release_loses_no_field(site, tmp_path):
 
 
 @pytest.mark.timeout(600)
-@each_release_with_revisions
+@each_release_that_saves_no_spec
 def test_a_rollback_to_a_release_that_saves_nothing_loses_no_field_and_keeps_the_edits(site, release):
     site.helm("install", release.unpack() / "charts/sharedlogkv", "--create-namespace")
     site.helm("upgrade", CHART)

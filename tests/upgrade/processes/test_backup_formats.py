@@ -10,10 +10,8 @@ from tests.support.replica.cli import build_environ
 from tests.support.replica.client import ReplicaClient
 from tests.support.replica.contents import fill, read_values
 from tests.support.replica.process import ENVIRONMENT, leading
-from tests.upgrade.releases import Release, for_each
+from tests.upgrade.releases import RELEASE_0_2, for_each
 from tools.commands import CommandFailed, run
-
-RELEASE = Release("563ddf4")
 
 
 @contextmanager
@@ -28,7 +26,7 @@ def serving(release):
             process.kill()
 
 
-@for_each([RELEASE], slow=[RELEASE])
+@for_each([RELEASE_0_2], slow=[RELEASE_0_2])
 def test_the_release_saves_the_keys_of_any_store_and_restores_no_backup_with_users(release, tmp_path):
     etcd_port, without_users, with_users = free_port(), str(tmp_path / "without"), str(tmp_path / "with")
     today, earlier = build_environ(), build_environ(PYTHONPATH=str(release.unpack() / "client"))

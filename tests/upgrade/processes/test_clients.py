@@ -7,7 +7,7 @@ import pytest
 from tests.support.replica import examples
 from tests.support.replica.cli import build_environ
 from tests.support.replica.process import leading
-from tests.upgrade.releases import each_release_with_revisions
+from tests.upgrade.releases import RELEASE_0_2, RELEASES, each_release_with_revisions
 from tools.commands import run
 
 CURL_PAGES = ("http-api.md", "transactions.md", "watches.md", "leases.md")
@@ -49,8 +49,11 @@ def test_slkv_of_the_release_works(release, url):
     examples.check_slkv(read_page(release, "cli.md"), build_client_environ(release, url))
 
 
-@pytest.mark.parametrize("page", CURL_PAGES)
 @each_release_with_revisions
-def test_the_curl_commands_of_the_release_work(release, page, url):
-    text = CORRECTED_EXAMPLE.sub("", read_page(release, page))
-    examples.check_curl(text, url, ignored_members=[name for name in ADDED_MEMBERS if f'"{name}":' not in text])
+def test_the_curl_commands_of_the_release_work(release):
+    has_one_page = RELEASES.index(release) > RELEASES.index(RELEASE_0_2)
+    for page in CURL_PAGES[:1] if has_one_page else CURL_PAGES:
+        text = CORRECTED_EXAMPLE.sub("", read_page(release, page))
+        ignored = [name for name in ADDED_MEMBERS if f'"{name}":' not in text]
+        with leading() as replica:
+            examples.check_curl(text, f"http://127.0.0.1:{replica.http_port}", ignored_members=ignored)

@@ -4,11 +4,11 @@ import json
 
 from sharedlogkv.cli.__main__ import run
 from tests.support.replica.contents import take_moment, with_store
-from tests.upgrade.processes.test_backup_formats import RELEASE, serving
-from tests.upgrade.releases import for_each
+from tests.upgrade.processes.test_backup_formats import serving
+from tests.upgrade.releases import RELEASE_0_2, for_each
 
 
-@for_each([RELEASE], slow=[RELEASE])
+@for_each([RELEASE_0_2], slow=[RELEASE_0_2])
 def test_history_watch_diff_and_get_work_without_times(release, capfd):
     def slkv(*words):
         assert run([*map(str, words), "--timeout=60"], {"SLKV_URL": url}) == 0

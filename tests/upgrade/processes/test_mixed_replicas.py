@@ -67,6 +67,10 @@ def repeat_at_the_other_version(first, second, key):
     ]
 
 
+def await_matching_digest(follower):
+    wait_until(lambda: follower.status()["digest"]["state"] == "matches", what="a matching digest", timeout_seconds=30)
+
+
 @each_release_that_joins_a_store
 def test_no_request_fails_and_no_write_is_lost_under_a_leader_of_either_version(release, store):
     old, new, _ = store.replicas
@@ -80,6 +84,8 @@ def test_no_request_fails_and_no_write_is_lost_under_a_leader_of_either_version(
             assert (load.violations, load.retried) == ([], {})
             use_each_kind_of_request(follower, f"term{term}")
             repeat_at_the_other_version(follower, leader, f"term{term}-repeated")
+            if release.has_digests:
+                await_matching_digest(follower)
             assert store.leader() is leader
     assert (load.violations, load.retried) == ([], {})
     acknowledged = {key: value for record in load.records for key, value in record.acknowledged.items()}
