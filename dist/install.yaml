@@ -412,8 +412,8 @@ spec:
                   mode: None
                   readUtilization: 75
                   targetLagSeconds: 5
-                description: Settings of the built-in autoscaler. Except for mode,
-                  they have an effect only with the mode BuiltIn.
+                description: Settings of the built-in autoscaler. They change the
+                  number of replicas only with the mode BuiltIn.
                 properties:
                   behavior:
                     default:
@@ -541,9 +541,9 @@ spec:
                     default: 75
                     description: Target CPU utilization of a replica in percent, for
                       reads and records together. The rest is a reserve, which costs
-                      replicas. If the records take 60 percent, the default leaves
-                      only 15 for reads. A higher value then needs far fewer replicas,
-                      but a lag lasts longer.
+                      replicas. Beside many writes, reads may still use a quarter
+                      of the target. In every mode, clients move from two thirds of
+                      the target on.
                     format: int32
                     maximum: 95
                     minimum: 10
@@ -2735,7 +2735,8 @@ spec:
               replicas:
                 default: 3
                 description: Desired number of replicas. Each replica holds all data.
-                  With autoscaling.mode BuiltIn, this is only the initial number.
+                  With autoscaling.mode BuiltIn, this is the initial number, and a
+                  change counts only while scaling is paused.
                 format: int32
                 maximum: 100
                 minimum: 1
@@ -2823,7 +2824,6 @@ spec:
                     in [''0'', ''0%''])'
               service:
                 default:
-                  trafficDistribution: PreferClose
                   type: ClusterIP
                 description: The Service through which clients reach the store.
                 properties:
@@ -2839,12 +2839,17 @@ spec:
                     maxLength: 317
                     minLength: 1
                     type: string
+                  moveClients:
+                    description: Unless this is false, a replica that is much busier
+                      than others ends some connections gracefully, so that their
+                      clients move. This does not depend on autoscaling.mode.
+                    type: boolean
                   trafficDistribution:
-                    default: PreferClose
                     description: PreferClose sends clients to replicas in their own
-                      zone, if there are any. None uses all replicas. Ignored before
-                      Kubernetes 1.31. Use None if most clients are in one zone, because
-                      replicas in other zones would take no load.
+                      zone, if there are any. None uses all replicas. If unset, it
+                      is PreferClose, but the built-in autoscaler switches to None
+                      while the clients of one zone need help. Ignored before Kubernetes
+                      1.31.
                     enum:
                     - PreferClose
                     - None
@@ -3506,6 +3511,10 @@ spec:
                       type: object
                     maxItems: 10
                     type: array
+                  crossZone:
+                    description: True while the autoscaler lets the Service route
+                      clients across zones.
+                    type: boolean
                   desiredReplicas:
                     description: Number of replicas that the autoscaler has set.
                     format: int32
@@ -3515,6 +3524,10 @@ spec:
                       restart. Its format may change.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
+                  specReplicas:
+                    description: The last spec.replicas that the autoscaler has seen.
+                    format: int32
+                    type: integer
                 type: object
               selector:
                 description: Label selector of the replicas' pods, for the scale subresource.
@@ -3754,6 +3767,10 @@ rules:
   - apiGroups: [apps]
     resources: [replicasets]
     verbs: [list, patch, delete]
+  # For the zones of the replicas.
+  - apiGroups: [discovery.k8s.io]
+    resources: [endpointslices]
+    verbs: [list]
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch]

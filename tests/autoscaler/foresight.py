@@ -2,6 +2,7 @@
 
 It runs just enough replicas at full CPU use, and starts each replica just in time. No count is enough for writes above
 the apply ceiling. There it takes the smallest count that catches up in time. It replaces a slow replica at once.
+Its reads spread evenly over all zones, without any move.
 """
 
 import itertools
@@ -95,7 +96,9 @@ class Bounds:
 
 def find_bounds(scenario: Scenario, *, seed: int) -> Bounds:
     """Returns the bounds of a scenario with the noise of `seed`."""
-    constants = [play(scenario, Constant(count), seed=seed) for count in (scenario.replicas, MAX_REPLICAS)]
+    constants = [
+        play(scenario, Constant(count), seed=seed, is_ideal=True) for count in (scenario.replicas, MAX_REPLICAS)
+    ]
     least = min(result.late_seconds for result in constants)
 
     most = least + ALLOWED_LATE_SECONDS
@@ -116,7 +119,7 @@ def _play_surge(scenario: Scenario, *, seed: int) -> tuple[Result, ...]:
         Foresight(needs, lead=LEAD_SECONDS[-1], surge_count=count)
         for count in range(MIN_REPLICAS, MAX_REPLICAS // 2 + 1)
     )
-    return tuple(play(scenario, plan, seed=seed) for plan in plans)
+    return tuple(play(scenario, plan, seed=seed, is_ideal=True) for plan in plans)
 
 
 def _play_foresight(scenario: Scenario, *, seed: int, cpu: float, late_seconds: int) -> Result:
@@ -125,7 +128,7 @@ def _play_foresight(scenario: Scenario, *, seed: int, cpu: float, late_seconds: 
     slacks = SLACKS if most == MIN_REPLICAS else SLACKS[:1]
     for surge_count, slack, lead in itertools.product(range(MIN_REPLICAS, most + 1), slacks, LEAD_SECONDS):
         plan = Foresight(_foresee(scenario, cpu=cpu - slack), lead=lead, surge_count=surge_count)
-        found = play(scenario, plan, seed=seed)
+        found = play(scenario, plan, seed=seed, is_ideal=True)
         if found.late_seconds <= late_seconds:
             return found
     raise AssertionError(f"no plan keeps the lag bound: {scenario.name}")
@@ -138,9 +141,7 @@ def _foresee(scenario: Scenario, *, cpu: float) -> list[float]:
 
 def _need(scenario: Scenario, second: int, *, cpu: float) -> float:
     """Returns the smallest sufficient replica count at this second, or infinity."""
-    if scenario.sticky:  # new replicas would get no requests
-        return MIN_REPLICAS
-    left = cpu - RECORD_COST * scenario.appends(second)
+    left = cpu * scenario.node_cpu(second) - RECORD_COST * scenario.appends(second)
     if left <= 0:
         return math.inf
     return max(MIN_REPLICAS, math.ceil(round(scenario.reads(second) * REQUEST_COST / left, 6)))

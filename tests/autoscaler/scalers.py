@@ -9,12 +9,14 @@ import json
 import math
 from typing import Protocol
 
+from sharedlogkv_operator.core.autoscaler.balancer import Balance, plan
 from sharedlogkv_operator.core.autoscaler.decision import Rule
 from sharedlogkv_operator.core.autoscaler.model import Estimates
 from sharedlogkv_operator.core.autoscaler.observation import MeasuredStart, Observation, PodObservation, Sample
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.rules import decide
-from sharedlogkv_operator.core.autoscaler.state import State, dump_state, load_state
+from sharedlogkv_operator.core.autoscaler.state import State, dump_state
+from sharedlogkv_operator.core.children.scaling import restore_state
 from tests.autoscaler.world import RECORD_BYTES, Replica, World
 
 MIN_REPLICAS = 2
@@ -36,12 +38,71 @@ class Scaler(Protocol):
         ...
 
 
+def observe(world: World, *, metrics_missing: bool) -> Observation:
+    """Returns the world as the operator sees it."""
+    pods = tuple(_observe_pod(replica, world, metrics_missing=metrics_missing) for replica in world.replicas)
+    has_donor = bool(world.serving) and not metrics_missing
+    return Observation(len(pods), pods, has_donor, world.service.prefers_zone, world.is_moving)
+
+
+def _observe_pod(replica: Replica, world: World, *, metrics_missing: bool) -> PodObservation:
+    has_started = replica.serves or replica.target is not None
+    sample = Sample(
+        uptime_seconds=float(world.second - replica.created),
+        position=int(replica.position),
+        end=int(world.end),
+        lag_seconds=replica.lag_seconds,
+        apply_cpu_seconds=replica.apply_cpu,
+        applied_records=int(replica.applied),
+        applied_bytes=int(replica.applied * RECORD_BYTES),
+        serve_cpu_seconds=replica.serve_cpu,
+        served_requests=int(replica.served),
+        shed_requests=int(replica.shed),
+        cpu_limit=1.0,
+        write_cpu_seconds=replica.write_cpu,
+        cpu_wait_seconds=replica.cpu_wait,
+        connections=len(replica.connections),
+        refused_connections=replica.refused,
+        occupancy=len(replica.connections) / world.clients.limit,
+        heaviest_share=max(replica.list_shares().values(), default=0.0),
+    )
+    start = MeasuredStart(replica.is_from_peer, replica.start_seconds)
+    return PodObservation(
+        name=replica.name,
+        is_ready=replica.serves,
+        age_seconds=world.second - replica.created,
+        is_leader=replica is world.leader,
+        sample=None if metrics_missing or not has_started else sample,
+        start=start if replica.serves and not metrics_missing else None,
+        is_first_run=has_started,
+        node=replica.name,
+        zone=replica.zone,
+    )
+
+
+class Balancer:
+    """The operator's balancer, which moves the clients for every autoscaler."""
+
+    def __init__(self, policy: Policy) -> None:
+        self._policy = policy
+        self._state = Balance()
+
+    def tick(self, world: World, *, metrics_missing: bool) -> None:
+        """May move clients."""
+        if world.second % SYNC_SECONDS == 0:
+            observation = observe(world, metrics_missing=metrics_missing)
+            moves, self._state = plan(observation, self._policy, self._state, now=EPOCH + world.second)
+            world.is_moving = self._state.is_moving
+            if moves:
+                world.service.move(world.serving, moves)
+
+
 class Ours:
     """The operator's rules, evaluated once per sync period.
 
     Attributes:
         rules: the number of decisions by each rule.
-        estimates: the cost model after each evaluation.
+        estimates: the averaged load after each evaluation.
         state: the autoscaler's state.
     """
 
@@ -55,40 +116,14 @@ class Ours:
         """See `Scaler`."""
         if world.second % SYNC_SECONDS:
             return
-        pods = tuple(self._observe(replica, world, metrics_missing=metrics_missing) for replica in world.replicas)
-        observation = Observation(len(world.replicas), pods, has_donor=bool(world.serving) and not metrics_missing)
+        observation = observe(world, metrics_missing=metrics_missing)
         decision = decide(observation, self.policy, self.state, now=EPOCH + world.second)
         self.rules[decision.rule] = self.rules.get(decision.rule, 0) + 1
         self.state = decision.state
+        world.service.prefers_zone = not decision.state.is_cross_zone
         self.estimates.append(decision.state.estimates)
         if decision.desired != len(world.replicas):
             world.scale(decision.desired, decision.removal_order)
-
-    def _observe(self, replica: Replica, world: World, *, metrics_missing: bool) -> PodObservation:
-        has_started = replica.serves or replica.target is not None
-        sample = Sample(
-            uptime_seconds=float(world.second - replica.created),
-            position=int(replica.position),
-            end=int(world.end),
-            lag_seconds=replica.lag_seconds,
-            apply_cpu_seconds=replica.apply_cpu,
-            applied_records=int(replica.applied),
-            applied_bytes=int(replica.applied * RECORD_BYTES),
-            serve_cpu_seconds=replica.serve_cpu,
-            served_requests=int(replica.served),
-            shed_requests=int(replica.shed),
-            cpu_limit=1.0,
-        )
-        start = MeasuredStart(replica.is_from_peer, replica.start_seconds)
-        return PodObservation(
-            name=replica.name,
-            is_ready=replica.serves,
-            age_seconds=world.second - replica.created,
-            is_leader=replica is world.replicas[0],
-            sample=None if metrics_missing or not has_started else sample,
-            start=start if replica.serves and not metrics_missing else None,
-            is_first_run=has_started,
-        )
 
 
 class Restarted(Ours):
@@ -97,7 +132,8 @@ class Restarted(Ours):
     def tick(self, world: World, *, metrics_missing: bool) -> None:
         """See `Scaler`."""
         if world.second % RESTART_SECONDS == RESTART_SECONDS - 1:
-            self.state = load_state(json.loads(json.dumps(dump_state(self.state))))
+            saved = {"memory": dump_state(self.state), "crossZone": self.state.is_cross_zone}
+            self.state = restore_state(json.loads(json.dumps(saved)))
         super().tick(world, metrics_missing=metrics_missing)
 
 
@@ -155,7 +191,7 @@ class Cpu(Hpa):
         """See `Hpa`. Pods that are not ready count as idle for a scale-up, and are ignored for a scale-down."""
         usage = {}
         for replica in world.replicas:
-            total = replica.apply_cpu + replica.serve_cpu
+            total = replica.apply_cpu + replica.serve_cpu + replica.write_cpu
             seen = self._seen.get(replica.name)
             if seen is not None and replica.serves and world.second > seen[0] and total >= seen[1]:
                 usage[replica.name] = (total - seen[1]) / (world.second - seen[0])

@@ -5,7 +5,9 @@ import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
 
-from tests.autoscaler.scalers import MIN_REPLICAS, TARGET_LAG_SECONDS, Cpu, MaxLag, Ours, Scaler, SumLag
+from sharedlogkv_operator.core.autoscaler.policy import Policy
+from tests.autoscaler.clients import ZONES, Clients
+from tests.autoscaler.scalers import MIN_REPLICAS, TARGET_LAG_SECONDS, Balancer, Cpu, MaxLag, Ours, Scaler, SumLag
 from tests.autoscaler.world import Rate, World, pulse, steady
 
 HOUR = 3600
@@ -24,7 +26,8 @@ class Scenario:
         inject_fault: called every second to change the world.
         seconds: the duration.
         replicas: the initial replica count.
-        sticky: new replicas get no requests.
+        node_cpu: the share of their CPU limit that all replicas get.
+        sticky, writes, clients: see `World`.
     """
 
     name: str
@@ -36,6 +39,9 @@ class Scenario:
     seconds: int = HOUR
     replicas: int = MIN_REPLICAS
     sticky: bool = False
+    writes: Rate | None = field(default=lambda second: 100.0)
+    clients: Clients = field(default_factory=Clients)
+    node_cpu: Rate = field(default=lambda second: 1.0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,6 +58,7 @@ class Result:
         counts: the replica count in each second.
         lags: the highest lag in each second.
         scaler: the autoscaler, in its final state.
+        world: the store, in its final state.
     """
 
     pod_minutes: float
@@ -63,6 +70,7 @@ class Result:
     counts: tuple[int, ...]
     lags: tuple[float, ...]
     scaler: Scaler
+    world: World
 
 
 def slow_down_one(world: World) -> None:
@@ -86,7 +94,7 @@ def day(second: int) -> float:
 
 SCENARIOS = (
     Scenario("read spike", steady(2_000), pulse(3_000, 14_000, start=600, seconds=900)),
-    Scenario("write surge above the ceiling", pulse(2_000, 15_000, start=600, seconds=600), steady(3_000)),
+    Scenario("write surge above the ceiling", pulse(2_000, 15_000, start=600, seconds=600), steady(3_000), writes=None),
     Scenario("one slow replica", steady(2_000), steady(3_000), inject_fault=slow_down_one),
     Scenario("steady writes, reads x 3", steady(6_000), pulse(2_000, 6_000, start=600, seconds=1_200), replicas=3),
     Scenario("boot storm", steady(2_000), steady(6_000), inject_fault=restart_all, replicas=3),
@@ -102,6 +110,14 @@ SCENARIOS = (
         replicas=5,
     ),
     Scenario("clients that stay", steady(2_000), pulse(3_000, 9_000, start=600, seconds=1_200), sticky=True),
+    Scenario(
+        "readers in one zone",
+        steady(2_000),
+        pulse(2_000, 9_000, start=600, seconds=1_200),
+        clients=Clients(zones=ZONES[:1]),
+    ),
+    Scenario("busy nodes", steady(2_000), steady(4_500), node_cpu=pulse(1.0, 0.5, start=600, seconds=1_200)),
+    Scenario("writes alone", steady(6_000), steady(0), writes=steady(2_000)),
     Scenario("a day", steady(2_000), day, seconds=4 * HOUR),
 )
 
@@ -113,21 +129,34 @@ SCALERS: dict[str, Callable[[], Scaler]] = {
 }
 
 
-def play(scenario: Scenario, scaler: Scaler, *, seed: int) -> Result:
-    """Plays a scenario to its end."""
-    world = World(scenario.appends, scenario.reads, scenario.fetches, seed=seed, sticky=scenario.sticky)
+def play(scenario: Scenario, scaler: Scaler, *, seed: int, is_ideal: bool = False) -> Result:
+    """Plays a scenario to its end. `World` explains `is_ideal`."""
+    world = World(
+        scenario.appends,
+        scenario.reads,
+        scenario.fetches,
+        seed=seed,
+        sticky=scenario.sticky,
+        writes=scenario.writes,
+        clients=scenario.clients,
+        is_ideal=is_ideal,
+    )
+    balancer = Balancer(scaler.policy if isinstance(scaler, Ours) else Policy())
     world.fill(scenario.replicas)
     counts: list[int] = []
     lags: list[float] = []
     offered = shed = 0.0
     totals: dict[str, tuple[float, float]] = {}
     for _ in range(scenario.seconds):
+        world.node_cpu = scenario.node_cpu(world.second)
         world.step()
         scenario.inject_fault(world)
         lags.append(max((replica.lag_seconds for replica in world.serving), default=math.inf))
         counts.append(len(world.replicas))
         for replica in world.replicas:
             totals[f"{replica.name}/{replica.created}"] = (replica.served, replica.shed)
+        if not is_ideal:
+            balancer.tick(world, metrics_missing=scenario.metrics_missing(world.second))
         scaler.tick(world, metrics_missing=scenario.metrics_missing(world.second))
     offered = sum(served + refused for served, refused in totals.values())
     shed = sum(refused for _, refused in totals.values())
@@ -144,6 +173,7 @@ def play(scenario: Scenario, scaler: Scaler, *, seed: int) -> Result:
         counts=tuple(counts),
         lags=tuple(lags),
         scaler=scaler,
+        world=world,
     )
 
 

@@ -1,12 +1,18 @@
 """The invariants of the autoscaler's decisions under arbitrary loads and faults."""
 
+from urllib.parse import urlencode
+
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
+from sharedlogkv_operator.clients.replicas import build_move_query
+from sharedlogkv_operator.core.autoscaler.balancer import Balance, plan
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Rule
+from sharedlogkv_operator.core.autoscaler.model import IDLE_CPU, SATURATED
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.state import dump_state, load_state
+from sharedlogkv_replica.http_api.move_options import parse_move_request
 from tests.support.operator.fleet import Fleet
 
 cpu = st.floats(0.0, 1.0)
@@ -25,6 +31,7 @@ def policies(draw: st.DrawFn) -> Policy:
         scale_up_window_seconds=draw(st.sampled_from([0.0, 30.0])),
         scale_down_window_seconds=draw(st.sampled_from([0.0, 60.0, 300.0])),
         scale_down_period_seconds=draw(st.sampled_from([0.0, 30.0])),
+        chooses_routing=draw(st.booleans()),
     )
 
 
@@ -47,7 +54,7 @@ class AutoscalerMachine(RuleBasedStateMachine):
             maximum = policy.max_replicas + (fleet.state.replacement is not None)
             assert policy.min_replicas <= decision.desired <= max(maximum, policy.max_replicas)
             if decision.desired < before - 1:
-                assert decision.rule in (Rule.OUT_OF_BOUNDS, Rule.INEFFECTIVE)
+                assert decision.rule is Rule.OUT_OF_BOUNDS
             if decision.desired != before and decision.rule is not Rule.OUT_OF_BOUNDS:
                 reachable = [pod for pod in fleet.pods.values() if pod.is_ready and pod.is_reported]
                 ready = [pod for pod in fleet.pods.values() if pod.is_ready]
@@ -72,6 +79,22 @@ class AutoscalerMachine(RuleBasedStateMachine):
     @rule(served=rates, lag=st.floats(0.0, 100.0), slope=st.floats(-2.0, 1.0))
     def load_all(self, served: float, lag: float, slope: float) -> None:
         self.fleet.set_all(served=served, lag=lag, lag_slope=slope, serve_cpu=None, apply_cpu=None)
+
+    @rule(data=st.data())
+    def set_clients(self, data: st.DataObject) -> None:
+        for pod in self.fleet.pods.values():
+            pod.zone, pod.connections = data.draw(st.sampled_from("abc")), data.draw(st.integers(0, 100))
+            for name in ("write_cpu", "cpu_wait", "refused", "occupancy", "heaviest_share"):
+                setattr(pod, name, data.draw(st.integers(0, 20)) / 20)
+
+    @rule()
+    def balance(self) -> None:
+        balance = Balance()
+        for _ in range(4):
+            moves, balance = plan(self.fleet.observe(), self.fleet.policy, balance, now=self.fleet.now)
+            assert len(moves) < len(self.fleet.pods)
+            for move in moves.values():
+                assert parse_move_request(urlencode(build_move_query(move)).encode()).limit == move.limit > 0
 
     @rule(appends=rates)
     def write(self, appends: float) -> None:
@@ -125,4 +148,6 @@ def test_a_steady_load_moves_the_count_in_one_direction_only(served: float, appe
         fleet.set_all(served=total / fleet.replicas)
         if decision.desired != counts[-1]:
             counts.append(decision.desired)
+    if IDLE_CPU + served * 200e-6 + appends * 100e-6 >= SATURATED - 1e-6:
+        del counts[0]  # saturated replicas hide their demand, so the first step is a guess
     assert counts == sorted(counts) or counts == sorted(counts, reverse=True)

@@ -36,6 +36,7 @@ CHILD_KINDS: Final[Mapping[str, tuple[str, str]]] = {
 KINDS: Final[Mapping[str, tuple[str, str]]] = {
     **CHILD_KINDS,
     constants.KIND: (constants.API_VERSION, constants.PLURAL),
+    "EndpointSlice": ("discovery.k8s.io/v1", "endpointslices"),
     "Event": ("v1", "events"),
     "Lease": ("coordination.k8s.io/v1", "leases"),
     "PodMonitor": ("monitoring.coreos.com/v1", "podmonitors"),
@@ -172,6 +173,10 @@ class KubeClient(Protocol):
 
     async def list_replica_sets(self, namespace: str, selector: str) -> Sequence[JsonObject]:
         """Return the ReplicaSets that match `selector`. This read is always fresh."""
+        ...
+
+    async def list_endpoint_slices(self, namespace: str, service: str) -> Sequence[JsonObject]:
+        """Return the EndpointSlices of a Service. This read is always fresh."""
         ...
 
     async def annotate_pod(self, namespace: str, name: str, annotations: Mapping[str, str | None]) -> None:
@@ -377,6 +382,10 @@ class ApiServer(KubeClient):
     @override
     async def list_replica_sets(self, namespace: str, selector: str) -> Sequence[JsonObject]:
         return await self._list("ReplicaSet", namespace, selector)
+
+    @override
+    async def list_endpoint_slices(self, namespace: str, service: str) -> Sequence[JsonObject]:
+        return await self._list("EndpointSlice", namespace, f"kubernetes.io/service-name={service}")
 
     @override
     async def annotate_pod(self, namespace: str, name: str, annotations: Mapping[str, str | None]) -> None:

@@ -15,7 +15,8 @@ import msgspec
 
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.autoscaler.observation import Sample
+from sharedlogkv_operator.core.autoscaler.balancer import Move
+from sharedlogkv_operator.core.autoscaler.observation import MIN_CPU, Sample
 from sharedlogkv_operator.core.errors import ReplicaUnreachable
 from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
 from sharedlogkv_operator.core.model.leader import LeaderReport
@@ -28,7 +29,6 @@ from sharedlogkv_operator.core.reasons import Reason
 
 REQUEST_SECONDS: Final = 2.0
 DOCUMENT_LIMIT_BYTES: Final = 64 * 1024
-MIN_CPU_LIMIT: Final = 0.001
 
 CONNECTIONS_LIMIT: Final = 64
 """Limits the concurrent requests, and the replicas with an idle connection, so that the memory stays bounded."""
@@ -115,6 +115,14 @@ class ReplicaClient(Protocol):
         """
         ...
 
+    async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
+        """Ask the replica at this address to end some connections.
+
+        Raises:
+            ReplicaUnreachable: the replica refuses, for the reason that the text gives, or there was no answer.
+        """
+        ...
+
 
 class _Log(msgspec.Struct, rename="camel"):
     lag_seconds: float
@@ -151,10 +159,18 @@ class _Load(msgspec.Struct, rename="camel"):
     served_requests: int
     shed_requests: int
     cpu_limit: float
+    write_cpu_seconds: float = 0.0
+    cpu_wait_seconds: float = 0.0
+    served_writes: int = 0
+    connections: int = 0
+    refused_connections: int = 0
+    occupancy: float = 0.0
+    user_occupancy: float = 0.0
+    heaviest_share: float = 0.0
 
     def to_sample(self, log: _Log) -> Sample:
         counters = msgspec.structs.asdict(self)
-        counters["cpu_limit"] = max(self.cpu_limit, MIN_CPU_LIMIT)
+        counters["cpu_limit"] = max(self.cpu_limit, MIN_CPU)
         return Sample(position=log.position, end=log.end, lag_seconds=log.lag_seconds, **counters)
 
 
@@ -314,6 +330,10 @@ class HttpReplicaClient:
         """See `ReplicaClient`."""
         await self._command(ip, login, "/revisions/lost", {"through": str(through)}, recipient="the replica")
 
+    async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
+        """See `ReplicaClient`."""
+        await self._command(ip, login, "/connections/move", build_move_query(move), recipient="the replica")
+
     async def close(self) -> None:
         """Close the connections."""
         await self._keeping.close()
@@ -354,6 +374,17 @@ class HttpReplicaClient:
             return self._closing
         self._kept_until[ip] = now + KEEP_ALIVE_SECONDS
         return self._keeping
+
+
+def build_move_query(move: Move) -> dict[str, str]:
+    """Return the parameters of `POST /connections/move`."""
+    return {
+        "share": f"{move.share:.4f}",
+        "by": "count" if move.is_by_count else "load",
+        "maxShare": f"{move.max_share:.4f}",
+        "limit": str(move.limit),
+        "bounces": str(move.bounces),
+    }
 
 
 def _build_session(connector: aiohttp.TCPConnector, timeout: aiohttp.ClientTimeout) -> aiohttp.ClientSession:

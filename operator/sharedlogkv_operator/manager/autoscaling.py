@@ -1,55 +1,56 @@
-"""The autoscaler's control loop: one task that syncs all autoscaled stores every few seconds.
+"""The autoscaler's control loop: one task that syncs all registered stores every few seconds.
 
-A sync reads the load of every replica, decides, and scales the Deployment. Then it publishes a report and queues a
-pass, which writes the status. The loop is not a kopf timer, because timers put a finalizer on every resource.
+A sync reads the load of every replica, and moves clients. For an autoscaled store, it also decides, scales the
+Deployment, publishes a report, and queues a pass, which writes the status. The loop is not a kopf timer, because timers
+put a finalizer on every resource.
 
-The count is written before the status. After a crash in between, the change is missing from `status.scaling`, and a
-scale-up has no trial. The next operator starts with a warm-up and continues from the current count.
+The count is written before the status. After a crash in between, the change is missing from `status.scaling`. The next
+operator starts with a warm-up and continues from the current count.
 """
 
 import asyncio
 import time
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
 
 from sharedlogkv_operator.clients.kube import KubeClient
-from sharedlogkv_operator.clients.replicas import ReplicaClient, ReplicaStatus
+from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core import constants
-from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
-from sharedlogkv_operator.core.autoscaler.decision import Decision, Rule
-from sharedlogkv_operator.core.autoscaler.observation import MeasuredStart, Observation, PodObservation
-from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS, decide
-from sharedlogkv_operator.core.autoscaler.state import State, load_state
+from sharedlogkv_operator.core.autoscaler import balancer
+from sharedlogkv_operator.core.autoscaler.decision import Decision
+from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS, decide, decide_by_hand
+from sharedlogkv_operator.core.autoscaler.state import State
 from sharedlogkv_operator.core.children.adoption import is_owned
-from sharedlogkv_operator.core.children.manifests import build_selector_text
 from sharedlogkv_operator.core.children.scaling import (
-    INEFFECTIVE_RULES,
     ScalingRegistry,
     ScalingReport,
     autoscaler_owns_replicas,
+    build_ignored_scale_event,
     build_pause_report,
     build_refusal_report,
     build_scaling_report,
+    derive_scaling_events,
     differs_beyond_messages,
+    is_scale_requested,
     parse_scaling,
     read_replicas,
+    restore_state,
 )
 from sharedlogkv_operator.core.errors import KubeRefused, OperatorError, ReplicaUnreachable
 from sharedlogkv_operator.core.json_fields import JsonObject
-from sharedlogkv_operator.core.model.events import EventReason
-from sharedlogkv_operator.core.model.leader import find_leader
-from sharedlogkv_operator.core.model.outcome import Event
-from sharedlogkv_operator.core.model.pods import DELETION_COST, PodView, view_pods
+from sharedlogkv_operator.core.model.pods import DELETION_COST, PodView
 from sharedlogkv_operator.core.model.resource import Resource, parse_resource
 from sharedlogkv_operator.logs import log
+from sharedlogkv_operator.manager.load_observer import LoadObserver, ObservedStore
 from sharedlogkv_operator.metrics import Metrics
 from sharedlogkv_operator.reconcile.dry_run import find_pause
-from sharedlogkv_operator.reconcile.replicas import read_replica_login
 from sharedlogkv_operator.reconcile.report import Reporter
 
 SYNC_SECONDS: Final = 5.0
+QUIET_SYNC_SECONDS: Final = 30.0
+"""The period for a store that is not autoscaled, while none of its replicas is busy."""
 SYNC_TIMEOUT_SECONDS: Final = 30.0
 """The deadline of one sync. Each request in it has a shorter deadline."""
 REFRESH_SECONDS: Final = 60.0
@@ -64,18 +65,24 @@ class _TrackedStore:
     Attributes:
         uid: the store's uid.
         state: the state of the last decision.
+        observer: reads its load.
+        balance: the state of the balancer.
+        observed_at: the time of the last observation, in seconds since the epoch.
         published: the last published report, if any.
         published_at: its time, in seconds since the epoch.
     """
 
     uid: str
     state: State
+    observer: LoadObserver
+    balance: balancer.Balance = field(default_factory=balancer.Balance)
+    observed_at: float = 0.0
     published: ScalingReport | None = None
     published_at: float = 0.0
 
 
 class AutoscalingLoop:
-    """Scales the Deployments of the registered stores."""
+    """Scales the Deployments of the registered stores, and moves their clients."""
 
     def __init__(
         self,
@@ -157,79 +164,98 @@ class AutoscalingLoop:
             self._stores.pop(key, None)
             return
         tracked = self._track(resource)
-        if resource.annotations.get(constants.PAUSE_SCALING_ANNOTATION) == "true":
-            previous = self._previous(tracked, body)
-            tracked.state = load_state(previous.get("memory"))
-            self._publish(key, tracked, build_pause_report(previous))
-            return
+        if not resource.spec.is_autoscaled:
+            tracked.state, tracked.published = State(), None
+            is_quiet = not (tracked.balance.is_busy or tracked.balance.is_moving)
+            if is_quiet and self._now().timestamp() - tracked.observed_at < QUIET_SYNC_SECONDS:
+                return
         deployment = await self._kube.get_child("Deployment", namespace, name)
         replicas = None if deployment is None else read_replicas(deployment)
         if deployment is None or replicas is None or not is_owned(deployment, resource.identity):
             return
-        pods, observation = await self._observe(resource, replicas=replicas)
-        now = self._now()
-        policy = resource.spec.autoscaling.policy
-        decision = decide(observation, policy, tracked.state, now=now.timestamp())
-        if decision.desired != replicas or not autoscaler_owns_replicas(deployment):
-            deployment = await self._read_deployment_if_unchanged(resource, replicas=replicas)
-            if deployment is None:
-                return  # the next sync decides again
+        tracked.observed_at = self._now().timestamp()
+        observed = await tracked.observer.observe(resource, replicas=replicas)
+        await self._move_clients(resource, tracked, observed)
+        if resource.spec.is_autoscaled and (decision := self._decide(resource, tracked, observed)) is not None:
+            is_applied = decision.desired == replicas and autoscaler_owns_replicas(deployment)
+            if is_applied or await self._apply(resource, tracked, observed, decision):
+                await self._report(resource, tracked, decision, replicas=replicas)
+
+    async def _move_clients(self, resource: Resource, tracked: _TrackedStore, observed: ObservedStore) -> None:
+        """Sends the balancer's requests. A lost one is only logged, because the next round measures again."""
+        key, policy, now = resource.identity.key, resource.spec.scaling_policy, self._now().timestamp()
+        moves, tracked.balance = balancer.plan(observed.observation, policy, tracked.balance, now=now)
+
+        async def send(pod: PodView) -> None:
+            assert pod.ip is not None, "the replica has reported its load"
+            assert observed.login is not None, "the replica has reported its load"
             try:
-                await self._scale(resource, deployment, pods=pods, decision=decision, replicas=replicas)
-            except KubeRefused as error:
-                self._publish(
-                    key, tracked, build_refusal_report(decision.desired, str(error), self._previous(tracked, body))
-                )
-                raise
-        tracked.state = decision.state
+                await self._replica_client.move_clients(pod.ip, observed.login, moves[pod.name])
+            except ReplicaUnreachable as error:
+                log.warning("a replica did not move its clients", resource=key, pod=pod.name, error=str(error))
+
+        if moves:
+            log.info("moving clients", resource=key, shares={pod: round(move.share, 2) for pod, move in moves.items()})
+            await asyncio.gather(*(send(pod) for pod in observed.pods if pod.name in moves))
+
+    def _decide(self, resource: Resource, tracked: _TrackedStore, observed: ObservedStore) -> Decision | None:
+        """Returns the decision. While scaling is paused and nobody scales by hand, reports this and returns None."""
+        spec, now = resource.spec, self._now().timestamp()
+        observation = replace(observed.observation, is_moving=tracked.balance.is_moving)
+        if resource.annotations.get(constants.PAUSE_SCALING_ANNOTATION) != "true":
+            return decide(observation, spec.scaling_policy, tracked.state, now=now)
+        previous = self._previous(tracked, resource.raw)
+        tracked.state = restore_state(previous)
+        if is_scale_requested(spec, previous):
+            return decide_by_hand(observation, spec.scaling_policy, tracked.state, replicas=spec.replicas, now=now)
+        report = build_pause_report(previous, replicas=observation.replicas, spec_replicas=spec.replicas)
+        self._publish(resource.identity.key, tracked, report)
+        return None
+
+    async def _apply(
+        self, resource: Resource, tracked: _TrackedStore, observed: ObservedStore, decision: Decision
+    ) -> bool:
+        """Writes the decided count. Returns False if the store has changed, so that the next sync must decide again."""
+        replicas = observed.observation.replicas
+        deployment = await self._read_deployment_if_unchanged(resource, replicas=replicas)
+        if deployment is None:
+            return False
+        try:
+            await self._scale(resource, deployment, pods=observed.pods, decision=decision, replicas=replicas)
+        except KubeRefused as error:
+            report = build_refusal_report(decision.desired, str(error), self._previous(tracked, resource.raw))
+            self._publish(resource.identity.key, tracked, report)
+            raise
+        return True
+
+    async def _report(self, resource: Resource, tracked: _TrackedStore, decision: Decision, *, replicas: int) -> None:
+        """Keeps the state of an applied decision, publishes its report, and posts its events."""
+        spec, now, previous = resource.spec, self._now(), self._previous(tracked, resource.raw)
+        tracked.state, is_requested = decision.state, is_scale_requested(spec, previous)
         is_warming_up = now.timestamp() - decision.state.observed_since < WARM_UP_SECONDS
-        if is_warming_up and decision.desired == replicas and parse_scaling(body):
+        if is_warming_up and decision.desired == replicas and "specReplicas" in previous and not is_requested:
             return  # keep the previous operator's report during the warm-up
-        scaling = build_scaling_report(decision, self._previous(tracked, body), replicas=replicas, now=now)
-        before = tracked.published
-        if self._publish(key, tracked, scaling):
-            await self._reporter.post(resource.identity, _derive_events(decision, before, replicas=replicas))
+        events = derive_scaling_events(decision, tracked.published, replicas=replicas)
+        if is_requested and spec.replicas != decision.desired:
+            events += (build_ignored_scale_event(spec_replicas=spec.replicas, desired=decision.desired),)
+        scaling = build_scaling_report(decision, previous, replicas=replicas, spec_replicas=spec.replicas, now=now)
+        if self._publish(resource.identity.key, tracked, scaling):
+            await self._reporter.post(resource.identity, events)
 
     def _track(self, resource: Resource) -> _TrackedStore:
         """Returns the loop's data about the store. After a restart, it is loaded from the status."""
         key = resource.identity.key
         tracked = self._stores.get(key)
         if tracked is None or tracked.uid != resource.identity.uid:
-            state = load_state(parse_scaling(resource.raw).get("memory"))
-            tracked = self._stores[key] = _TrackedStore(resource.identity.uid, state)
+            state = restore_state(parse_scaling(resource.raw))
+            observer = LoadObserver(self._kube, self._replica_client, now=self._now)
+            tracked = self._stores[key] = _TrackedStore(resource.identity.uid, state, observer)
         return tracked
 
     def _previous(self, tracked: _TrackedStore, body: JsonObject) -> JsonObject:
         """Returns the last published `status.scaling`, which a pass may not have written yet."""
         published = tracked.published
         return published.status if published is not None and published.status is not None else parse_scaling(body)
-
-    async def _observe(self, resource: Resource, *, replicas: int) -> tuple[Sequence[PodView], Observation]:
-        """Returns the store's pods and their samples, which are read concurrently."""
-        identity = resource.identity
-        listed = await self._kube.list_pods(identity.namespace, build_selector_text(identity))
-        pods = view_pods(listed, deployment_name=identity.name)
-        login = await read_replica_login(self._kube, identity)
-        answers = await asyncio.gather(*(self._read_status(pod, login) for pod in pods))
-        statuses = {pod.name: status for pod, status in zip(pods, answers, strict=True) if status is not None}
-        reports = {name: status.leadership for name, status in statuses.items() if status.leadership is not None}
-        leader = find_leader(reports).leader
-        now = self._now()
-        observed = tuple(
-            _observe_pod(pod, statuses.get(pod.name), is_leader=leader is not None and pod.name == leader.name, now=now)
-            for pod in pods
-        )
-        has_donor = resource.spec.starts_from_peers and any(status.matches_digest for status in statuses.values())
-        return pods, Observation(replicas, observed, has_donor)
-
-    async def _read_status(self, pod: PodView, login: ReplicaLogin | None) -> ReplicaStatus | None:
-        """Returns the replica's status, or None if it is unreachable."""
-        if pod.ip is None or login is None:
-            return None
-        try:
-            return await self._replica_client.read_status(pod.ip, login)
-        except ReplicaUnreachable:
-            return None
 
     async def _read_deployment_if_unchanged(self, resource: Resource, *, replicas: int) -> JsonObject | None:
         """Returns the live Deployment, or None if the store or the replica count changed since the sync began.
@@ -284,34 +310,4 @@ class AutoscalingLoop:
 
 
 def _needs_sync(resource: Resource) -> bool:
-    return resource.spec.is_autoscaled and resource.identity.deletion_time is None
-
-
-def _observe_pod(pod: PodView, status: ReplicaStatus | None, *, is_leader: bool, now: datetime) -> PodObservation:
-    sample, start = (None, None) if status is None else (status.load, status.start)
-    measured = None
-    if start is not None and start.is_done:
-        # The time of the pod's condition `Ready` can't be used, because it changes with each failure of the probe.
-        measured = MeasuredStart(start.is_from_peer, pod.launch_seconds + start.seconds)
-    elif start is not None and start.is_from_peer:
-        sample = None  # the rest of the snapshot would count as the cost of the replica's first requests
-    return PodObservation(
-        name=pod.name,
-        is_ready=pod.is_ready,
-        age_seconds=(now - pod.created).total_seconds() if pod.created is not None else 0.0,
-        is_leader=is_leader,
-        sample=sample,
-        start=measured,
-        is_first_run=pod.ip is not None and not pod.has_restarted,
-    )
-
-
-def _derive_events(decision: Decision, before: ScalingReport | None, *, replicas: int) -> tuple[Event, ...]:
-    """Returns an event for a changed count, or for a new problem that more replicas cannot solve."""
-    if decision.desired != replicas:
-        text = f"{replicas} → {decision.desired} replicas, {decision.rule.value}: {decision.message}"
-        return (Event(decision.rule is Rule.INEFFECTIVE, EventReason.SCALED.value, text),)
-    known = {condition.reason for condition in before.conditions} if before is not None else set()
-    if decision.rule in INEFFECTIVE_RULES and decision.rule.value not in known:
-        return (Event(True, decision.rule.value, decision.message),)
-    return ()
+    return resource.spec.is_load_observed and resource.identity.deletion_time is None

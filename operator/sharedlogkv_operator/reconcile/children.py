@@ -36,7 +36,12 @@ from sharedlogkv_operator.core.children.manifests import (
     build_service,
     parse_bootstrap_servers,
 )
-from sharedlogkv_operator.core.children.scaling import add_initial_replicas, autoscaler_owns_replicas, count_replicas
+from sharedlogkv_operator.core.children.scaling import (
+    ScalingRegistry,
+    add_initial_replicas,
+    autoscaler_owns_replicas,
+    count_replicas,
+)
 from sharedlogkv_operator.core.children.upgrade import add_upgrade_labels, has_current_generation
 from sharedlogkv_operator.core.children.write_mode import Workload, choose_write_mode, parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
@@ -91,10 +96,13 @@ class _Group:
 class Children:
     """Manages the objects that stores own."""
 
-    def __init__(self, kube: KubeClient, *, config: Config, now: Callable[[], datetime]) -> None:
+    def __init__(
+        self, kube: KubeClient, *, config: Config, scaling_registry: ScalingRegistry, now: Callable[[], datetime]
+    ) -> None:
         """Create the step. All stores share it."""
         self._kube = kube
         self._config = config
+        self._scaling_registry = scaling_registry
         self._now = now
         self._altered = AlteredWrites()
         self._pause = RolloutPause(kube)
@@ -287,12 +295,17 @@ class Children:
         return [(child, await self._dry_run(child)) for child in children if is_due(child)]
 
     async def _choose_spec(self, resource: Resource, deployment: JsonObject | None, *, keeps_brokers: bool) -> Spec:
-        """Return the spec with the write mode, replica count and brokers that the Deployment should have now.
+        """Return the spec with the write mode, replica count, routing and brokers that the children should have now.
 
         With `keeps_brokers`, an existing Deployment keeps its brokers and its login.
         """
         write_mode = await self._choose_write_mode(resource, deployment)
-        spec = structs.replace(resource.spec, write_mode=write_mode, replicas=count_replicas(resource.spec, deployment))
+        spec = structs.replace(
+            resource.spec,
+            write_mode=write_mode,
+            replicas=count_replicas(resource.spec, deployment),
+            service=self._scaling_registry.choose_service(resource),
+        )
         if keeps_brokers and deployment is not None and (brokers := parse_bootstrap_servers(deployment)):
             spec = keep_applied_login(spec, deployment, brokers)
         return spec

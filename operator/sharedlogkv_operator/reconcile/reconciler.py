@@ -86,7 +86,7 @@ class Reconciler:
         self._now = now
         self._access = AccessStep(kube, now=now)
         self._prefixes = config.allowed_topics
-        self._children = Children(kube, config=config, now=now)
+        self._children = Children(kube, config=config, scaling_registry=scaling_registry, now=now)
         self._observer = ReplicaObserver(kube, replica_client)
         self._reporter = Reporter(
             kube, scaling_registry=scaling_registry, instance=instance, now=now, lease=config.lease

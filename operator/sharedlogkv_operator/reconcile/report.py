@@ -85,6 +85,8 @@ class Reporter:
         mode = resource.spec.autoscaling.mode if isinstance(resource, Resource) else ScalingMode.NONE
         if mode is not ScalingMode.BUILT_IN or identity.deletion_time is not None:
             self._scaling_registry.forget(key)
+            if isinstance(resource, Resource) and resource.spec.is_load_observed and pause is None:
+                self._scaling_registry.register(key)  # its clients still move
             return NO_SCALING
         if (halt := pause or _find_suspension(resource)) is not None:
             self._scaling_registry.forget(key)

@@ -16,6 +16,7 @@ from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.replicas import ReplicaStatus
 from sharedlogkv_operator.core.access.access_file import Issuer
 from sharedlogkv_operator.core.access.store_secrets import ReplicaLogin
+from sharedlogkv_operator.core.autoscaler.balancer import Move
 from sharedlogkv_operator.core.errors import (
     KafkaRefused,
     KafkaSettingsRefused,
@@ -78,6 +79,7 @@ class FakeKube:
         self.resources: dict[tuple[str, str], Manifest] = {}
         self.children: dict[tuple[str, str, str], Manifest] = {}
         self.pods: list[Manifest] = []
+        self.endpoint_slices: list[Manifest] = []
         self.replica_sets: list[Manifest] = []
         self.secrets: dict[tuple[str, str], Manifest] = {}
         self.secret_errors: dict[str, Exception] = {}  # raised by reads of the Secret with this name
@@ -331,6 +333,11 @@ class FakeKube:
         with self._read("list_replica_sets", fresh=True):
             return _select(self.replica_sets, namespace, selector)
 
+    async def list_endpoint_slices(self, namespace: str, service: str) -> Sequence[Manifest]:
+        """See `KubeClient`."""
+        with self._read("list_endpoint_slices", fresh=True):
+            return _select(self.endpoint_slices, namespace, f"kubernetes.io/service-name={service}")
+
     async def annotate_pod(self, namespace: str, name: str, annotations: Mapping[str, str | None]) -> None:
         """See `KubeClient`."""
         with self._call("annotate_pod"):
@@ -581,6 +588,7 @@ class FakeReplicas:
         self.take_over_error = ""
         self.loss_reports: list[tuple[str, int]] = []
         self.loss_report_error = ""
+        self.moves: list[tuple[str, Move]] = []
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
         """See `ReplicaClient`."""
@@ -606,6 +614,10 @@ class FakeReplicas:
         self.loss_reports.append((ip, through))
         if self.loss_report_error:
             raise ReplicaUnreachable(self.loss_report_error)
+
+    async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
+        """See `ReplicaClient`."""
+        self.moves.append((ip, move))
 
 
 class _Interfered:

@@ -1,5 +1,6 @@
 """Fake replicas with loads that a test sets, evaluated by the autoscaler's rules."""
 
+from collections import defaultdict
 from dataclasses import dataclass, field
 
 from sharedlogkv_operator.core.autoscaler.decision import Decision
@@ -24,6 +25,9 @@ class Pod:
         lag_slope: the growth of the lag per second.
         applied, served, shed: records and requests per second.
         apply_cpu, serve_cpu: CPUs, or None for the default costs.
+        writes, write_cpu: writes of clients per second, and their CPUs.
+        cpu_wait: the share of the time in which it waits for the CPU.
+        refused: refused connections per second.
     """
 
     is_ready: bool = True
@@ -41,13 +45,24 @@ class Pod:
     uptime: float = 3600.0
     start: MeasuredStart | None = None
     is_first_run: bool = False
+    writes: float = 0.0
+    write_cpu: float = 0.0
+    cpu_wait: float = 0.0
+    refused: float = 0.0
+    connections: int = 100
+    occupancy: float = 0.01
+    user_occupancy: float = 0.0
+    heaviest_share: float = 0.01
+    node: str = ""
+    zone: str = ""
     totals: dict[str, float] = field(default_factory=dict)
 
     def advance(self, seconds: float) -> None:
         """Lets time pass."""
         rates = {
             "applied": self.applied,
-            "served": self.served,
+            "served": self.served + self.writes,
+            **{name: getattr(self, name) for name in ("writes", "write_cpu", "cpu_wait", "refused")},
             "shed": self.shed,
             "apply_cpu": self.applied * 100e-6 if self.apply_cpu is None else self.apply_cpu,
             "serve_cpu": IDLE_CPU + self.served * 200e-6 if self.serve_cpu is None else self.serve_cpu,
@@ -60,7 +75,7 @@ class Pod:
 
     def observe(self, name: str, *, end: float, appends: float) -> PodObservation:
         """Returns the pod as the autoscaler sees it."""
-        totals = {key: self.totals.get(key, 0.0) for key in ("applied", "served", "shed", "apply_cpu", "serve_cpu")}
+        totals = defaultdict(float, self.totals)
         behind = self.lag * appends if self.applied else end
         sample = Sample(
             uptime_seconds=self.uptime,
@@ -74,9 +89,19 @@ class Pod:
             served_requests=int(totals["served"]),
             shed_requests=int(totals["shed"]),
             cpu_limit=self.limit,
+            write_cpu_seconds=totals["write_cpu"],
+            cpu_wait_seconds=totals["cpu_wait"],
+            served_writes=int(totals["writes"]),
+            connections=self.connections,
+            refused_connections=int(totals["refused"]),
+            occupancy=self.occupancy,
+            user_occupancy=self.user_occupancy,
+            heaviest_share=self.heaviest_share,
         )
         reported = sample if self.is_reported else None
-        return PodObservation(name, self.is_ready, self.age, self.is_leader, reported, self.start, self.is_first_run)
+        return PodObservation(
+            name, self.is_ready, self.age, self.is_leader, reported, self.start, self.is_first_run, self.node, self.zone
+        )
 
 
 class Fleet:
@@ -106,19 +131,29 @@ class Fleet:
             for name, value in load.items():
                 setattr(pod, name, value)
 
+    def set_each(self, **values: list) -> None:
+        """Sets these attributes, with one value for each replica."""
+        for name, column in values.items():
+            for pod, value in zip(self.pods.values(), column, strict=True):
+                setattr(pod, name, value)
+
     def sync(self, count: int = 1) -> Decision:
         """Evaluates the rules `count` times, 5 s apart. Returns the last decision without applying it."""
         for _ in range(count - 1):
             self._sync()
         return self._sync()
 
-    def _sync(self) -> Decision:
+    def observe(self) -> Observation:
+        """Lets one sync period pass, and returns the store as the operator sees it."""
         self.now += SYNC_SECONDS
         self.end += self.appends * SYNC_SECONDS
         for pod in self.pods.values():
             pod.advance(SYNC_SECONDS)
         pods = tuple(pod.observe(name, end=self.end, appends=self.appends) for name, pod in self.pods.items())
-        decision = decide(Observation(self.replicas, pods, self.has_donor), self.policy, self.state, now=self.now)
+        return Observation(self.replicas, pods, self.has_donor, prefers_zone=not self.state.is_cross_zone)
+
+    def _sync(self) -> Decision:
+        decision = decide(self.observe(), self.policy, self.state, now=self.now)
         self.state = decision.state
         return decision
 

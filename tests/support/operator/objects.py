@@ -47,7 +47,7 @@ def build_resource_body(*, spec: Manifest | None = None, metadata: Manifest | No
             "access": {"mode": "Authenticated", **overrides.pop("access", {})},
             "tls": {"mode": "Enabled", "caOverlapSeconds": 86400, **overrides.pop("tls", {})},
             "networkPolicy": {"enabled": True},
-            "service": {"type": "ClusterIP", "trafficDistribution": "PreferClose"},
+            "service": {"type": "ClusterIP"},
             **overrides,
         },
         **top,

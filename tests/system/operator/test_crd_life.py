@@ -47,7 +47,7 @@ async def test_defaults_are_filled_in(cluster: Cluster, environment: Environment
         "access": {"mode": "Authenticated"},
         "tls": {"mode": "Enabled", "caOverlapSeconds": 86400},
         "networkPolicy": {"enabled": True},
-        "service": {"type": "ClusterIP", "trafficDistribution": "PreferClose"},
+        "service": {"type": "ClusterIP"},
     }
 
 

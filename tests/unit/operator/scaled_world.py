@@ -111,6 +111,7 @@ class ScaledWorld(World):
             served_requests=int(served),
             shed_requests=0,
             cpu_limit=1.0,
+            connections=20 if share else 0,
         )
         report = LeaderReport(is_leader=name == self.leader, name=self.leader or None, term=1, refusal="")
         status = ReplicaStatus(True, "Serving", "serving", 0.0, leadership=report, load=load)

@@ -1,5 +1,7 @@
 """Scale-downs and the order in which pods are removed."""
 
+import pytest
+
 from sharedlogkv_operator.core.autoscaler.decision import Rule
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.state import State
@@ -55,3 +57,31 @@ def test_the_youngest_pod_is_removed_first_and_the_leader_last() -> None:
     fleet.pods["store-4"].age = 100.0
     removal_order = next(decision.removal_order for decision in iter(fleet.sync, None) if decision.removal_order)
     assert removal_order == ("store-4", "store-2", "store-3", "store-1")
+
+
+@pytest.mark.parametrize("room", ["occupancy", "user_occupancy"])
+@pytest.mark.parametrize(("watchers", "desired"), [(125, 3), (60, 2)])
+def test_down_leaves_room_for_the_connections(room, watchers, desired):
+    fleet = Fleet(3, served=0.0, **{room: watchers / 3 / 50})
+    assert min(fleet.sync().desired for _ in range(SETTLED)) == desired
+
+
+@pytest.mark.parametrize("place", ["zone", "node"])
+@pytest.mark.parametrize("leader", range(1, 7))
+def test_every_scale_down_keeps_the_spread(place, leader):
+    fleet = Fleet(6, policy=Policy(min_replicas=1, max_replicas=3), served=10.0)
+    fleet.set_each(age=[900.0, 800.0, 700.0, 600.0, 500.0, 400.0], **{place: list("aaabbc")})
+    fleet.pods[f"store-{leader}"].is_leader = True
+    fleet.apply(fleet.sync())
+    assert sorted(getattr(pod, place) for pod in fleet.pods.values()) == list("abc")
+    assert f"store-{leader}" in fleet.pods
+
+
+def test_down_waits_a_whole_window_after_an_outage_of_the_metrics():
+    fleet = Fleet(5, served=10.0)
+    fleet.sync(5)
+    fleet.set_all(is_reported=False)
+    fleet.sync(SETTLED)
+    fleet.set_all(is_reported=True)
+    assert {fleet.sync().desired for _ in range(59)} == {5}
+    assert fleet.sync(2).desired == 4

@@ -5,16 +5,9 @@ import pytest
 from sharedlogkv_operator.core.autoscaler.decision import Rule
 from sharedlogkv_operator.core.autoscaler.observation import MeasuredStart, Observation
 from sharedlogkv_operator.core.autoscaler.policy import Policy
-from sharedlogkv_operator.core.autoscaler.rules import RULES, decide
+from sharedlogkv_operator.core.autoscaler.rules import decide
 from sharedlogkv_operator.core.autoscaler.state import State
 from tests.support.operator.fleet import EPOCH, SETTLED, Fleet, Pod
-
-
-def test_the_rules_are_tried_in_the_order_in_which_they_are_listed() -> None:
-    names = [rule.__name__.strip("_") for rule in RULES]
-    listed = [rule.name.lower() for rule in Rule if rule is not Rule.STEADY]
-    aliases = {"straggler": "evaluate", "ineffective": "evaluate"}
-    assert names == [aliases.get(name, name) for name in listed]
 
 
 def test_a_store_that_keeps_up_is_left_alone() -> None:
@@ -123,16 +116,32 @@ def test_write_bound_reports_the_capacity_and_the_needed_cpu() -> None:
     decision = fleet.sync(10)
     assert (decision.rule, decision.desired) == (Rule.WRITE_BOUND, 3)
     assert decision.message.startswith(
-        "append rate 9,500/s is close to a replica's capacity of 10,000/s at 1 CPU: more replicas can't help; "
-        "each replica needs 1.3 CPU"
+        "writes of 9,500 records/s need 95% of the 1 CPU of store-1: more replicas can't"
     )
+    assert decision.message.endswith("split the store")
 
 
-def test_write_bound_holds_where_records_leave_no_room_for_reads() -> None:
-    fleet = Fleet(3, appends=7_200.0, served=3_000.0)
+@pytest.mark.parametrize(("served", "rule", "desired"), [(900.0, Rule.WRITE_BOUND, 3), (1_800.0, Rule.READ_STEAL, 6)])
+def test_the_count_follows_the_reads_although_records_take_the_target_utilization(served, rule, desired) -> None:
+    decision = Fleet(3, appends=7_200.0, served=served).sync(10)
+    assert (decision.rule, decision.desired) == (rule, desired)
+
+
+def test_a_wait_for_the_cpu_is_not_blamed_on_the_brokers() -> None:
+    fleet = Fleet(3, appends=6_000.0, served=0.0, lag=6.0, lag_slope=0.5)
+    fleet.set_all(applied=3_000.0, cpu_wait=0.69)
     decision = fleet.sync(10)
     assert (decision.rule, decision.desired) == (Rule.WRITE_BOUND, 3)
-    assert "takes 72% of every replica's 1 CPU" in decision.message
+    assert decision.message.endswith("the nodes are busy, so raise the CPU request")
+
+
+@pytest.mark.parametrize("zones", [["", ""], ["a", "b"]])
+def test_one_heavy_connection_is_named_and_changes_neither_count_nor_routing(zones) -> None:
+    fleet = Fleet(2, policy=Policy())
+    fleet.set_each(served=[3_950.0, 0.0], heaviest_share=[1.0, 0.0], zone=zones)
+    decision = fleet.sync(SETTLED)
+    assert (decision.rule, decision.desired, decision.state.is_cross_zone) == (Rule.HEAVY_CONNECTION, 2, False)
+    assert decision.message.startswith("store-1 uses 100% of its CPU, and one connection causes 100%")
 
 
 def surging(*, served: float) -> Fleet:
@@ -154,13 +163,10 @@ def test_a_short_write_surge_adds_no_replicas() -> None:
 
 def test_a_long_write_surge_spreads_the_reads_and_then_holds() -> None:
     fleet = surging(served=1_500.0)
-    while (spread := fleet.sync()).desired == 2:
-        assert spread.rule in (Rule.STEADY, Rule.WRITE_BOUND)
+    for _ in range(30):
+        fleet.apply(fleet.sync(), serves=True)
+        fleet.set_all(served=3_000.0 / fleet.replicas, applied=10_000 - 6_000 / fleet.replicas, lag=30.0)
     # Reads take 0.6 CPU. Each of two replicas applies 7,000 records/s, each of six 9,000. A seventh gains too little.
-    assert (spread.rule, spread.desired) == (Rule.CATCH_UP, 6)
-    assert "6 replicas apply 9,0" in spread.message
-    fleet.apply(spread, serves=True, served=500.0)
-    fleet.set_all(served=500.0, applied=9_000.0)
     held = [fleet.sync() for _ in range(20)]
     assert {(decision.rule, decision.desired) for decision in held} == {(Rule.WRITE_BOUND, 6)}
 

@@ -137,3 +137,10 @@ def test_the_replacement_is_cancelled_if_the_wrong_pod_was_removed() -> None:
     assert (decision.rule, decision.desired, decision.state.replacement) == (Rule.STRAGGLER, 3, None)
     fleet.set_all(lag=0.0, lag_slope=0.0)
     assert fleet.sync(10).rule is Rule.STEADY
+
+
+def test_a_replacement_waits_for_the_scale_up_window() -> None:
+    fleet = straggling()
+    fleet.policy = replace(fleet.policy, scale_up_window_seconds=100.0)
+    assert {fleet.sync().desired for _ in range(20)} == {3}
+    assert fleet.sync().desired == 4

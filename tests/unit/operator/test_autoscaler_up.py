@@ -1,6 +1,4 @@
-"""Scale-ups, their limits and their trials."""
-
-from dataclasses import replace
+"""Scale-ups, their limits, and clients that do not move."""
 
 import pytest
 
@@ -18,8 +16,7 @@ def test_read_steal_scales_to_the_target_utilization() -> None:
     # 12,000 requests a second take 2.4 CPU, and each replica has 0.75 - 0.2 for them.
     assert (decision.rule, decision.desired, decision.limit) == (Rule.READ_STEAL, 5, None)
     assert decision.message == (
-        "requests take 2.40 CPU in total, and records 0.20 of each replica's 1 CPU: "
-        "5 replicas keep utilization below 75%"
+        "reads need 2.40 CPU in total, and a replica has 0.55 of its 1 CPU for them: this takes 5 replicas"
     )
 
 
@@ -108,32 +105,19 @@ def scaled_up(*, reads: float = 4_000.0, **newcomers: float) -> Fleet:
     return fleet
 
 
-def test_an_ineffective_scale_up_is_undone_and_backs_off() -> None:
+def test_clients_that_do_not_move_are_reported_and_one_idle_replica_waits_for_them() -> None:
     fleet = scaled_up(served=0.0)
-    count = fleet.replicas
-    decisions = [fleet.sync() for _ in range(7)]
-    assert {decision.desired for decision in decisions[:-1]} == {count}
-    undone = decisions[-1]
-    assert (undone.rule, undone.desired) == (Rule.INEFFECTIVE, 2)
-    assert not {"store-1", "store-2"} & set(undone.removal_order), "the old replicas stay"
-    fleet.apply(undone)
-    blocked = fleet.sync(100)
-    assert (blocked.rule, blocked.desired) == (Rule.INEFFECTIVE, 2)
-    assert fleet.sync(25).rule is Rule.READ_STEAL
-
-
-def test_the_backoff_doubles_and_a_successful_trial_resets_it() -> None:
-    fleet = scaled_up(served=0.0)
-    fleet.apply(fleet.sync(7))
-    assert fleet.state.backoff_seconds == 600
-    fleet.apply(fleet.sync(121), serves=True, age=1.0, served=0.0)
-    fleet.apply(fleet.sync(7))
-    assert fleet.state.backoff_seconds == 1200
-    fleet.state = replace(fleet.state, blocked_until=0.0)
-    fleet.apply(fleet.sync(), serves=True, age=1.0)
-    fleet.set_all(served=8_000.0 / fleet.replicas)
-    fleet.sync(8)
-    assert (fleet.state.trial, fleet.state.backoff_seconds) == (None, 0.0)
+    assert (fleet.replicas, fleet.sync(3).rule) == (4, Rule.REBALANCING)
+    counts = []
+    for _ in range(300):
+        fleet.apply(decision := fleet.sync())
+        counts.append(fleet.replicas)
+    assert counts == [4] * counts.index(3) + [3] * counts.count(3)
+    assert counts.index(3) >= 60, "the scale-down window"
+    assert decision.rule is Rule.INEFFECTIVE
+    assert {"store-1", "store-2"} < set(fleet.pods)
+    fleet.set_all(served=4_000.0)
+    assert fleet.sync().desired > 3, "there is no ban"
 
 
 def test_a_scale_up_that_helped_stays() -> None:
@@ -148,27 +132,9 @@ def test_sticky_clients_do_not_turn_the_old_replicas_into_stragglers() -> None:
     assert fleet.replicas > 4, "most are new"
     for number, slope in ((1, 0.3), (2, 0.4)):
         fleet.pods[f"store-{number}"].lag, fleet.pods[f"store-{number}"].lag_slope = 20.0, slope
-    decisions = [fleet.sync() for _ in range(7)]
+    decisions = [fleet.sync() for _ in range(20)]
     assert Rule.STRAGGLER not in {decision.rule for decision in decisions}
-    assert (decisions[-1].rule, decisions[-1].desired) == (Rule.INEFFECTIVE, 2)
-
-
-def test_a_lag_that_falls_for_a_moment_is_no_proof_that_a_scale_up_helped() -> None:
-    fleet = Fleet(2, served=4_000.0, lag=20.0, lag_slope=0.2)
-    fleet.apply(fleet.sync(4), serves=True, age=1.0, served=0.0)
-    fleet.set_all(lag_slope=-0.1)
-    assert fleet.sync(7).rule is Rule.INEFFECTIVE
-
-
-@pytest.mark.parametrize(("takes", "rule"), [(True, Rule.READ_STEAL), (False, Rule.INEFFECTIVE)])
-def test_a_small_scale_up_succeeds_if_the_new_replica_takes_its_share(takes: bool, rule: Rule) -> None:
-    """The twelfth replica relieves the others by a twelfth, which is less than the usual 10 %."""
-    fleet = Fleet(11, served=3_500.0, policy=Policy(max_replicas=12))
-    fleet.apply(fleet.sync(4), serves=True, age=1.0, served=0.0)
-    assert fleet.replicas == 12
-    if takes:
-        fleet.set_all(served=3_500.0 * 11 / 12)
-    assert fleet.sync(7).rule is rule
+    assert (decisions[-1].rule, decisions[-1].desired) == (Rule.INEFFECTIVE, fleet.replicas)
 
 
 def test_a_stuck_scale_up_blocks_a_replacement_for_ten_minutes_at_most() -> None:
@@ -188,7 +154,47 @@ def test_a_scale_up_during_which_load_grew_is_not_blamed_for_it() -> None:
     assert fleet.sync(7).rule is not Rule.INEFFECTIVE
 
 
-def test_a_manual_change_of_the_count_ends_the_trial() -> None:
-    fleet = scaled_up(served=0.0)
-    fleet.replicas += 1
-    assert fleet.sync().state.trial is None
+@pytest.mark.parametrize("count", [1, 2, 3, 5])
+@pytest.mark.parametrize("served", [0.0, 200.0])
+def test_writes_that_saturate_every_replica_add_none(count, served):
+    fleet = Fleet(count, policy=Policy(min_replicas=count), served=served)
+    fleet.sync(SETTLED)
+    fleet.set_all(writes=5_000.0, write_cpu=0.75)
+    decisions = [fleet.sync() for _ in range(120)]
+    assert ({each.desired for each in decisions}, decisions[-1].rule) == ({count}, Rule.WRITE_BOUND)
+
+
+def test_the_work_of_the_leader_takes_its_room_for_reads():
+    fleet = Fleet(2, served=2_500.0)
+    assert fleet.sync(SETTLED).desired == 2
+    fleet.set_each(write_cpu=[0.5, 0.0], served=[1_300.0, 3_700.0])
+    assert fleet.sync(20).desired == 3
+
+
+def test_saturated_replicas_get_help_at_the_highest_target_utilization():
+    assert Fleet(2, policy=Policy(read_utilization=0.95), served=3_900.0).sync(SETTLED).desired == 3
+
+
+@pytest.mark.parametrize("load", [{"occupancy": 0.95}, {"refused": 2.0}])
+def test_full_replicas_get_help_without_any_read(load):
+    decision = Fleet(2, served=0.0, **load).sync(10)
+    assert (decision.rule, decision.desired > 2) == (Rule.CONNECTIONS, True)
+
+
+@pytest.mark.parametrize("load", [{"served": 6_000.0}, {"occupancy": 1.0}, {"lag": 600.0}], ids=str)
+@pytest.mark.parametrize("syncs_before", [0, SETTLED])
+def test_the_scale_up_window_holds_for_every_cause_and_after_a_restart(load, syncs_before):
+    fleet = Fleet(2, policy=Policy(scale_up_window_seconds=200.0))
+    if syncs_before:
+        fleet.sync(syncs_before)
+    fleet.set_all(**load)
+    assert {fleet.sync().desired for _ in range(40)} == {2}
+    assert fleet.sync(2).desired > 2
+
+
+def test_a_peak_that_ends_within_the_window_adds_nothing_afterwards():
+    fleet = Fleet(2, policy=Policy(scale_up_window_seconds=130.0))
+    fleet.sync(SETTLED)
+    for served, syncs in ((20_000.0, 24), (1_000.0, 60)):
+        fleet.set_all(served=served)
+        assert {fleet.sync().desired for _ in range(syncs)} == {2}

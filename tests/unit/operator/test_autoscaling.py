@@ -65,7 +65,7 @@ async def test_a_steady_store_causes_no_writes() -> None:
     )
     assert world.condition("ScalingLimited").status is ConditionStatus.FALSE
     assert world.condition("ScalingEffective").status is ConditionStatus.TRUE
-    assert world.status["scaling"] == {"desiredReplicas": 2}
+    assert world.status["scaling"] == {"desiredReplicas": 2, "specReplicas": 2}
     world.take_writes()
     await world.sync(30)
     await world.reconcile()
@@ -74,9 +74,9 @@ async def test_a_steady_store_causes_no_writes() -> None:
 
 async def test_the_count_follows_the_reads_and_each_change_is_reported() -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(12)
-    # 8,000 requests take 1.6 CPU, and each replica has 0.55 for them.
+    # 7,200 requests take 1.44 CPU, and each replica has 0.55 for them.
     assert world.count == 3
     assert world.status["scaling"]["desiredReplicas"] == 3
     first = world.status["scaling"]["changes"][-1]
@@ -94,7 +94,7 @@ async def test_the_count_follows_the_reads_and_each_change_is_reported() -> None
 
 async def test_the_count_survives_other_changes_of_the_deployment() -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(12)
     world.kube.change_spec("demo", "store", image="image:2")
     await world.reconcile()
@@ -118,7 +118,8 @@ async def test_enabling_autoscaling_keeps_the_count_and_disabling_it_restores_th
     assert world.count == 4
     assert "scaling" not in world.status
     assert not any(condition["type"].startswith("Scaling") for condition in world.status["conditions"])
-    assert world.scaling_registry.keys == ()
+    await world.sync(20)
+    assert world.count == 4
 
 
 async def test_a_follower_gets_a_low_deletion_cost_before_a_scale_down() -> None:
@@ -135,7 +136,7 @@ async def test_a_follower_gets_a_low_deletion_cost_before_a_scale_down() -> None
 
 async def test_an_unreachable_leader_stays_if_its_followers_name_it() -> None:
     world = await begin(minReplicas=1)
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(12)
     assert world.count == 3
     world.leader = world.kube.pods[0]["metadata"]["name"]
@@ -150,7 +151,7 @@ async def test_an_unreachable_leader_stays_if_its_followers_name_it() -> None:
 async def test_a_leftover_deletion_cost_is_removed() -> None:
     world = await begin(minReplicas=1)
     world.kube.pods[0]["metadata"]["annotations"] = {"controller.kubernetes.io/pod-deletion-cost": "-1000"}
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(12)
     assert DELETION_COST not in world.kube.pods[0]["metadata"]["annotations"]
 
@@ -158,7 +159,7 @@ async def test_a_leftover_deletion_cost_is_removed() -> None:
 async def test_the_pause_annotation_freezes_the_count() -> None:
     world = await begin()
     world.body["metadata"]["annotations"] = {"sharedlog.dev/pause-scaling": "true"}
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(20)
     assert world.count == 2
     assert (world.condition("ScalingActive").status, world.condition("ScalingActive").reason) == (
@@ -196,7 +197,7 @@ async def test_a_problem_that_scaling_cannot_solve_posts_one_event() -> None:
 
 async def test_reaching_the_maximum_is_reported() -> None:
     world = await begin(maxReplicas=2)
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(10)
     assert world.count == 2
     assert (world.condition("ScalingLimited").status, world.condition("ScalingLimited").reason) == (
@@ -205,12 +206,11 @@ async def test_reaching_the_maximum_is_reported() -> None:
     )
 
 
-async def test_a_restarted_operator_keeps_the_status_and_finishes_the_trial() -> None:
+async def test_a_restarted_operator_keeps_the_status_and_the_count() -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(12)
     assert world.count == 3
-    assert "trial" in world.status["scaling"]["memory"]
     before = world.status
     world.restart()
     world.take_writes()
@@ -220,12 +220,11 @@ async def test_a_restarted_operator_keeps_the_status_and_finishes_the_trial() ->
     assert world.take_writes() == []
     await world.sync(20)
     assert world.count == 3
-    assert "trial" not in world.status["scaling"]["memory"], "the trial has ended"
 
 
 async def test_a_failed_write_of_the_count_is_retried() -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
 
     def refuse(moment: str) -> None:
         if moment == "before scale_deployment":
@@ -242,7 +241,7 @@ async def test_a_failed_write_of_the_count_is_retried() -> None:
 
 async def test_a_refused_count_is_reported_until_it_is_accepted() -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
 
     def refuse(moment: str) -> None:
         if moment == "before scale_deployment":
@@ -265,7 +264,7 @@ async def test_a_refused_count_is_reported_until_it_is_accepted() -> None:
 
 async def test_a_suspended_store_has_no_replicas_and_resumes_with_the_count_of_its_spec() -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(12)
     assert world.count == 3
     world.kube.change_spec("demo", "store", suspend=True)
@@ -299,7 +298,7 @@ async def test_a_suspended_or_paused_store_reports_the_reason_and_keeps_its_scal
     reason: str, annotations: dict[str, str], *, suspend: bool
 ) -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(12)
     assert scaling_conditions(world).keys() == {"ScalingActive", "ScalingLimited", "ScalingEffective"}
     learned = world.status["scaling"]
@@ -339,7 +338,7 @@ async def test_a_deleted_store_is_unregistered() -> None:
 async def test_a_paused_store_is_not_scaled(annotation: str) -> None:
     world = await begin()
     world.body["metadata"]["annotations"] = {annotation: "true"}
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     await world.sync(20)
     assert world.count == 2
 
@@ -386,7 +385,7 @@ async def test_a_change_during_a_sync_discards_its_decision(change: str) -> None
 
 async def test_a_late_write_of_the_count_does_not_wake_a_suspended_store(monkeypatch: pytest.MonkeyPatch) -> None:
     world = await begin()
-    world.offered = 8_000.0
+    world.offered = 7_200.0
     scale = world.kube.scale_deployment
 
     async def suspend_and_scale(deployment: Manifest, replicas: int) -> None:

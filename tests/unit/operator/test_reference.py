@@ -94,7 +94,7 @@ def test_the_defaults_of_the_autoscaling_are_the_policy_s() -> None:
     autoscaling = SCHEMA["spec"]["properties"]["autoscaling"]
     assert autoscaling["default"] == build_autoscaling(mode="None")
     resource = build_resource(spec={"autoscaling": autoscaling["default"]})
-    assert resource.spec.autoscaling.policy == Policy()
+    assert resource.spec.scaling_policy == Policy()
 
 
 def test_the_crd_fits_into_the_annotation_of_a_client_side_apply() -> None:

@@ -679,16 +679,15 @@ spec:
                   type: integer
                   format: int32
                   description: >-
-                    Desired number of replicas. Each replica holds all data. With autoscaling.mode BuiltIn, this is only
-                    the initial number.
+                    Desired number of replicas. Each replica holds all data. With autoscaling.mode BuiltIn, this is the
+                    initial number, and a change counts only while scaling is paused.
                   default: 3
                   minimum: 1
                   maximum: 100
                 autoscaling:
                   type: object
                   description: >-
-                    Settings of the built-in autoscaler. Except for mode, they have an effect only with the mode
-                    BuiltIn.
+                    Settings of the built-in autoscaler. They change the number of replicas only with the mode BuiltIn.
                   default:
                     mode: None
                     minReplicas: 2
@@ -759,8 +758,8 @@ spec:
                       format: int32
                       description: >-
                         Target CPU utilization of a replica in percent, for reads and records together. The rest is a
-                        reserve, which costs replicas. If the records take 60 percent, the default leaves only 15 for
-                        reads. A higher value then needs far fewer replicas, but a lag lasts longer.
+                        reserve, which costs replicas. Beside many writes, reads may still use a quarter of the target.
+                        In every mode, clients move from two thirds of the target on.
                       default: 75
                       minimum: 10
                       maximum: 95
@@ -1330,7 +1329,7 @@ spec:
                 service:
                   type: object
                   description: The Service through which clients reach the store.
-                  default: {type: ClusterIP, trafficDistribution: PreferClose}
+                  default: {type: ClusterIP}
                   x-kubernetes-validations:
                     - rule: "!has(self.loadBalancerClass) || self.type.lowerAscii() == 'loadbalancer'"
                       message: service.loadBalancerClass needs the type LoadBalancer
@@ -1360,11 +1359,15 @@ spec:
                       type: string
                       description: >-
                         PreferClose sends clients to replicas in their own zone, if there are any. None uses all
-                        replicas. Ignored before Kubernetes 1.31. Use None if most clients are in one zone, because
-                        replicas in other zones would take no load.
+                        replicas. If unset, it is PreferClose, but the built-in autoscaler switches to None while the
+                        clients of one zone need help. Ignored before Kubernetes 1.31.
                       maxLength: 16
                       enum: [PreferClose, None, preferClose, none, preferclose, PREFERCLOSE, NONE]
-                      default: PreferClose
+                    moveClients:
+                      type: boolean
+                      description: >-
+                        Unless this is false, a replica that is much busier than others ends some connections
+                        gracefully, so that their clients move. This does not depend on autoscaling.mode.
                 etcd:
                   type: object
                   description: etcd's v3 API, for etcdctl and all other clients of etcd.
@@ -2221,6 +2224,13 @@ spec:
                       type: integer
                       format: int32
                       description: Number of replicas that the autoscaler has set.
+                    specReplicas:
+                      type: integer
+                      format: int32
+                      description: The last spec.replicas that the autoscaler has seen.
+                    crossZone:
+                      type: boolean
+                      description: True while the autoscaler lets the Service route clients across zones.
                     changes:
                       type: array
                       description: Latest changes of the replica count, newest first.

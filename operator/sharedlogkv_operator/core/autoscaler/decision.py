@@ -15,13 +15,19 @@ class Rule(Enum):
     BOOTING = "Booting"
     APPLY_STALLED = "ApplyStalled"
     FETCH_BOUND = "FetchBound"
-    WRITE_BOUND = "WriteBound"
     STRAGGLER = "Straggler"
-    INEFFECTIVE = "Ineffective"
+    CROSS_ZONE = "CrossZone"
     READ_STEAL = "ReadSteal"
+    CONNECTIONS = "Connections"
     CATCH_UP = "CatchUp"
     DOWN = "Down"
+    WRITE_BOUND = "WriteBound"
+    HEAVY_CONNECTION = "HeavyConnection"
+    REBALANCING = "Rebalancing"
+    INEFFECTIVE = "Ineffective"
+    ZONE_BOUND = "ZoneBound"
     STEADY = "Steady"
+    MANUAL = "Manual"  # no rule: a paused store follows `kubectl scale`
 
 
 class Limit(Enum):
@@ -71,3 +77,8 @@ def hold(
 ) -> Decision:
     """Returns a decision that keeps the current replica count."""
     return scale_to(snapshot, rule, snapshot.replicas, message, limit=limit, state=state)
+
+
+def format_count(replicas: int) -> str:
+    """Returns a number of replicas for a message."""
+    return "1 replica" if replicas == 1 else f"{replicas} replicas"

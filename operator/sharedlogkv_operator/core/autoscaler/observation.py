@@ -1,13 +1,15 @@
 """The autoscaler's input: samples of the replicas' counters, and the rates between these samples."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, TypeVar
 
 
 @dataclass(frozen=True, slots=True)
 class Sample:
     """The counters that one replica reports. They start at 0 with the process.
+
+    Replicas before 0.4.0 lack the attributes with a default.
 
     Attributes:
         uptime_seconds: the age of the process, by its own monotonic clock.
@@ -17,10 +19,18 @@ class Sample:
         apply_cpu_seconds: CPU spent on fetching and applying records.
         applied_records: records applied.
         applied_bytes: the size of their keys and values.
-        serve_cpu_seconds: CPU spent on everything else, which is mostly requests.
+        serve_cpu_seconds: CPU spent on reads and watches.
         served_requests: requests served.
         shed_requests: requests rejected because of overload.
         cpu_limit: CPUs that the replica can use: its container's limit, and at most 1.
+        write_cpu_seconds: CPU spent on the writes of clients, and on leading.
+        cpu_wait_seconds: time in which the replica had work, but got no CPU.
+        served_writes: the writes among `served_requests`.
+        connections: connections open now.
+        refused_connections: connections refused for lack of room.
+        occupancy: the used share of the room for connections or for watches.
+        user_occupancy: the largest share of its own limit of connections that a user has open.
+        heaviest_share: the share of the recent work that the busiest connection has caused.
     """
 
     uptime_seconds: float
@@ -34,6 +44,14 @@ class Sample:
     served_requests: int
     shed_requests: int
     cpu_limit: float
+    write_cpu_seconds: float = 0.0
+    cpu_wait_seconds: float = 0.0
+    served_writes: int = 0
+    connections: int = 0
+    refused_connections: int = 0
+    occupancy: float = 0.0
+    user_occupancy: float = 0.0
+    heaviest_share: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,6 +74,7 @@ class PodObservation:
         sample: the replica's counters, or None if it did not answer.
         start: None while the replica starts, and if it has not reported its start.
         is_first_run: its container runs, and has not restarted.
+        node, zone: its place; empty if unknown.
     """
 
     name: str
@@ -65,6 +84,8 @@ class PodObservation:
     sample: Sample | None
     start: MeasuredStart | None = None
     is_first_run: bool = False
+    node: str = ""
+    zone: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,20 +96,37 @@ class Observation:
         replicas: the Deployment's `spec.replicas`.
         pods: the pods that are not terminating.
         has_donor: a new replica could start from a peer.
+        prefers_zone: the Service keeps clients in their zone, if that has a ready replica.
+        is_moving: the balancer is moving clients, and makes progress.
     """
 
     replicas: int
     pods: tuple[PodObservation, ...]
     has_donor: bool = False
+    prefers_zone: bool = False
+    is_moving: bool = False
 
     @property
     def ready(self) -> tuple[PodObservation, ...]:
         """The Ready pods."""
         return tuple(pod for pod in self.pods if pod.is_ready)
 
+    @property
+    def silent(self) -> int:
+        """The number of Ready pods that did not answer. Each counts with the mean load of the others."""
+        return sum(pod.sample is None for pod in self.ready)
+
 
 WINDOW_PERIODS: Final = 3
 """Rates span this many sync periods. One period is too noisy, and more would react too late."""
+
+BUSY_SHARE: Final = 0.6
+"""A lagging replica below this utilization is not limited by its CPU."""
+BEHIND_SECONDS: Final = 1.0
+"""Below this lag, a replica keeps up, and a difference between appended and applied records is noise."""
+MIN_CPU: Final = 0.001
+
+T = TypeVar("T")
 
 History = Mapping[str, tuple[Sample, ...]]
 """The newest samples of each pod, oldest first, at most `WINDOW_PERIODS` + 1."""
@@ -99,52 +137,72 @@ class Load:
     """The rates of one replica between two samples.
 
     Attributes:
-        seconds: the length of the interval, above 0.
-        apply_cpu: CPUs spent on records.
+        latest: the sample at the end of the interval.
+        cpu: CPUs that the replica can get: its limit, or less on a busy node.
+        apply_cpu, serve_cpu, write_cpu: CPUs spent on records, on reads, and on writes.
+        appended: records appended to the log per second.
         applied: records applied per second.
         applied_bytes: bytes applied per second.
-        serve_cpu: CPUs spent on requests.
-        served: requests served per second.
-        shed: requests rejected per second.
-        lag_seconds: the lag at the end of the interval.
+        served: reads served per second.
+        shed: reads rejected per second.
         lag_slope: the growth of the lag, in seconds per second.
-        lag_records: unapplied records at the end of the interval.
+        was_behind: the replica lagged at one end of the interval.
         is_applying: the replica's position advanced.
-        is_log_growing: the log's end advanced.
-        cpu_limit: CPUs that the replica can use.
+        is_refusing: the replica refused connections.
     """
 
-    seconds: float
+    latest: Sample
+    cpu: float
     apply_cpu: float
+    serve_cpu: float
+    write_cpu: float
+    appended: float
     applied: float
     applied_bytes: float
-    serve_cpu: float
     served: float
     shed: float
-    lag_seconds: float
     lag_slope: float
-    lag_records: int
+    was_behind: bool
     is_applying: bool
-    is_log_growing: bool
-    cpu_limit: float
+    is_refusing: bool
 
     @property
-    def offered(self) -> float:
-        """Requests received per second."""
-        return self.served + self.shed
+    def lag_seconds(self) -> float:
+        """The lag at the end of the interval."""
+        return self.latest.lag_seconds
+
+    @property
+    def lag_records(self) -> int:
+        """Unapplied records at the end of the interval."""
+        return max(0, self.latest.end - self.latest.position)
 
     @property
     def utilization(self) -> float:
-        """The used share of the CPU limit."""
-        return (self.apply_cpu + self.serve_cpu) / self.cpu_limit
+        """The used share of `cpu`."""
+        return (self.apply_cpu + self.serve_cpu + self.write_cpu) / self.cpu
+
+    @property
+    def record_cost(self) -> float:
+        """CPU seconds of a record, or 0 without records."""
+        return self.apply_cpu / self.applied if self.applied else 0.0
+
+    @property
+    def record_cpu(self) -> float:
+        """CPUs that keep up with the log: more than `apply_cpu` if the CPU is short, and less while catching up."""
+        if not self.was_behind or (self.applied < self.appended and self.utilization < BUSY_SHARE):
+            return self.apply_cpu
+        return self.record_cost * self.appended
 
 
 def extend_history(history: History, observation: Observation) -> History:
-    """Returns the history with the new samples. Drops deleted pods, and the old samples of restarted replicas."""
+    """Returns the history with the new samples. Drops deleted pods, and the old samples of restarted replicas.
+
+    Only ready pods add samples, so that no load includes a start.
+    """
     extended = {}
     for pod in observation.pods:
         samples = history.get(pod.name, ())
-        if pod.sample is None:
+        if pod.sample is None or not pod.is_ready:
             if samples:
                 extended[pod.name] = samples
             continue
@@ -157,20 +215,28 @@ def extend_history(history: History, observation: Observation) -> History:
 def measure_load(first: Sample, last: Sample) -> Load:
     """Returns the rates between two samples of the same process."""
     seconds = last.uptime_seconds - first.uptime_seconds
+
+    def rate(counter: Callable[[Sample], float]) -> float:
+        return max(0.0, counter(last) - counter(first)) / seconds
+
+    used_cpu = rate(lambda each: each.apply_cpu_seconds + each.serve_cpu_seconds + each.write_cpu_seconds)
+    # A replica runs, waits for the CPU, or sleeps. It could also use the time in which it sleeps.
+    available_cpu = max(MIN_CPU, used_cpu, 1 - rate(lambda each: each.cpu_wait_seconds))
     return Load(
-        seconds=seconds,
-        apply_cpu=(last.apply_cpu_seconds - first.apply_cpu_seconds) / seconds,
-        applied=(last.applied_records - first.applied_records) / seconds,
-        applied_bytes=(last.applied_bytes - first.applied_bytes) / seconds,
-        serve_cpu=(last.serve_cpu_seconds - first.serve_cpu_seconds) / seconds,
-        served=(last.served_requests - first.served_requests) / seconds,
-        shed=(last.shed_requests - first.shed_requests) / seconds,
-        lag_seconds=last.lag_seconds,
+        latest=last,
+        cpu=min(last.cpu_limit, available_cpu),
+        apply_cpu=rate(lambda each: each.apply_cpu_seconds),
+        serve_cpu=rate(lambda each: each.serve_cpu_seconds),
+        write_cpu=rate(lambda each: each.write_cpu_seconds),
+        appended=rate(lambda each: each.end),
+        applied=rate(lambda each: each.applied_records),
+        applied_bytes=rate(lambda each: each.applied_bytes),
+        served=rate(lambda each: each.served_requests - each.served_writes),
+        shed=rate(lambda each: each.shed_requests),
         lag_slope=(last.lag_seconds - first.lag_seconds) / seconds,
-        lag_records=max(0, last.end - last.position),
+        was_behind=max(first.lag_seconds, last.lag_seconds) >= BEHIND_SECONDS,
         is_applying=last.position > first.position,
-        is_log_growing=last.end > first.end,
-        cpu_limit=last.cpu_limit,
+        is_refusing=last.refused_connections > first.refused_connections,
     )
 
 
@@ -182,6 +248,19 @@ def measure_ready(history: History, observation: Observation, *, periods: int = 
         if pod.sample is not None and len(samples) > 1:
             loads[pod.name] = measure_load(samples[0], samples[-1])
     return loads
+
+
+def group_by_zone(observation: Observation, by_pod: Mapping[str, T]) -> dict[str, dict[str, T]]:
+    """Divides values by the zones in which the Service keeps its clients. Otherwise all are in the group "".
+
+    kube-proxy ignores the zones if a ready pod has none (Kubernetes, "Topology Aware Routing", Safeguards).
+    """
+    zones = {pod.name: pod.zone for pod in observation.ready}
+    is_divided = observation.prefers_zone and all(zones.values())
+    groups: dict[str, dict[str, T]] = {}
+    for name, value in by_pod.items():
+        groups.setdefault(zones[name] if is_divided else "", {})[name] = value
+    return groups
 
 
 def _follows(sample: Sample, earlier: Sample) -> bool:

@@ -1,4 +1,4 @@
-"""The settings of `spec.autoscaling`, in the units that the rules use."""
+"""The settings of `spec.autoscaling` and `spec.service`, in the units that the rules use."""
 
 from dataclasses import dataclass
 
@@ -17,6 +17,8 @@ class Policy:
         scale_up_window_seconds: a scale-up uses the lowest recommendation within this window.
         scale_down_window_seconds: a scale-down uses the highest recommendation within this window.
         scale_down_period_seconds: the minimum time between two scale-downs.
+        moves_clients: busy replicas may end connections.
+        chooses_routing: the user has left the routing across zones to the operator.
     """
 
     min_replicas: int = 2
@@ -28,6 +30,8 @@ class Policy:
     scale_up_window_seconds: float = 0.0
     scale_down_window_seconds: float = 300.0
     scale_down_period_seconds: float = 30.0
+    moves_clients: bool = True
+    chooses_routing: bool = True
 
     def clamp(self, replicas: int) -> int:
         """Returns `replicas` limited to the bounds."""

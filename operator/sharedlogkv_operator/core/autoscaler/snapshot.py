@@ -1,7 +1,8 @@
 """The input of the rules: one observation together with the policy and the updated state."""
 
-import math
+from collections.abc import Collection
 from dataclasses import dataclass, replace
+from functools import cached_property
 from statistics import median_low
 
 from sharedlogkv_operator.core.autoscaler import model
@@ -11,21 +12,22 @@ from sharedlogkv_operator.core.autoscaler.observation import (
     Observation,
     PodObservation,
     extend_history,
+    group_by_zone,
     measure_ready,
 )
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from sharedlogkv_operator.core.autoscaler.start_time import find_wait_seconds
-from sharedlogkv_operator.core.autoscaler.state import Recommendation, State
+from sharedlogkv_operator.core.autoscaler.state import State
 
-NOISE_WINDOW_SECONDS = 30.0
-"""The minimum scale-up stabilization window for a demand that may be noise."""
 TOLERANCE = 0.1
-"""Scale up only if the reads need 10 % more replicas, like a HorizontalPodAutoscaler."""
-DOWN_RESERVE = 0.05
-"""Scale down only if the rest could carry 5 % more load. Together with `TOLERANCE` this prevents flapping."""
+"""A load counts as too much from 10 % above the target, as for a HorizontalPodAutoscaler."""
+IDLE_SHARE = 0.5
+"""A replica is idle if it has this share of a new replica's room left."""
+MOVE_SECONDS = 45.0
+"""Clients count as stuck if the load stays uneven for this time, unless the balancer still makes progress."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Snapshot:
     """Everything that a rule needs to decide.
 
@@ -34,6 +36,7 @@ class Snapshot:
         policy: the store's autoscaling settings.
         state: the state, updated with this observation.
         loads: the recent load of each ready pod that has at least two samples.
+        latest: the load of the same pods in the last period alone.
         now: seconds since the epoch.
     """
 
@@ -41,6 +44,7 @@ class Snapshot:
     policy: Policy
     state: State
     loads: dict[str, Load]
+    latest: dict[str, Load]
     now: float
 
     @property
@@ -50,13 +54,19 @@ class Snapshot:
 
     @property
     def estimates(self) -> Estimates:
-        """The estimated costs and rates."""
+        """The averaged load."""
         return self.state.estimates
+
+    @property
+    def followers(self) -> list[Load]:
+        """The loads without the leader's, unless it is the only one. A leader does not lag behind its own writes."""
+        leaders = {pod.name for pod in self.observation.pods if pod.is_leader}
+        return [load for name, load in self.loads.items() if name not in leaders or len(self.loads) == 1]
 
     @property
     def lag_seconds(self) -> float:
         """The store's lag, or 0 without loads. It is the low median, so a single slow replica cannot raise it."""
-        return median_low(load.lag_seconds for load in self.loads.values()) if self.loads else 0.0
+        return median_low(load.lag_seconds for load in self.followers) if self.loads else 0.0
 
     @property
     def is_lagging(self) -> bool:
@@ -64,14 +74,34 @@ class Snapshot:
         return self.lag_seconds > self.policy.target_lag_seconds
 
     @property
-    def read_replicas(self) -> float:
-        """The fractional replica count that the reads need."""
-        return self.estimates.replicas_for_reads(self.policy.read_utilization)
+    def observed_seconds(self) -> float:
+        """The time since the first evaluation."""
+        return self.now - self.state.observed_since
+
+    def is_majority(self, pods: Collection[str]) -> bool:
+        """Returns True if these pods are most of the measured replicas."""
+        return 2 * len(pods) > len(self.loads)
+
+    def group_by_reach(self) -> dict[str, dict[str, Load]]:
+        """Returns the latest loads by the zone whose clients they serve. A change of the routing counts at once."""
+        return {"": self.latest} if self.state.is_cross_zone else group_by_zone(self.observation, self.latest)
+
+    @cached_property
+    def idle_neighbours(self) -> dict[str, str]:
+        """The idle replicas that the clients of an overloaded replica could reach, each with that replica."""
+        estimates, neighbours = self.estimates, {}
+        for loads in self.group_by_reach().values():
+            free = {name: estimates.room_of(load) - estimates.demand_of(load) for name, load in loads.items()}
+            if min(free.values(), default=0.0) < -TOLERANCE * estimates.room:
+                idle = [name for name, cpu in free.items() if cpu > IDLE_SHARE * estimates.room]
+                neighbours.update(dict.fromkeys(idle, min(free, key=free.__getitem__)))
+        return neighbours
 
     @property
-    def reads_need_more(self) -> bool:
-        """True if the reads need more replicas, beyond the tolerance."""
-        return self.read_replicas > self.replicas * (1 + TOLERANCE)
+    def are_clients_stuck(self) -> bool:
+        """True if the clients of an overloaded replica do not move to an idle one."""
+        since = self.state.uneven_since
+        return since is not None and self.now - since >= MOVE_SECONDS and not self.observation.is_moving
 
     @property
     def boot_limit_seconds(self) -> float:
@@ -92,34 +122,13 @@ class Snapshot:
 
 
 def take_snapshot(observation: Observation, policy: Policy, state: State, *, now: float) -> Snapshot:
-    """Returns the snapshot of an observation, with updated history, estimates and recommendations."""
+    """Returns the snapshot of an observation, with updated history and estimates."""
     history = extend_history(state.history, observation)
     latest = measure_ready(history, observation, periods=1)
-    ends = [pod.sample.end for pod in observation.pods if pod.sample is not None]
-    estimates = model.update(state.estimates, tuple(latest.values()), end=max(ends, default=None), now=now)
-    state = replace(
-        state,
-        history=history,
-        estimates=estimates,
-        observed_since=state.observed_since or now,
+    estimates = model.update(
+        state.estimates, tuple(latest.values()), silent=observation.silent, utilization=policy.read_utilization, now=now
     )
-    snapshot = Snapshot(observation, policy, state, measure_ready(history, observation), now)
-    if not snapshot.loads:
-        return snapshot
-    window_seconds = max(policy.scale_up_window_seconds, policy.scale_down_window_seconds, NOISE_WINDOW_SECONDS)
-    recommendations = [entry for entry in state.recommendations if entry.at >= now - window_seconds]
-    current = Recommendation(
-        now,
-        needed=_recommend(snapshot, reserve=0.0),
-        with_reserve=_recommend(snapshot, reserve=DOWN_RESERVE),
-    )
-    return replace(snapshot, state=replace(state, recommendations=(*recommendations, current)))
-
-
-def _recommend(snapshot: Snapshot, *, reserve: float) -> int:
-    """Returns the replica count for the reads and the reserve. One above the maximum shows that the limit applies."""
-    policy = snapshot.policy
-    wanted = snapshot.estimates.replicas_for_reads(policy.read_utilization, reserve=reserve)
-    if math.isinf(wanted):  # records use all the CPU, so no count is enough
-        return snapshot.replicas
-    return max(policy.min_replicas, min(math.ceil(wanted), policy.max_replicas + 1))
+    state = replace(state, history=history, estimates=estimates, observed_since=state.observed_since or now)
+    snapshot = Snapshot(observation, policy, state, measure_ready(history, observation), latest, now)
+    uneven_since = (state.uneven_since or now) if snapshot.idle_neighbours else None
+    return replace(snapshot, state=replace(state, uneven_since=uneven_since))

@@ -1,6 +1,6 @@
 """The state that the autoscaler keeps between evaluations, and the part that survives a restart.
 
-A running trial, a replacement and a back-off are saved in `status.scaling.memory`. Rates and costs are not saved,
+A replacement is saved in `status.scaling.memory`, and the routing in `status.scaling.crossZone`. Rates are not saved,
 because they are measured again within seconds. The stabilization window also starts again, so a restart can delay a
 scale-down but never cause it.
 """
@@ -14,7 +14,7 @@ from sharedlogkv_operator.core.autoscaler.observation import History
 
 @dataclass(frozen=True, slots=True)
 class Recommendation:
-    """The replica counts that the reads needed at one time. The stabilization windows compare these entries.
+    """The replica counts that the load needed at one time. The stabilization windows compare these entries.
 
     Attributes:
         at: seconds since the epoch.
@@ -25,27 +25,6 @@ class Recommendation:
     at: float
     needed: int
     with_reserve: int
-
-
-@dataclass(frozen=True, slots=True)
-class Trial:
-    """A scale-up that is not verified yet, with the load before it as a baseline.
-
-    Attributes:
-        origin: the replica count before the scale-up.
-        target: the replica count after it.
-        served_since: the time since which all replicas are Ready, or None.
-        pods: the pods that served before the scale-up.
-        offered_share: the mean share of all requests that each of these pods received.
-        serve_cpu: the mean CPUs that each of these pods spent on requests.
-    """
-
-    origin: int
-    target: int
-    served_since: float | None
-    pods: tuple[str, ...]
-    offered_share: float
-    serve_cpu: float
 
 
 @dataclass(frozen=True, slots=True)
@@ -69,12 +48,12 @@ class State:
 
     Attributes:
         history: the latest samples.
-        estimates: the cost model.
+        estimates: the averaged load.
         recommendations: the entries within the stabilization windows, oldest first.
         observed_since: the time of the first evaluation.
-        trial: the scale-up that is being verified.
-        backoff_seconds: the back-off after the last ineffective scale-up, or 0.
-        blocked_until: the end of this back-off.
+        uneven_since: the time since which a replica is overloaded beside an idle one, or None.
+        is_cross_zone: the Service should route clients across zones.
+        light_since: with `is_cross_zone`, the time since which one replica would be enough, or None.
         suspect: a pod that lags behind the others, and the time at which this began.
         replacement: the replacement in progress.
         replaced_at: the end of the last replacement.
@@ -85,9 +64,9 @@ class State:
     estimates: Estimates = field(default_factory=Estimates)
     recommendations: tuple[Recommendation, ...] = ()
     observed_since: float = 0.0
-    trial: Trial | None = None
-    backoff_seconds: float = 0.0
-    blocked_until: float = 0.0
+    uneven_since: float | None = None
+    is_cross_zone: bool = False
+    light_since: float | None = None
     suspect: tuple[str, float] | None = None
     replacement: Replacement | None = None
     replaced_at: float = 0.0
@@ -101,23 +80,12 @@ def dump_state(state: State) -> dict[str, object]:
         memory["scaledAt"] = state.scaled_at
     if state.replaced_at:
         memory["replacedAt"] = state.replaced_at
-    if state.blocked_until:
-        memory |= {"blockedUntil": state.blocked_until, "backoffSeconds": state.backoff_seconds}
     if state.replacement is not None:
         replacement = state.replacement
         memory["replacement"] = {
             "pod": replacement.pod,
             "base": replacement.base,
             "started": replacement.started,
-        }
-    if state.trial is not None:
-        trial = state.trial
-        memory["trial"] = {
-            "origin": trial.origin,
-            "target": trial.target,
-            "pods": list(trial.pods),
-            "offeredShare": trial.offered_share,
-            "serveCpu": trial.serve_cpu,
         }
     return memory
 
@@ -130,10 +98,7 @@ def load_state(memory: object) -> State:
         return State(
             scaled_at=float(memory.get("scaledAt", 0.0)),
             replaced_at=float(memory.get("replacedAt", 0.0)),
-            blocked_until=float(memory.get("blockedUntil", 0.0)),
-            backoff_seconds=float(memory.get("backoffSeconds", 0.0)),
             replacement=_load_replacement(memory["replacement"]) if "replacement" in memory else None,
-            trial=_load_trial(memory["trial"]) if "trial" in memory else None,
         )
     except (KeyError, TypeError, ValueError):
         return State()
@@ -141,17 +106,3 @@ def load_state(memory: object) -> State:
 
 def _load_replacement(memory: Mapping[str, object]) -> Replacement:
     return Replacement(str(memory["pod"]), base=int(str(memory["base"])), started=float(str(memory["started"])))
-
-
-def _load_trial(memory: Mapping[str, object]) -> Trial:
-    pods = memory["pods"]
-    if not isinstance(pods, list):
-        raise TypeError("pods is not a list")
-    return Trial(
-        origin=int(str(memory["origin"])),
-        target=int(str(memory["target"])),
-        served_since=None,  # the trial period starts again after a restart
-        pods=tuple(str(name) for name in pods),
-        offered_share=float(str(memory["offeredShare"])),
-        serve_cpu=float(str(memory["serveCpu"])),
-    )

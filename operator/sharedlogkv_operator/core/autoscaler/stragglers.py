@@ -5,12 +5,12 @@ enough others are Ready. Replacements have a cooldown, because they would never 
 """
 
 from dataclasses import replace
-from statistics import median
+from statistics import mean, median
 from typing import Final
 
-from sharedlogkv_operator.core.autoscaler import trials
+from sharedlogkv_operator.core.autoscaler import needs
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Rule, hold, scale_to
-from sharedlogkv_operator.core.autoscaler.snapshot import Snapshot
+from sharedlogkv_operator.core.autoscaler.snapshot import TOLERANCE, Snapshot
 from sharedlogkv_operator.core.autoscaler.state import Replacement, State
 
 SUSPECT_SECONDS: Final = 15.0
@@ -42,11 +42,12 @@ def evaluate(snapshot: Snapshot) -> Decision | None:
     state, now = snapshot.state, snapshot.now
     if state.replacement is not None:
         return _continue_replacement(snapshot, state.replacement)
-    if state.suspect is None or state.suspect[0] not in snapshot.loads or _is_overloaded(snapshot):
+    if state.suspect is None or state.suspect[0] not in snapshot.loads:
         return None
     name, since = state.suspect
     finding = f"{name} is {snapshot.loads[name].lag_seconds:.1f} s behind, and the others are not"
-    if now - since < SUSPECT_SECONDS or now - state.replaced_at < COOLDOWN_SECONDS:
+    wait_seconds = max(SUSPECT_SECONDS, snapshot.policy.scale_up_window_seconds)
+    if now - since < wait_seconds or now - state.replaced_at < COOLDOWN_SECONDS:
         return hold(snapshot, Rule.STRAGGLER, f"{finding}: waiting before replacing it")
     if any(pod.name == name and pod.is_leader for pod in snapshot.observation.pods):
         return hold(
@@ -67,19 +68,25 @@ def _find_straggler(snapshot: Snapshot) -> str | None:
     store_lag = median(lags) if len(lags) > 2 else min(lags)
     if loads[worst].lag_seconds <= policy.target_lag_seconds or store_lag >= policy.target_lag_seconds / 2:
         return None
+    if _is_overloaded(snapshot, worst):
+        return None
     # A replica that has just started may lag by the duration of its start, but is catching up.
     lag, slope = loads[worst].lag_seconds, loads[worst].lag_slope
     return None if slope < 0 and lag / -slope <= policy.catch_up_seconds else worst
 
 
-def _is_overloaded(snapshot: Snapshot) -> bool:
-    """Returns True if too many reads may explain the lag, and a scale-up is possible or on trial.
+def _is_overloaded(snapshot: Snapshot, suspect: str) -> bool:
+    """Returns True if the suspect has too many reads or writes for any replica, or if the store should grow.
 
-    Under too many reads all replicas fall behind, but one of them is first. And if clients keep their connections, the
-    old replicas look like stragglers beside the idle new replicas.
+    Under too many reads all replicas fall behind, but one of them is first.
     """
-    can_add = snapshot.replicas < snapshot.policy.max_replicas and snapshot.now >= snapshot.state.blocked_until
-    return trials.is_pending(snapshot) or (can_add and snapshot.reads_need_more)
+    estimates = snapshot.estimates
+    if estimates.record_cpu >= estimates.cpu:
+        return True
+    usual = max(estimates.room, mean(map(estimates.whole_demand_of, snapshot.loads.values())))
+    if estimates.whole_demand_of(snapshot.loads[suspect]) > usual * (1 + TOLERANCE):
+        return True
+    return snapshot.replicas < snapshot.policy.max_replicas and needs.find_shortage(snapshot) is not None
 
 
 def _continue_replacement(snapshot: Snapshot, replacement: Replacement) -> Decision | None:

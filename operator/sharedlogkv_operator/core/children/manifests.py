@@ -90,7 +90,7 @@ def build_service(resource: Resource, *, kubernetes_version: tuple[int, int]) ->
         spec["loadBalancerClass"] = service.load_balancer_class
     # Kubernetes 1.29 refuses the field, and 1.30 has it behind a feature gate (KEP-4444).
     if service.traffic_distribution != "None" and kubernetes_version >= (1, 31):
-        spec["trafficDistribution"] = service.traffic_distribution
+        spec["trafficDistribution"] = service.traffic_distribution or "PreferClose"
     manifest = _build_child(resource.identity, api_version="v1", kind="Service", spec=spec)
     return add_metadata(manifest, "annotations", service.annotations) if service.annotations else manifest
 

@@ -8,17 +8,21 @@ Only passes write the status. A pass registers an autoscaled store in the `Scali
 (`manager/autoscaling.py`) publishes a report there, and the next pass copies it into the status.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Final
 
+from msgspec import structs
+
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.autoscaler.decision import Decision, Limit, Rule
-from sharedlogkv_operator.core.autoscaler.state import dump_state
+from sharedlogkv_operator.core.autoscaler.state import State, dump_state, load_state
 from sharedlogkv_operator.core.children.manifests import Manifest
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatus, Finding, format_time
-from sharedlogkv_operator.core.model.resource import Spec
+from sharedlogkv_operator.core.model.events import EventReason
+from sharedlogkv_operator.core.model.outcome import Event
+from sharedlogkv_operator.core.model.resource import Resource, ServiceSpec, Spec
 from sharedlogkv_operator.core.reasons import Reason, ScalingReason
 
 SCALING_CONDITIONS: Final = ("ScalingActive", "ScalingLimited", "ScalingEffective")
@@ -28,7 +32,9 @@ HALTS: Final = frozenset(
 """The reasons of ScalingActive while the whole store is suspended or paused, or its replicas must stay."""
 
 CHANGES_SHOWN: Final = 5
-INEFFECTIVE_RULES: Final = frozenset({Rule.APPLY_STALLED, Rule.FETCH_BOUND, Rule.WRITE_BOUND, Rule.INEFFECTIVE})
+INEFFECTIVE_RULES: Final = frozenset(
+    {Rule.APPLY_STALLED, Rule.FETCH_BOUND, Rule.WRITE_BOUND, Rule.HEAVY_CONNECTION, Rule.INEFFECTIVE, Rule.ZONE_BOUND}
+)
 """The rules that mean that more replicas would not help."""
 
 
@@ -49,7 +55,7 @@ NO_SCALING: Final = ScalingReport((), None)
 
 
 class ScalingRegistry:
-    """The autoscaled stores and their latest reports, by `namespace/name`."""
+    """The stores whose load is observed, and their latest reports, by `namespace/name`."""
 
     def __init__(self) -> None:
         self._reports: dict[str, ScalingReport | None] = {}
@@ -63,8 +69,16 @@ class ScalingRegistry:
         """Registers the store if it is new. Returns its latest report, or None before the first decision."""
         return self._reports.setdefault(key, None)
 
+    def choose_service(self, resource: Resource) -> ServiceSpec:
+        """Returns `spec.service` with the autoscaler's latest routing, which may not be in the status yet."""
+        spec, report = resource.spec, self._reports.get(resource.identity.key)
+        scaling = parse_scaling(resource.raw) if report is None else report.status or {}
+        if spec.is_autoscaled and spec.scaling_policy.chooses_routing and scaling.get("crossZone"):
+            return structs.replace(spec.service, traffic_distribution="None")
+        return spec.service
+
     def forget(self, key: str) -> None:
-        """Removes a store that is deleted or no longer autoscaled."""
+        """Removes a store that is deleted or no longer observed."""
         self._reports.pop(key, None)
 
     def publish(self, key: str, scaling: ScalingReport) -> bool:
@@ -83,7 +97,7 @@ def count_replicas(spec: Spec, deployment: JsonObject | None) -> int:
     if not spec.is_autoscaled:
         return spec.replicas
     live = None if deployment is None else read_replicas(deployment)
-    return live or spec.autoscaling.policy.clamp(spec.replicas)
+    return live or spec.scaling_policy.clamp(spec.replicas)
 
 
 def read_replicas(deployment: JsonObject) -> int | None:
@@ -108,16 +122,21 @@ def add_initial_replicas(manifest: Manifest, replicas: int) -> Manifest:
     return {**manifest, "spec": {"replicas": replicas, **spec}}
 
 
-def build_scaling_report(decision: Decision, previous: JsonObject, *, replicas: int, now: datetime) -> ScalingReport:
+def build_scaling_report(
+    decision: Decision, previous: JsonObject, *, replicas: int, spec_replicas: int, now: datetime
+) -> ScalingReport:
     """Returns the report of an applied decision.
 
     Args:
         decision: the decision.
         previous: the previous `status.scaling`.
         replicas: the replica count before the decision.
+        spec_replicas: the store's `spec.replicas`.
         now: the time of the decision.
     """
-    status: dict[str, object] = {"desiredReplicas": decision.desired}
+    status: dict[str, object] = {"desiredReplicas": decision.desired, "specReplicas": spec_replicas}
+    if decision.state.is_cross_zone:
+        status["crossZone"] = True
     changes = previous.get("changes", [])
     assert isinstance(changes, list)
     if decision.desired != replicas:
@@ -133,14 +152,30 @@ def build_scaling_report(decision: Decision, previous: JsonObject, *, replicas: 
         status["changes"] = changes
     if memory := dump_state(decision.state):
         status["memory"] = memory
-    return ScalingReport(_build_conditions(decision), status)
+    if decision.rule is Rule.MANUAL:
+        return build_pause_report(status, replicas=decision.desired, spec_replicas=spec_replicas)
+    note = "" if spec_replicas == decision.desired else f"; spec.replicas ({spec_replicas}) is only the initial count"
+    return ScalingReport(_build_conditions(decision, note), status)
 
 
-def build_pause_report(previous: JsonObject) -> ScalingReport:
+def restore_state(scaling: JsonObject) -> State:
+    """Returns the autoscaler's state from `status.scaling`."""
+    return replace(load_state(scaling.get("memory")), is_cross_zone=bool(scaling.get("crossZone")))
+
+
+def is_scale_requested(spec: Spec, scaling: JsonObject) -> bool:
+    """Returns True if `spec.replicas` has changed since this `status.scaling`, as by `kubectl scale`."""
+    return scaling.get("specReplicas", spec.replicas) != spec.replicas
+
+
+def build_pause_report(previous: JsonObject, *, replicas: int, spec_replicas: int) -> ScalingReport:
     """Returns the report for a store with the pause-scaling annotation."""
-    text = "scaling is paused by the annotation sharedlog.dev/pause-scaling"
+    text = (
+        f"scaling is paused by the annotation {constants.PAUSE_SCALING_ANNOTATION}: "
+        f"the count stays at {replicas} until spec.replicas changes from {spec_replicas}"
+    )
     condition = Condition("ScalingActive", ConditionStatus.FALSE, ScalingReason.PAUSED.value, text)
-    return ScalingReport((condition,), previous or None)
+    return ScalingReport((condition,), {**previous, "desiredReplicas": replicas, "specReplicas": spec_replicas})
 
 
 def build_refusal_report(desired: int, error: str, previous: JsonObject) -> ScalingReport:
@@ -170,15 +205,36 @@ def differs_beyond_messages(scaling: ScalingReport, previous: ScalingReport | No
     return _without_messages(scaling) != _without_messages(previous)
 
 
+def derive_scaling_events(decision: Decision, before: ScalingReport | None, *, replicas: int) -> tuple[Event, ...]:
+    """Returns an event for a changed count or routing, or for a new problem that more replicas cannot solve."""
+    rule = decision.rule
+    if decision.desired != replicas:
+        text = f"{replicas} → {decision.desired} replicas, {rule.value}: {decision.message}"
+        return (Event(False, EventReason.SCALED.value, text),)
+    known = {condition.reason for condition in before.conditions} if before is not None else set()
+    if (rule in INEFFECTIVE_RULES or rule is Rule.CROSS_ZONE) and rule.value not in known:
+        return (Event(rule in INEFFECTIVE_RULES, rule.value, decision.message),)
+    return ()
+
+
+def build_ignored_scale_event(*, spec_replicas: int, desired: int) -> Event:
+    """Returns the warning for a change of `spec.replicas` that the autoscaler overrides."""
+    text = (
+        f"spec.replicas has changed to {spec_replicas}, but the autoscaler sets the count to {desired}: change "
+        f"minReplicas or maxReplicas, or annotate {constants.PAUSE_SCALING_ANNOTATION}=true before you scale"
+    )
+    return Event(True, EventReason.SCALE_IGNORED.value, text)
+
+
 def _without_messages(scaling: ScalingReport) -> object:
     return [(c.type, c.status, c.reason) for c in scaling.conditions], scaling.status
 
 
-def _build_conditions(decision: Decision) -> tuple[Condition, ...]:
+def _build_conditions(decision: Decision, note: str) -> tuple[Condition, ...]:
     rule, message = decision.rule, decision.message
     active = ConditionStatus.FALSE if rule is Rule.METRICS_UNAVAILABLE else ConditionStatus.TRUE
     return (
-        Condition("ScalingActive", active, rule.value, message),
+        Condition("ScalingActive", active, rule.value, message + note),
         _build_limited_condition(decision.limit, message),
         Condition("ScalingEffective", ConditionStatus.FALSE, rule.value, message)
         if rule in INEFFECTIVE_RULES

@@ -37,8 +37,10 @@ class EventReason(Enum):
     TOPIC_KEPT = "TopicKept"
     """Warning: the resource was deleted with `reclaimPolicy: Delete`, but the topic stays (docs/kafka.md#deletion)."""
     SCALED = "Scaled"
-    """The number of replicas has changed. The message has both numbers and the reason. The rules `ApplyStalled`,
-    `FetchBound`, `WriteBound` and `Ineffective` are also events when they begin."""
+    """The number of replicas has changed. The message has both numbers and the reason. `CrossZone`, and each reason
+    that makes `ScalingEffective` False, are also events when they begin."""
+    SCALE_IGNORED = "ScaleIgnored"
+    """Warning: `spec.replicas` has changed, as by `kubectl scale`, but the autoscaler sets the number."""
     LEADER_TRANSFERRED = "LeaderTransferred"
     """The pod in `sharedlog.dev/transfer-leader` has become the leader."""
     LEADER_TRANSFER_FAILED = "LeaderTransferFailed"

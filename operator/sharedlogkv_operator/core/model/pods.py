@@ -73,6 +73,8 @@ class PodView:
         has_restarted: a container of the pod has ended before.
         memory_limit: the replica's limit, which may come from a LimitRange; None if it has none.
         launch_seconds: the time from the pod's creation until the replica's container ran; 0 after a restart.
+        node: name of the pod's node; empty until it is scheduled.
+        zone: the zone in the pod's labels, which Kubernetes sets from 1.35 on; otherwise empty.
     """
 
     name: str
@@ -89,6 +91,8 @@ class PodView:
     has_restarted: bool = False
     memory_limit: str | None = None
     launch_seconds: float = 0.0
+    node: str = ""
+    zone: str = ""
 
 
 def view_deployment(deployment: JsonObject) -> DeploymentView:
@@ -205,6 +209,8 @@ def _view_pod(pod: JsonObject) -> PodView:
         has_restarted=any(container.get("restartCount") for container in containers),
         memory_limit=_read_memory_limit(pod),
         launch_seconds=_measure_launch(containers, created),
+        node=str(get_object(pod, "spec").get("nodeName", "")),
+        zone=str(get_object(metadata, "labels").get("topology.kubernetes.io/zone", "")),
     )
 
 

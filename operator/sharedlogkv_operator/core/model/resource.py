@@ -20,6 +20,7 @@ from sharedlogkv_operator.core.json_fields import ApiStruct, JsonObject, get_obj
 from sharedlogkv_operator.core.model.backup_spec import BackupSpec, BootstrapSpec, JobTemplate
 from sharedlogkv_operator.core.model.kafka_spec import KafkaSpec, SecretKey, SecretName
 from sharedlogkv_operator.core.model.spec_forms import normalize_spec
+from sharedlogkv_operator.core.model.zones import has_topology_mode
 
 T = TypeVar("T")
 
@@ -166,21 +167,6 @@ class Autoscaling(ApiStruct, frozen=True):
     behavior: ScalingBehavior
     max_broker_egress_bytes_per_second: int | None = None
 
-    @property
-    def policy(self) -> Policy:
-        """The settings in the autoscaler's units."""
-        return Policy(
-            min_replicas=self.min_replicas,
-            max_replicas=self.max_replicas,
-            target_lag_seconds=self.target_lag_seconds,
-            catch_up_seconds=self.catch_up_seconds,
-            read_utilization=self.read_utilization / 100,
-            max_broker_egress_bytes_per_second=self.max_broker_egress_bytes_per_second,
-            scale_up_window_seconds=self.behavior.scale_up.stabilization_window_seconds,
-            scale_down_window_seconds=self.behavior.scale_down.stabilization_window_seconds,
-            scale_down_period_seconds=self.behavior.scale_down.period_seconds,
-        )
-
 
 class PodTemplate(ApiStruct, frozen=True):
     """`spec.podTemplate`."""
@@ -236,7 +222,8 @@ class ServiceSpec(ApiStruct, frozen=True):
     """`spec.service`."""
 
     type: str
-    traffic_distribution: str
+    traffic_distribution: str | None = None
+    move_clients: bool = True
     annotations: Mapping[str, str] = {}
     load_balancer_class: str | None = None
 
@@ -367,6 +354,29 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
     def is_autoscaled(self) -> bool:
         """True if the built-in autoscaler sets the replica count."""
         return self.autoscaling.mode is ScalingMode.BUILT_IN and self.replicas > 0
+
+    @property
+    def scaling_policy(self) -> Policy:
+        """The settings in the autoscaler's units."""
+        scaling, service = self.autoscaling, self.service
+        return Policy(
+            min_replicas=scaling.min_replicas,
+            max_replicas=scaling.max_replicas,
+            target_lag_seconds=scaling.target_lag_seconds,
+            catch_up_seconds=scaling.catch_up_seconds,
+            read_utilization=scaling.read_utilization / 100,
+            max_broker_egress_bytes_per_second=scaling.max_broker_egress_bytes_per_second,
+            scale_up_window_seconds=scaling.behavior.scale_up.stabilization_window_seconds,
+            scale_down_window_seconds=scaling.behavior.scale_down.stabilization_window_seconds,
+            scale_down_period_seconds=scaling.behavior.scale_down.period_seconds,
+            moves_clients=service.move_clients,
+            chooses_routing=service.traffic_distribution is None and not has_topology_mode(service.annotations),
+        )
+
+    @property
+    def is_load_observed(self) -> bool:
+        """True if the operator follows the replicas' load, to scale them or to move their clients."""
+        return self.is_autoscaled or (self.service.move_clients and self.replicas > 1)
 
     @property
     def starts_from_peers(self) -> bool:
