@@ -52,7 +52,7 @@ SCALE_MANAGER: Final = "sharedlogkv-autoscaler"
 """Field manager of `spec.replicas` of an autoscaled Deployment. `FIELD_MANAGER` owns the other fields."""
 
 PAUSE_SCALING_ANNOTATION: Final = f"{GROUP}/pause-scaling"
-"""With "true", the autoscaler does not change the number of replicas."""
+"""With "true", the autoscaler does not change the number of replicas, but `kubectl scale` does."""
 
 CONTAINER: Final = "replica"
 HTTP_PORT: Final = 8080

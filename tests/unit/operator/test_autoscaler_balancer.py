@@ -34,6 +34,9 @@ def test_busy_replicas_give_up_their_excess_and_average_ones_only_bounce():
         pytest.param({"served": [3_900.0, 0.0], "occupancy": [0.8, 0.9]}, id="no room for connections"),
         pytest.param({"served": [3_900.0, 0.0], "user_occupancy": [1.0, 1.0]}, id="a user at its limit"),
         pytest.param({"served": [3_900.0, 0.0], "heaviest_share": [0.95, 0.0]}, id="one heavy connection"),
+        pytest.param(
+            {"served": [3_900.0] * 6 + [1_600.0, 0.0], "heaviest_share": [1.0] * 6 + [0.0] * 2}, id="below the mean"
+        ),
         pytest.param({"served": [3_900.0, 0.0], "connections": [0, 0]}, id="an earlier release"),
         pytest.param({"served": [0.0, 0.0], "write_cpu": [0.8, 0.0], "is_leader": [True, False]}, id="leading"),
         pytest.param({"served": [3_900.0, 0.0], "policy": Policy(moves_clients=False)}, id="turned off"),

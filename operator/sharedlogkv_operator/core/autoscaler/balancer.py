@@ -43,6 +43,8 @@ HANDSHAKES_PER_CPU: Final = 500
 ROUND_SECONDS: Final = 8.0
 """More than one sync period, and less than two."""
 MIN_PROGRESS: Final = 0.05
+MIN_PROGRESS_AFTER_PAUSE: Final = 0.3
+"""A round is futile unless the excess has fallen by this share. During a pause, the load itself may have changed."""
 FUTILE_ROUNDS: Final = 3
 FIRST_PAUSE_SECONDS: Final = 60.0
 MAX_PAUSE_SECONDS: Final = 900.0
@@ -145,6 +147,7 @@ class _Comparison:
             movable = usage.movable - (usage.heaviest if usage.heaviest > MAX_GAP_SHARE * gap else 0.0)
             return (
                 usage.level >= (self.busy_level / 2 if is_moving else self.busy_level)
+                and usage.level > self.even_level
                 and gap >= (END_GAP if is_moving else START_GAP) * usage.movable
                 and min(gap, movable) >= (MIN_GAP_BEHIND if usage.load.was_behind else MIN_GAP) * usage.capacity
                 and usage.movable <= MAX_GAP_SHARE * gap * usage.load.latest.connections
@@ -183,7 +186,7 @@ def plan(observation: Observation, policy: Policy, state: Balance, *, now: float
 
 
 def _count_round(state: Balance, excess: float, *, now: float) -> Balance:
-    if excess < (1 - MIN_PROGRESS) * state.least_excess:
+    if excess < (1 - (MIN_PROGRESS if state.is_moving else MIN_PROGRESS_AFTER_PAUSE)) * state.least_excess:
         return replace(state, least_excess=excess, futile_rounds=0, next_round_at=now + ROUND_SECONDS)
     futile_rounds, pause_seconds = state.futile_rounds + 1, ROUND_SECONDS
     if futile_rounds >= FUTILE_ROUNDS:

@@ -90,9 +90,11 @@ class Snapshot:
     def idle_neighbours(self) -> dict[str, str]:
         """The idle replicas that the clients of an overloaded replica could reach, each with that replica."""
         estimates, neighbours = self.estimates, {}
+        # An overload begins above the target, and ends below it. So noise does not end it.
+        min_free_share = -TOLERANCE if self.state.uneven_since is None else 2 * TOLERANCE
         for loads in self.group_by_reach().values():
             free = {name: estimates.room_of(load) - estimates.demand_of(load) for name, load in loads.items()}
-            if min(free.values(), default=0.0) < -TOLERANCE * estimates.room:
+            if min(free.values(), default=0.0) < min_free_share * estimates.room:
                 idle = [name for name, cpu in free.items() if cpu > IDLE_SHARE * estimates.room]
                 neighbours.update(dict.fromkeys(idle, min(free, key=free.__getitem__)))
         return neighbours
