@@ -20,7 +20,7 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from types import FrameType
 
-from demo import cluster_story, control_plane_story
+from demo import cluster_story, control_plane_story, scaling_story
 from demo.cluster_build import (
     HOSTING_COMMANDS,
     HOSTING_TESTBED,
@@ -86,6 +86,7 @@ def show_cluster() -> None:
     namespace = "default" if environment.testbed else OWN_NAMESPACE
     with _open_terminal(environment, namespace) as terminal:
         ClusterStory(terminal, environment, namespace=namespace).tell()
+        scaling_story.ScalingStory(terminal, environment, namespace=namespace).tell()
 
 
 def show_undo() -> None:
@@ -151,7 +152,7 @@ def print_next_steps(*, own_cluster: bool) -> None:
     kubectl = f"kubectl --namespace {OWN_NAMESPACE}" if own_cluster else "kubectl"
     lines = [
         "",
-        "The store keeps running. Use it:",
+        f"The store {STORE} keeps running. Use it:",
         "",
         *([] if own_cluster else [f"  {' '.join(TESTBED)} sh    # a shell with kubectl and the cluster"]),
         f"  {kubectl} get slkv,pods",
@@ -165,7 +166,8 @@ def print_next_steps(*, own_cluster: bool) -> None:
 
 def remove() -> None:
     """Remove what the demos left. On a user's cluster, the operator, the topics and the tenant's keys stay."""
-    for saved in (f"{STORE}.curlrc", f"{STORE}.ca.crt", control_plane_story.KUBECONFIG):
+    credentials = (f"{store}.{suffix}" for store in (STORE, scaling_story.STORE) for suffix in ("curlrc", "ca.crt"))
+    for saved in (*credentials, control_plane_story.KUBECONFIG):
         Path(saved).unlink(missing_ok=True)
     if not has_own_cluster(os.environ):
         _run_or_exit([*HOSTING_TESTBED, "down"])
