@@ -226,7 +226,7 @@ bench: ## Measure the figures of docs/performance.md, in about 30 minutes
 	$(PIPELINE) bench
 
 .PHONY: bench-autoscaling
-bench-autoscaling: ## Record the autoscaler under changing load, and draw docs/autoscaling.svg
+bench-autoscaling: ## Measure the autoscaler with three kinds of clients, and draw docs/autoscaling.svg
 	@$(PIPELINE) bench-autoscaling
 
 ##@ Release

@@ -1,132 +1,243 @@
-"""Records how the autoscaler answers too many reads and too many writes, and draws `docs/autoscaling.svg`.
+"""Measures the autoscaler on stores with default settings, and draws `docs/autoscaling.svg`.
 
-It takes seven minutes and needs an idle machine, so no suite collects it. `make bench-autoscaling` runs it.
+It takes half an hour and needs an idle machine, so no suite collects it. `make bench-autoscaling` runs it, and
+`ARGS="-k NAME"` selects `wrk`, `python`, `go`, `ten_minutes` or `chart`. A missed target fails the measurement after
+all its figures are printed. `build/autoscaling.json` keeps the latest figures and samples of each measurement.
 
-A replica has a quarter of a core, and a read is costly, so that one machine can overload the store. The loads are
-multiples of the rates that one such replica reaches. The writes go straight to the topic. The autoscaler has its
-default settings, except for a shorter wait before a scale-down.
+The replicas have a low CPU limit, so that four saturated replicas and their clients fit on two cores. All clients are
+in one of two zones. Read rates are multiples of the *capacity*: the rate that one saturated replica reaches.
 """
 
+import itertools
 import json
+import math
 import statistics
-import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 
 import pytest
 
-from tests.e2e.autoscaling_chart import Sample, draw_chart
-from tests.e2e.readers import Readers
-from tests.e2e.test_autoscaling import (
-    COSTLY_READ,
-    await_reason,
-    changes_of,
-    condition,
-    fill,
-    measure_records_per_cpu_second,
-    reads_per_second,
-    set_autoscaling,
-    writing,
-)
-from tests.support.cluster.kubectl import ADMIN_PORT
-from tests.support.cluster.store import OPEN_AND_PLAIN
+from tests.e2e.scaling.chart import draw_chart
+from tests.e2e.scaling.load import CONNECTIONS, UNLIMITED, put_read_key, reading, writing
+from tests.e2e.scaling.stores import changes_of, create_scaled, set_autoscaling
+from tests.e2e.scaling.timeline import Timeline, mean_by_replica
+from tests.e2e.scaling.watchers import checking_guarantees
 from tools.project import REPOSITORY
 
-CPUS = 0.25
-READERS = 32
-SAMPLE_SECONDS = 2
 CHART = REPOSITORY / "docs/autoscaling.svg"
-SAMPLES = REPOSITORY / "build/autoscaling.json"
+RESULTS = REPOSITORY / "build/autoscaling.json"
+CPU = {"wrk": "200m", "go": "200m", "python": "125m"}
+"""The CPU limit of a replica. The more CPU a client needs for a read, the smaller the replicas must be."""
+VALUE_BYTES = {"wrk": 200, "go": 200, "python": 65_536}
+"""With small values, the Python client would need more than a core to saturate four replicas."""
+TARGET_LAG_SECONDS = 5
+BASE_READS = 0.8
+"""Two replicas are enough for these reads, and too few for three times as many."""
+LIGHT_READS = 0.05
+LONG_SECONDS = 600
+
+pytestmark = pytest.mark.timeout(1500)
 
 
 @dataclass(frozen=True)
-class Phase:
-    """A load for some time. The reads and the writes are multiples of the rate that one replica reaches."""
+class Figure:
+    """A result with its optional target. The value is None if the store never reached the state."""
 
-    seconds: float
-    reads: float
-    writes: float
+    name: str
+    value: float | None
+    at_most: float | None = None
+    at_least: float | None = None
+
+    @property
+    def is_missed(self):
+        if self.at_most is not None:
+            return self.value is None or self.value > self.at_most
+        return self.at_least is not None and (self.value is None or self.value < self.at_least)
+
+    def __str__(self):
+        bounds = (("<=", self.at_most), (">=", self.at_least))
+        target = "".join(f"{relation} {bound}" for relation, bound in bounds if bound is not None)
+        value = "never" if self.value is None else round(self.value, 2)
+        return f"{self.name:80} {value:>8}  {target}{'  MISSED' if self.is_missed else ''}"
 
 
-PHASES = (
-    Phase(50, reads=0.15, writes=0.15),
-    Phase(80, reads=2.2, writes=0.15),
-    Phase(100, reads=0.15, writes=0.15),
-    Phase(30, reads=0.15, writes=1.3),
-    Phase(50, reads=0.15, writes=0.15),
-)
+def report(name, figures, *timelines):
+    """Print and save the figures, and then check their targets."""
+    print(f"\n=== {name}", *figures, sep="\n")
+    results = json.loads(RESULTS.read_text()) if RESULTS.exists() else {}
+    samples = [[asdict(sample) for sample in timeline.samples] for timeline in timelines]
+    results[name] = {"figures": [asdict(figure) for figure in figures], "timelines": samples}
+    RESULTS.parent.mkdir(exist_ok=True)
+    RESULTS.write_text(json.dumps(results))
+    assert [figure.name for figure in figures if figure.is_missed] == []
 
 
-def create_store(store):
-    """Create a store of one replica, whose autoscaler is still off."""
-    store.apply(
-        replicas=1,
-        writeMode="Leaderless",
-        service={"trafficDistribution": "None"},  # otherwise the readers only reach the replica in their zone
-        resources={"requests": {"cpu": str(CPUS), "memory": "128Mi"}, "limits": {"cpu": str(CPUS)}},
-        autoscaling={"behavior": {"scaleDown": {"stabilizationWindowSeconds": 30, "periodSeconds": 10}}},
-        **OPEN_AND_PLAIN,  # the readers reconnect often, so handshakes would use up the CPU limit
+def count_failures(failures, *loads):
+    """Print the failures of `checking_guarantees` and of the loads, and return their figures."""
+    print("failures:", failures, *(load.failures for load in loads))
+    count = len(failures) + sum(sum(load.failures.values()) for load in loads)
+    return [
+        Figure("failed requests and missed events", count, at_most=0),
+        Figure("requests refused as overloaded", sum(load.refused for load in loads)),
+    ]
+
+
+def mean_reads(samples):
+    return statistics.mean(sample.reads_per_second for sample in samples)
+
+
+def seconds_until_lasting(samples, holds, *, since):
+    """Return the seconds until a condition held for all further samples, or None if the last sample breaks it."""
+    broken = [number for number, sample in enumerate(samples) if not holds(sample)]
+    if not broken:
+        return 0
+    return samples[broken[-1] + 1].seconds - since if holds(samples[-1]) else None
+
+
+def create_pair(store, client, **settings):
+    """Create a store that keeps two replicas until its maximum is raised."""
+    spec = {"etcd": {"enabled": True}} if client == "go" else {}
+    create_scaled(store, replicas=2, maxReplicas=2, cpu=CPU[client], spec=spec, **settings)
+    put_read_key(store, value_bytes=VALUE_BYTES[client])
+    return store
+
+
+def saturate_pair(store, client):
+    """Return samples of two saturated replicas. The clients bypass the Service, so that routing plays no part."""
+    with ExitStack() as stack:
+        timeline = stack.enter_context(Timeline(store))
+        for pod in store.pods():
+            stack.enter_context(reading(store, client, connections=CONNECTIONS // 2, pod=pod))
+        timeline.follow(7, what="the clients connect")
+        return timeline.follow(12, what="two saturated replicas")
+
+
+def follow_scale_up(timeline):
+    """Return the samples until all added replicas have been Ready for 30 s, or for at most 150 s."""
+    began = changed = timeline.seconds
+    ready = first = timeline.samples[-1].replicas
+
+    def has_settled(sample):
+        nonlocal changed, ready
+        if not first < ready == sample.replicas == sample.desired:
+            changed, ready = sample.seconds, sample.replicas
+        return sample.seconds > min(changed + 30, began + 150)
+
+    return timeline.follow_until(has_settled, what="the reads triple", timeout_seconds=math.inf)
+
+
+def follow_to_count(timeline, count, *, what):
+    """Return the seconds until the store has `count` replicas, or None after 120 s."""
+    began = timeline.seconds
+    *_, last = timeline.follow_until(
+        lambda now: now.replicas == count or now.seconds > began + 120, what=what, timeout_seconds=math.inf
     )
-    store.await_ready()
+    return last.seconds - began if last.replicas == count else None
 
 
-def read_lags(store):
-    """Return the lag of each Ready replica. A replica that is just stopping may not answer."""
-    lags = []
-    for pod in store.pods():
-        if pod.is_ready:
-            try:
-                with store.clients([pod], port=ADMIN_PORT) as (admin,):
-                    lags.append(admin.request("GET", "/status").json()["log"]["lagSeconds"])
-            except ConnectionError:
-                assert pod.uid not in {other.uid for other in store.pods() if other.is_ready}
-    return lags
+@pytest.mark.parametrize("client", CPU)
+def test_the_reads_triple(make_store, client):
+    store = create_pair(make_store(client), client)
+    with Timeline(store) as timeline, checking_guarantees(store) as failures:
+        two = saturate_pair(store, client)
+        capacity = mean_reads(two) / 2
+        base_rate = BASE_READS * capacity
+        with reading(store, client, rate=base_rate) as reads:
+            # This outlasts the autoscaler's first minute, in which it is more cautious.
+            timeline.follow(35, what=f"{base_rate:.0f} reads a second")
+            set_autoscaling(store, maxReplicas=4)
+            *_, before = timeline.follow(7, what="four replicas are allowed")
+            reads.set_rate(3 * base_rate)
+            surge = follow_scale_up(timeline)
+            reads.set_rate(UNLIMITED)
+            if surge[-1].replicas < 4 and follow_to_count(timeline, 4, what="unlimited reads add replicas"):
+                timeline.follow(30, what="the clients move")
+            _, *four = timeline.follow(15, what="four saturated replicas")
+            reads.set_rate(max(CONNECTIONS, LIGHT_READS * capacity))
+            down_seconds = follow_to_count(timeline, 2, what="the reads fall")
+            store.await_pods(timeline.samples[-1].desired)
+    print("changes:", changes_of(store)[::-1])
+    recovery_seconds = seconds_until_lasting(
+        surge, lambda now: now.lag_seconds < TARGET_LAG_SECONDS and not now.refused, since=before.seconds
+    )
+    # Clients that wait for their answers may cause neither lag nor refusals. They only get fewer answers.
+    served = (now.seconds - before.seconds for now in surge if now.reads_per_second > 0.95 * 3 * base_rate)
+    rates = mean_by_replica(surge[-2:], "reads_per_second")
+    imbalance = max(rates) / statistics.mean(rates)
+    figures = [
+        Figure("replicas before the jump", before.desired, at_most=2),
+        Figure("replicas after the jump", surge[-1].replicas, at_least=3),
+        Figure("seconds until the lag is below its target and no read is refused", recovery_seconds, at_most=90),
+        Figure("seconds until 95 % of the tripled reads are first served", next(served, None)),
+        Figure("busiest replica's reads against the mean, 30 s after the last one is Ready", imbalance, at_most=1.3),
+        Figure("served reads, from 2 saturated replicas to 4", mean_reads(four) / mean_reads(two), at_least=1.7),
+    ]
+    for count, samples in ((2, two), (4, four)):
+        figures += [
+            Figure(f"  reads a second of {count}", round(mean_reads(samples))),
+            Figure(f"  lowest CPU use among {count}, as a share of the limit", min(mean_by_replica(samples, "cpu"))),
+        ]
+    figures += [
+        Figure("seconds until 2 replicas are left", down_seconds, at_most=120),
+        *count_failures(failures, reads),
+    ]
+    report(client, figures, timeline)
 
 
-def record(store, readers, pace, *, read_capacity, write_capacity):
-    """Apply the load of each phase, and yield a sample of the store every few seconds."""
-    begin = before = time.monotonic()
-    answered, written = readers.answered, pace.written
-    for phase in PHASES:
-        readers.rest, pace.rate = READERS / (phase.reads * read_capacity), phase.writes * write_capacity
-        end = time.monotonic() + phase.seconds
-        while time.monotonic() < end:
-            time.sleep(SAMPLE_SECONDS)
-            lags, reason = read_lags(store), condition(store, "ScalingActive")["reason"]
-            now = time.monotonic()
-            reads, writes = readers.answered - answered, pace.written - written
-            rates = reads / (now - before), writes / (now - before)
-            yield Sample(now - begin, *rates, statistics.median_low(lags), len(lags), reason)
-            before, answered, written = now, answered + reads, written + writes
-
-
-@pytest.mark.timeout(1500)
-def test_reads_add_replicas_and_writes_do_not(make_store, environment):
-    store = make_store("scaled")
-    create_store(store)
-    fill(environment, store)
-    store.await_service()
-    with Readers(store.through_service(), COSTLY_READ, clients=8) as readers:
-        read_capacity = reads_per_second(readers)
-    write_capacity = CPUS * measure_records_per_cpu_second(environment, store)
-    print(f"one replica answers {read_capacity:.0f} reads a second, or applies {write_capacity:.0f} writes")
-    store.delete()
-
-    store = make_store("recorded")  # without the backlog of the measurement
-    create_store(store)
-    fill(environment, store)
-    set_autoscaling(store, mode="BuiltIn")
-    store.await_pods(2)
-    await_reason(store, "ScalingActive", "Steady")
+def test_ten_minutes_of_writes_alone_and_of_steady_load(make_store):
+    """Both stores run at the same time, with the default window for a scale-down."""
+    steady = create_pair(make_store("steady"), "wrk", down_seconds=300)
+    capacity = mean_reads(saturate_pair(steady, "wrk")) / 2
     with (
-        Readers(store.through_service(), COSTLY_READ, clients=READERS, rest=1) as readers,
-        writing(environment, store, rate=0) as pace,
+        Timeline(steady) as of_steady,
+        checking_guarantees(steady) as failures,
+        reading(steady, rate=1.7 * capacity) as reads,
     ):
-        samples = list(record(store, readers, pace, read_capacity=read_capacity, write_capacity=write_capacity))
-    SAMPLES.parent.mkdir(exist_ok=True)
-    SAMPLES.write_text(json.dumps([asdict(sample) for sample in samples]))
-    print(f"changes: {changes_of(store)[::-1]}; retried: {dict(readers.retried)}")
+        set_autoscaling(steady, maxReplicas=10)
+        written = create_scaled(make_store("written"), replicas=2, cpu=CPU["wrk"], down_seconds=300)
+        with Timeline(written) as of_written, writing(written) as writes, ThreadPoolExecutor() as pool:
+            writes_alone = pool.submit(of_written.follow, LONG_SECONDS, what="writes alone")
+            *_, settled = of_steady.follow(90, what="the count adapts to the load")
+            samples = [settled, *of_steady.follow(LONG_SECONDS, what="steady load")]
+            added = max(sample.desired for sample in writes_alone.result()) - 2
+    changes = sum(before.desired != after.desired for before, after in itertools.pairwise(samples))
+    moved = [sum(load.moved_connections for load in sample.loads) for sample in samples]
+    figures = [
+        Figure("replicas added in ten minutes of writes alone", added, at_most=0),
+        Figure("changes of the count in ten minutes of steady load", changes, at_most=0),
+        Figure("replicas under steady load", settled.desired),
+        Figure("connections moved under steady load", moved[-1] - moved[0]),
+        *count_failures(failures, reads, writes),
+    ]
+    report("ten_minutes", figures, of_written, of_steady)
 
-    assert readers.failures == []
-    assert len({sample.replicas for sample in samples if sample.reason == "WriteBound"}) == 1
-    assert "ReadSteal" in {reason for *_, reason in changes_of(store)}
-    CHART.write_text(draw_chart(samples))
+
+def test_the_chart_shows_that_reads_add_replicas_and_writes_do_not(make_store):
+    store = create_pair(make_store("recorded"), "wrk", down_seconds=20)
+    capacity = mean_reads(saturate_pair(store, "wrk")) / 2
+    with checking_guarantees(store) as failures, reading(store, rate=LIGHT_READS * capacity) as reads:
+        with Timeline(store) as timeline:
+            timeline.follow(20, what="the autoscaler forgets the saturation")
+        set_autoscaling(store, maxReplicas=4)
+        with Timeline(store) as timeline:
+            calm = timeline.follow(25, what="light load")
+            reads.set_rate(3 * BASE_READS * capacity)
+            read_surge = timeline.follow(100, what="too many reads")
+            reads.set_rate(LIGHT_READS * capacity)
+            calm += timeline.follow(80, what="light load")[-1:]
+            with writing(store) as writes:
+                write_surge = timeline.follow(55, what="too many writes")
+            write_surge += timeline.follow(20, what="light load")
+    draft = RESULTS.with_suffix(".svg")
+    draft.parent.mkdir(exist_ok=True)
+    draft.write_text(draw_chart(timeline.samples[1:]))  # the first sample has no rates
+    figures = [
+        Figure("replicas under light load", max(sample.desired for sample in calm), at_most=2),
+        Figure("replicas under too many reads", read_surge[-1].replicas, at_least=3),
+        Figure("replicas under too many writes", max(sample.desired for sample in write_surge), at_most=2),
+        Figure("samples with WriteBound", sum(sample.reason == "WriteBound" for sample in write_surge), at_least=1),
+        *count_failures(failures, reads, writes),
+    ]
+    report("chart", figures, timeline)
+    draft.replace(CHART)

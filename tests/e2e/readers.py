@@ -1,7 +1,6 @@
 """Clients that read a store in a loop through its Service.
 
-They reconnect every few requests, so that new replicas get a share. Retryable responses are counted, and any other
-error is a failure.
+They keep their connections. Retryable responses are counted, and any other error is a failure.
 """
 
 import http.client
@@ -12,8 +11,6 @@ from contextlib import AbstractContextManager
 
 from tests.support.replica.client import ReplicaClient, Reply
 from tests.support.replica.client_threads import ClientThreads
-
-READS_PER_CONNECTION = 5
 
 
 class Readers(ClientThreads):
@@ -45,17 +42,12 @@ class Readers(ClientThreads):
         self.failures: list[object] = []
 
     def _run(self) -> None:
-        while not self._stop.is_set():
-            with self._connect() as client:
-                for number in range(READS_PER_CONNECTION):
-                    if self._stop.wait(self.rest * random.uniform(0.5, 1.5)):
-                        return
-                    try:
-                        self._judge(client.request("GET", self._path))
-                    except (OSError, http.client.HTTPException) as error:
-                        # A server may close a connection between two requests, but must serve a new connection.
-                        (self.failures.append(error) if number == 0 else self.retried.update(["closed"]))
-                        break
+        with self._connect() as client:
+            while not self._stop.wait(self.rest * random.uniform(0.5, 1.5)):
+                try:
+                    self._judge(client.request("GET", self._path))
+                except (OSError, http.client.HTTPException) as error:
+                    self.failures.append(error)
 
     def _judge(self, reply: Reply) -> None:
         if reply.status == 200:

@@ -27,7 +27,7 @@ def test_the_example_hpa_scales_a_store_by_its_request_rate(
     resource, autoscaler = yaml.safe_load_all((REPOSITORY / "examples/autoscaled-by-others.yaml").read_text())
     assert autoscaler["spec"]["metrics"][0]["pods"]["metric"]["name"] == METRIC
     store = make_store(resource["metadata"]["name"])
-    store.apply(replicas=2, writeMode="Leaderless")
+    store.apply(replicas=2)
     store.await_ready()
     with store.clients() as clients:
         assert clients[0].put(b"key", b"value").status == 204

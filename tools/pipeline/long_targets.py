@@ -21,12 +21,16 @@ def list_long_stages(options: Options) -> list[LongStage]:
     e2e = options.pytest("e2e slow", 1800, "tests/e2e", "-m", "slow or last")
     system = options.pytest("system slow", 900, "tests/system", "-m", "slow")
     chaos_checks = options.pytest("chaos slow", 1400, "tests/chaos", "-m", "slow")
-    demos = [make("demo", 180), make("demo-undo", 60), make("demo-kubernetes", 180)]
+    demos = [make("demo", 300), make("demo-undo", 60), make("demo-kubernetes", 180)]
     own_compiler = ("image", "--tag", "localhost/sharedlogkv:standalone", "--build-arg", "COMPILE=1")
     return [
         LongStage("compiled", (*local, builds.S3_SERVER), [suites.compiled(suites.with_broker(all_local))]),
         LongStage("etcd", (*local, *builds.ETCD_PROGRAMS, builds.ETCD_SUITES), [etcd]),
-        LongStage("e2e", (*cluster, builds.ETCDCTL, builds.S3_SERVER), options.testbed("test", nodes=3).around(e2e)),
+        LongStage(
+            "e2e",
+            (*cluster, builds.ETCDCTL, builds.WRK, builds.S3_SERVER),
+            options.testbed("test", nodes=3).around(e2e),
+        ),
         LongStage(
             "system", (*local, *builds.SYSTEM_PROGRAMS, builds.TESTBED), options.testbed("system").around(system)
         ),
@@ -58,7 +62,7 @@ def list_control_plane_stages(options: Options) -> list[LongStage]:
         stage = options.pytest(name.replace("-", " "), 1800, "tests/e2e", "-m", marks)
         return LongStage(name, needs, options.testbed(testbed, nodes=3, storage="store").around(stage))
 
-    programs = (builds.ETCDCTL, builds.CONTROL_PLANE_IMAGES, builds.API_SERVER_LOAD, builds.S3_SERVER)
+    programs = (builds.ETCDCTL, builds.WRK, builds.CONTROL_PLANE_IMAGES, builds.API_SERVER_LOAD, builds.S3_SERVER)
     needs = (*builds.list_cluster_builds(options), *programs)
     conformance = [
         options.testbed(f"conform{storage}", nodes=2, storage=storage).around(

@@ -78,7 +78,14 @@ def _test_rest(options: Options) -> Pipeline:
     """
     chaos = suites.list_chaos_stages(options, options.pytest("chaos", 330, "tests/chaos", "-m", "not slow"))
     with_compiler = [builds.COMPILED, _compiled_unit_tests(options), _GENERATE]
-    with_apt = [builds.TESTBED, builds.SSLSCAN, builds.PROMTOOL, builds.RECIPE_PROGRAMS, make("workflows", 60)]
+    with_apt = [
+        builds.TESTBED,
+        builds.SSLSCAN,
+        builds.WRK,
+        builds.PROMTOOL,
+        builds.RECIPE_PROGRAMS,
+        make("workflows", 60),
+    ]
     return [
         builds.VENV,
         SideBySide([with_compiler, with_apt, [builds.S3_SERVER, builds.GITOPS]]),
@@ -100,7 +107,7 @@ def _waiting_suites(options: Options) -> Pipeline:
     system_testbed = options.testbed("system")
     processes = options.pytest("upgrade processes", 150, "tests/upgrade/processes", "-n", "2", "-m", "not slow")
     upgrade = options.pytest("upgrade cluster", 240, "tests/upgrade/cluster", "-m", "not slow")
-    e2e = options.pytest("e2e", 600, "tests/e2e", "-m", "not slow")
+    e2e = options.pytest("e2e", 720, "tests/e2e", "-m", "not slow")
     clients = options.pytest("etcd clients", 360, "tests/etcd", f"--ignore={_KUBERNETES_TESTS}", "-m", "not slow")
     with_pods = [
         *_after(builds.NEWEST_RELEASE_IMAGE, *options.testbed("upgrade", nodes=1).around(upgrade)),
@@ -162,7 +169,8 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         *builds.list_cluster_builds(options),
         builds.ETCDCTL,
         builds.S3_SERVER,
-        *options.testbed("test", nodes=3).around(options.pytest("e2e", 1500, "tests/e2e")),
+        builds.WRK,
+        *options.testbed("test", nodes=3).around(options.pytest("e2e", 2000, "tests/e2e")),
     ],
     "getting-started": lambda options: [
         *builds.list_cluster_builds(options),
@@ -185,8 +193,10 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
     "bench": _bench,
     "bench-autoscaling": lambda options: [
         *builds.list_cluster_builds(options),
-        *options.testbed("scaling", nodes=1).around(
-            options.pytest("autoscaling", 900, "tests/e2e/measure_autoscaling.py", "--capture=no")
+        builds.WRK,
+        builds.ETCD_READER,
+        *options.testbed("scaling", nodes=2).around(
+            options.pytest("autoscaling", 2100, "tests/e2e/measure_autoscaling.py", "--capture=no")
         ),
     ],
 }

@@ -2,7 +2,6 @@
 
 import itertools
 import math
-from dataclasses import dataclass
 
 WIDTH, LEFT, RIGHT, TOP = 770, 150, 756, 46
 PANEL_HEIGHT, GAP = 46, 16
@@ -26,18 +25,6 @@ STYLE = """<style>
 </style>"""
 
 
-@dataclass(frozen=True)
-class Sample:
-    """A store at one moment. The lag is the replicas' median. The reason comes from `ScalingActive`."""
-
-    seconds: float
-    reads_per_second: float
-    writes_per_second: float
-    lag_seconds: float
-    replicas: int
-    reason: str
-
-
 PANELS = (
     ("Reads a second", "reads_per_second", "load"),
     ("Writes a second", "writes_per_second", "load"),
@@ -52,7 +39,7 @@ BANDS = (
 
 
 def draw_chart(samples):
-    """Return the SVG document."""
+    """Return the SVG document for the samples of a `Timeline`."""
 
     def x_of(seconds):
         return LEFT + (RIGHT - LEFT) * seconds / samples[-1].seconds
