@@ -758,8 +758,8 @@ spec:
                       format: int32
                       description: >-
                         Target CPU utilization of a replica in percent, for reads and records together. The rest is a
-                        reserve, which costs replicas. Beside many writes, reads may still use a quarter of the target.
-                        In every mode, clients move from two thirds of the target on.
+                        reserve, which costs replicas. Reads always get at least a quarter of the target.
+                        In every mode, a replica moves clients only above two thirds of the target.
                       default: 75
                       minimum: 10
                       maximum: 95

@@ -541,9 +541,9 @@ spec:
                     default: 75
                     description: Target CPU utilization of a replica in percent, for
                       reads and records together. The rest is a reserve, which costs
-                      replicas. Beside many writes, reads may still use a quarter
-                      of the target. In every mode, clients move from two thirds of
-                      the target on.
+                      replicas. Reads always get at least a quarter of the target.
+                      In every mode, a replica moves clients only above two thirds
+                      of the target.
                     format: int32
                     maximum: 95
                     minimum: 10

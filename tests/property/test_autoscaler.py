@@ -31,7 +31,7 @@ def policies(draw: st.DrawFn) -> Policy:
         scale_up_window_seconds=draw(st.sampled_from([0.0, 30.0])),
         scale_down_window_seconds=draw(st.sampled_from([0.0, 60.0, 300.0])),
         scale_down_period_seconds=draw(st.sampled_from([0.0, 30.0])),
-        chooses_routing=draw(st.booleans()),
+        is_routing_automatic=draw(st.booleans()),
     )
 
 

@@ -16,11 +16,11 @@ def run(appends, reads, *, seed, policy=None, seconds=1_200, **fields):
     return play(Scenario("", steady(appends), reads, seconds=seconds, sticky=True, **fields), Ours(policy), seed=seed)
 
 
-@pytest.mark.parametrize("chooses_routing", [True, False])
+@pytest.mark.parametrize("is_routing_automatic", [True, False])
 @pytest.mark.parametrize("zones", [ZONES, ZONES[:1]])
-def test_tripled_reads_on_few_lasting_connections_are_served_and_spread(zones, chooses_routing, seed):
+def test_tripled_reads_on_few_lasting_connections_are_served_and_spread(zones, is_routing_automatic, seed):
     reads = pulse(1_800 * len(zones), 5_400 * len(zones), start=100, seconds=900)
-    policy, clients = Policy(chooses_routing=chooses_routing), Clients((1.0,) * 24, zones)
+    policy, clients = Policy(is_routing_automatic=is_routing_automatic), Clients((1.0,) * 24, zones)
     result = run(1_000, reads, seed=seed, policy=policy, seconds=200, clients=clients)
     assert max(result.lags[190:]) <= TARGET_LAG_SECONDS
     counts = [len(replica.connections) for replica in result.world.replicas if replica.connections]

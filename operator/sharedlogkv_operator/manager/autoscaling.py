@@ -20,7 +20,7 @@ from sharedlogkv_operator.clients.replicas import ReplicaClient
 from sharedlogkv_operator.core import constants
 from sharedlogkv_operator.core.autoscaler import balancer
 from sharedlogkv_operator.core.autoscaler.decision import Decision
-from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS, decide, decide_by_hand
+from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS, decide, decide_manual
 from sharedlogkv_operator.core.autoscaler.state import State
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.children.scaling import (
@@ -207,7 +207,7 @@ class AutoscalingLoop:
         previous = self._previous(tracked, resource.raw)
         tracked.state = restore_state(previous)
         if is_scale_requested(spec, previous):
-            return decide_by_hand(observation, spec.scaling_policy, tracked.state, replicas=spec.replicas, now=now)
+            return decide_manual(observation, spec.scaling_policy, tracked.state, replicas=spec.replicas, now=now)
         report = build_pause_report(previous, replicas=observation.replicas, spec_replicas=spec.replicas)
         self._publish(resource.identity.key, tracked, report)
         return None

@@ -350,11 +350,17 @@ class Http2Connection(ServedConnection):
 
     def can_move(self) -> bool:
         """See `ServedConnection`."""
-        return self._closed_at is None and (self._went_away_at is None or bool(self._list_resumable_calls()))
+        if self._closed_at is not None:
+            return False
+        if self._went_away_at is not None:
+            return bool(self._list_resumable_calls())
+        # Open calls keep this connection, so its user must have room for a second one.
+        usage = self._session.usage
+        return not (self._streams and usage is not None and 0 < usage.connection_limit < 2 * usage.connections)
 
     def move(self, *, ends_watches: bool) -> bool:
         """See `ServedConnection`. After a recent call, the watches stay, because moving new calls may be enough."""
-        if self._closed_at is not None:
+        if not self.can_move():
             return False
         is_first = self._went_away_at is None
         self._go_away()

@@ -167,7 +167,7 @@ class HttpConnection(ServedConnection):
         if self._budget.transfer_bytes:
             self._transfers.end_overdraft()
         is_busy = bool(self._in_progress) or self._output.is_blocked or self._read_paused or self._server.draining
-        is_idle = parser.phase == IDLE and not (is_busy or parser.is_next_last)
+        is_idle = parser.phase == IDLE and not (is_busy or parser.closes_after_next)
         if is_idle and data.startswith(b"GET /"):
             response = self._header_cache.answer_get(data)
             if response is not None:
@@ -651,14 +651,14 @@ class HttpConnection(ServedConnection):
         """See `ServedConnection`."""
         if self._stream is not None:
             return self._stream.is_resumable and not self._is_ending
-        return self._parser.phase != CLOSED and not (self._parser.is_next_last or self._is_pipelined)
+        return self._parser.phase != CLOSED and not (self._parser.closes_after_next or self._is_pipelined)
 
     def move(self, *, ends_watches: bool) -> bool:
         """See `ServedConnection`. An idle connection stays until its next response: a write may be on its way."""
         if not self.can_move():
             return False
         if self._stream is None:
-            self._parser.is_next_last = True
+            self._parser.closes_after_next = True
             return True
         if ends_watches:
             self.finish()

@@ -63,7 +63,7 @@ class RequestParser:
 
     Attributes:
         session: the session of all requests; None until the connection is made.
-        is_next_last: set to make the next complete request the last one of the connection.
+        closes_after_next: set to make the next complete request the last one of the connection.
         body_bytes: size of the incomplete body.
         fed_parts: number of parts of bodies in the last call of `feed`. Each chunk is a part.
         undecided: set if the guard can't decide yet on the request whose body is incomplete. Then feed nothing more
@@ -82,7 +82,7 @@ class RequestParser:
         self._guard = server.handler.guard
         self._parser = httptools.HttpRequestParser(self)
         self.session: Session | None = None
-        self.is_next_last = False
+        self.closes_after_next = False
         self.phase = IDLE
         self.phase_began_at = server.clock.now
         self._request = Request()
@@ -277,7 +277,7 @@ class RequestParser:
         """Append the current request to the complete ones, and prepare for the next one."""
         request, self._request = self._request, Request()
         self.undecided = None  # the handler checks a complete request itself
-        request.keep_alive = request.keep_alive and not (self._server.draining or self.is_next_last)
+        request.keep_alive = request.keep_alive and not (self._server.draining or self.closes_after_next)
         request.head_bytes = self._head_bytes + len(request.target)
         self._requests.append(request)
         self.phase = IDLE if request.keep_alive else CLOSED

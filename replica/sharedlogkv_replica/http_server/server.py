@@ -17,7 +17,7 @@ from sharedlogkv_replica.core.health.memory_budget import Shortage
 from sharedlogkv_replica.http_server.connection import MIN_CONNECTIONS, HttpConnection
 from sharedlogkv_replica.http_server.server_state import ServerState
 from sharedlogkv_replica.ports.connection import ServedConnection
-from sharedlogkv_replica.ports.ledger import fade
+from sharedlogkv_replica.ports.ledger import decay
 
 _SWEEP_CONNECTIONS = 500  # connections checked in one turn of the loop, about a microsecond each
 _SHED_CONNECTIONS = 128  # connections that end at the same time in a shortage; with TLS, they free about 4 MiB
@@ -76,7 +76,7 @@ class HttpServer:
         """Advance the clock and check the timeouts of all connections. One timer serves all of them."""
         state = self.state
         state.clock.tick()
-        state.closed_work = fade(state.closed_work)
+        state.closed_work = decay(state.closed_work)
         # The coarse clock may have been late by a sweep when a transfer began.
         hold_seconds = state.limits.hold_timeout_seconds + state.limits.sweep_seconds
         state.transfers.end_slow_holders(began_before=state.clock.now - hold_seconds)
@@ -86,7 +86,7 @@ class HttpServer:
         """Check some of `connections` now and the rest in later turns of the loop, so that requests do not wait."""
         for connection in connections[-_SWEEP_CONNECTIONS:]:
             if connection in self._connections:  # it may have been closed since the sweep began
-                connection.fade_work()
+                connection.decay_work()
                 connection.sweep()
         del connections[-_SWEEP_CONNECTIONS:]
         if connections:

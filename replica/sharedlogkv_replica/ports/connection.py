@@ -5,7 +5,7 @@ from abc import abstractmethod
 from typing import Final
 
 from sharedlogkv_replica.aio.listener import reset
-from sharedlogkv_replica.ports.ledger import TransferLedger, fade
+from sharedlogkv_replica.ports.ledger import TransferLedger, decay
 from sharedlogkv_replica.ports.state import PortState
 
 UNCOUNTED_BYTES: Final = 4096
@@ -45,9 +45,9 @@ class ServedConnection(asyncio.Protocol):
         """See `TransferLedger.work`."""
         return self._ledger.work
 
-    def fade_work(self) -> None:
+    def decay_work(self) -> None:
         """Let the work so far count less; called every `Limits.sweep_seconds`."""
-        self._ledger.work = fade(self._ledger.work)
+        self._ledger.work = decay(self._ledger.work)
 
     @abstractmethod
     def can_move(self) -> bool:

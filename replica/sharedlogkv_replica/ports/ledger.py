@@ -87,6 +87,6 @@ class TransferLedger:
         transfers.charge(size_bytes, tenant)
 
 
-def fade(work: int) -> int:
+def decay(work: int) -> int:
     """Return the part of `TransferLedger.work` that still counts after a sweep. It halves in about three seconds."""
     return work * 9 // 10

@@ -10,6 +10,7 @@ from tests.integration.etcd_api.test_replicas import running
 from tests.integration.http.watch_stream import changes_of, open_watch
 from tests.integration.replica.moving_replica import ALL, moving_replica
 from tests.support.eventually import eventually
+from tests.support.replica.access import build_policy, build_user, token_of
 from tests.support.replica.etcd import GatewayClient, GrpcClient, refused
 from tests.support.replica.http import request
 
@@ -105,3 +106,12 @@ async def test_writes_and_a_start_book_no_time_for_reads_on_any_replica(replica,
             await client.ask("GET", "/v1/kv/key")
         assert follower.replica.state.load.serve_cpu_seconds > 0
         await client.close()
+
+
+@pytest.mark.parametrize(("limit", "moved"), [(1, 0), (2, 1)])
+async def test_a_connection_with_open_calls_moves_only_if_its_user_may_open_another(replica, limit, moved):
+    replica.app.service.guard.set_policy(build_policy(build_user("shop", "read", limits={"connections": limit})))
+    client = await replica.connect_etcd(GrpcClient)
+    client.metadata["token"] = token_of("shop")
+    assert (await (await client.open("Watch", pb.WatchRequest(create_request={"key": b"k"}))).receive()).created
+    assert (replica.load["userOccupancy"], await replica.move(ALL)) == (1 / limit, moved)

@@ -58,8 +58,12 @@ def test_a_full_replica_gives_up_connections_without_any_read():
 
 def test_a_round_has_no_more_handshakes_than_the_receiver_can_afford():
     moves = list_rounds(served=[900.0, 900.0, 0.0], limit=[0.2] * 3, apply_cpu=[0.0] * 3, connections=[5_000] * 3)[0]
-    assert sum(move.limit for move in moves.values()) == 100
+    assert sum(move.limit for move in moves.values()) == 40
 
 
 def test_clients_that_always_come_back_are_moved_ever_more_rarely():
     assert [len(list_rounds(syncs=hours * 720, served=[3_900.0, 0.0])) for hours in (1, 2)] == [10, 14]
+
+
+def test_another_user_at_its_limit_does_not_stop_a_move():
+    assert list(list_rounds(served=[3_900.0, 0.0], user_occupancy=[0.0, 1.0])[0]) == ["store-1"]

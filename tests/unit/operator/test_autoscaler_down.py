@@ -85,3 +85,17 @@ def test_down_waits_a_whole_window_after_an_outage_of_the_metrics():
     fleet.set_all(is_reported=True)
     assert {fleet.sync().desired for _ in range(59)} == {5}
     assert fleet.sync(2).desired == 4
+
+
+@pytest.mark.parametrize(
+    "columns",
+    [
+        pytest.param({"served": [3_600.0, 0.0, 0.0], "occupancy": [0.7] * 3}, id="stuck clients"),
+        pytest.param({"refused": [1.0, 0.0, 0.0], "occupancy": [1.0, 0.1, 0.1]}, id="a full replica"),
+        pytest.param({"served": [2_550.0, 1_250.0, 1_300.0], "zone": list("abc")}, id="the clients of a lost zone"),
+    ],
+)
+def test_no_scale_down_that_the_next_scale_up_would_undo(columns):
+    fleet = Fleet(3)
+    fleet.set_each(**columns)
+    assert {fleet.sync().desired for _ in range(2 * SETTLED)} == {3}

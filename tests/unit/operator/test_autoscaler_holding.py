@@ -174,3 +174,18 @@ def test_a_long_write_surge_spreads_the_reads_and_then_holds() -> None:
 def test_a_long_write_surge_without_reads_adds_no_replicas() -> None:
     fleet = surging(served=0.0)
     assert {fleet.sync().desired for _ in range(60)} == {2}
+
+
+def test_one_saturated_replica_is_reported_although_none_is_idle() -> None:
+    fleet = Fleet(4, policy=Policy(moves_clients=False))
+    fleet.set_each(served=[3_900.0, 1_500.0, 1_500.0, 1_500.0])
+    decision = fleet.sync(10)
+    assert decision.rule is Rule.INEFFECTIVE
+    assert "set spec.service.moveClients to true" in decision.message
+
+
+def test_stuck_clients_are_no_longer_reported_once_their_replica_has_room() -> None:
+    fleet = Fleet(2, policy=Policy())
+    for served, rule in ((3_600.0, Rule.INEFFECTIVE), (2_600.0, Rule.STEADY)):
+        fleet.set_each(served=[served, 0.0])
+        assert fleet.sync(15).rule is rule

@@ -175,7 +175,7 @@ def test_saturated_replicas_get_help_at_the_highest_target_utilization():
     assert Fleet(2, policy=Policy(read_utilization=0.95), served=3_900.0).sync(SETTLED).desired == 3
 
 
-@pytest.mark.parametrize("load", [{"occupancy": 0.95}, {"refused": 2.0}])
+@pytest.mark.parametrize("load", [{"occupancy": 0.95}, {"refused": 2.0, "occupancy": 0.85}])
 def test_full_replicas_get_help_without_any_read(load):
     decision = Fleet(2, served=0.0, **load).sync(10)
     assert (decision.rule, decision.desired > 2) == (Rule.CONNECTIONS, True)
@@ -198,3 +198,14 @@ def test_a_peak_that_ends_within_the_window_adds_nothing_afterwards():
     for served, syncs in ((20_000.0, 24), (1_000.0, 60)):
         fleet.set_all(served=served)
         assert {fleet.sync().desired for _ in range(syncs)} == {2}
+
+
+def test_a_burst_of_refused_connections_that_is_over_adds_no_replica():
+    assert Fleet(2, refused=1.0).sync(10).desired == 2
+
+
+@pytest.mark.parametrize("room", ["occupancy", "user_occupancy"])
+def test_an_idle_replica_without_room_for_connections_holds_back_no_scale_up(room):
+    fleet = Fleet(2)
+    fleet.set_each(served=[7_000.0, 0.0], **{room: [0.5, 0.9]})
+    assert fleet.sync(10).desired > 2

@@ -36,19 +36,23 @@ def test_readers_in_all_zones_get_replicas_and_stay_in_their_zones():
 
 @pytest.mark.parametrize(("maximum", "desired", "limit"), [(10, 4, None), (2, 2, Limit.MAXIMUM)])
 def test_a_routing_that_the_user_has_chosen_stays_and_the_zone_gets_replicas(maximum, desired, limit):
-    decision = in_zones("ab", [3_600.0, 0.0], chooses_routing=False, max_replicas=maximum).sync(4)
+    decision = in_zones("ab", [3_600.0, 0.0], is_routing_automatic=False, max_replicas=maximum).sync(4)
     assert (decision.desired, decision.limit, decision.state.is_cross_zone) == (desired, limit, False)
 
 
 def test_a_zone_in_which_no_replica_starts_is_reported():
-    fleet = in_zones("ab", [3_600.0, 0.0], chooses_routing=False)
+    fleet = in_zones("ab", [3_600.0, 0.0], is_routing_automatic=False)
     for _ in range(2 * SETTLED):
         fleet.apply(decision := fleet.sync(), serves=True, served=0.0, zone="b")
     assert (decision.rule, fleet.replicas) == (Rule.ZONE_BOUND, 6)
 
 
 def test_a_scale_down_leaves_the_busy_zone_its_replicas():
-    fleet = in_zones("aabb", [1_800.0, 1_800.0, 0.0, 0.0], chooses_routing=False)
+    fleet = in_zones("aabb", [1_800.0, 1_800.0, 0.0, 0.0], is_routing_automatic=False)
     for _ in range(2 * SETTLED):
         fleet.apply(fleet.sync())
     assert [pod.zone for pod in fleet.pods.values()] == list("aab")
+
+
+def test_an_idle_replica_in_one_zone_does_not_hold_back_the_help_for_another():
+    assert in_zones("aabb", [3_600.0, 0.0, 3_900.0, 3_900.0], is_routing_automatic=False).sync(20).desired == 8

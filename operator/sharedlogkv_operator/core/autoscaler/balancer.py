@@ -15,6 +15,7 @@ from statistics import median_low
 from typing import Final
 
 from sharedlogkv_operator.core.autoscaler.observation import (
+    MAX_OCCUPANCY,
     History,
     Load,
     Observation,
@@ -27,8 +28,7 @@ from sharedlogkv_operator.core.autoscaler.policy import Policy
 BUSY_TARGET_SHARE: Final = 2 / 3
 """A replica below this share of the target utilization is lightly loaded, and keeps its clients."""
 BUSY_OCCUPANCY: Final = 0.75
-MAX_OCCUPANCY: Final = 0.9
-"""A replica gives up connections from the first share of its room on, and gets them up to the second."""
+"""From this occupancy on, a replica gives up connections even if its CPU is idle."""
 START_GAP: Final = 0.3
 END_GAP: Final = 0.18
 """Moves begin and end at these gaps to the least busy replica, as shares of the busy replica's movable load."""
@@ -37,8 +37,8 @@ MIN_GAP_BEHIND: Final = 0.03
 """A gap, and the movable load, must also be this share of the replica's capacity; less if the replica lags."""
 MAX_GAP_SHARE: Final = 0.75
 """A connection moves only if it is at most this share of the gap. One as large as the gap would move for ever."""
-HANDSHAKES_PER_CPU: Final = 500
-"""Limit of the connections that a replica gets in a round, for each of its CPUs. A handshake takes 1 to 2 ms."""
+HANDSHAKES_PER_CPU: Final = 200
+"""Limit of the connections that a replica gets in a round, for each of its CPUs. A handshake takes a few ms."""
 
 ROUND_SECONDS: Final = 8.0
 """More than one sync period, and less than two."""
@@ -144,14 +144,13 @@ class _Comparison:
 
         def should_move(usage: _Usage) -> bool:
             gap = self.gap_of(usage)
-            movable = usage.movable - (usage.heaviest if usage.heaviest > MAX_GAP_SHARE * gap else 0.0)
-            return (
-                usage.level >= (self.busy_level / 2 if is_moving else self.busy_level)
-                and usage.level > self.even_level
-                and gap >= (END_GAP if is_moving else START_GAP) * usage.movable
-                and min(gap, movable) >= (MIN_GAP_BEHIND if usage.load.was_behind else MIN_GAP) * usage.capacity
-                and usage.movable <= MAX_GAP_SHARE * gap * usage.load.latest.connections
-            )
+            is_busy = usage.level > max(self.even_level, self.busy_level / 2 if is_moving else self.busy_level)
+            is_gap_large = gap >= (END_GAP if is_moving else START_GAP) * usage.movable
+            too_heavy = usage.heaviest if usage.heaviest > MAX_GAP_SHARE * gap else 0.0
+            min_relief = (MIN_GAP_BEHIND if usage.load.was_behind else MIN_GAP) * usage.capacity
+            is_worthwhile = min(gap, usage.movable - too_heavy) >= min_relief
+            mean_connection_fits = usage.movable <= MAX_GAP_SHARE * gap * usage.load.latest.connections
+            return is_busy and is_gap_large and is_worthwhile and mean_connection_fits
 
         return max(filter(should_move, self.usages), key=lambda usage: usage.level, default=None)
 
@@ -173,10 +172,10 @@ def plan(observation: Observation, policy: Policy, state: Balance, *, now: float
 
     moves: dict[str, Move] = {}
     excess = 0.0
-    recent = _compare(observation, policy, measure_ready(history, observation))
-    for lately, at_present in zip(recent, latest, strict=True):
+    window = _compare(observation, policy, measure_ready(history, observation))
+    for over_window, at_present in zip(window, latest, strict=True):
         busiest = at_present.find_busiest(is_moving=state.is_moving)
-        is_lasting = state.is_moving or lately.find_busiest(is_moving=False) is not None
+        is_lasting = state.is_moving or over_window.find_busiest(is_moving=False) is not None
         if busiest is not None and is_lasting and not any(usage.pod in moves for usage in at_present.usages):
             moves |= _plan_round(at_present, busiest)
             excess += sum(usage.excess_over(at_present.even_level) / usage.capacity for usage in at_present.usages)
@@ -201,7 +200,7 @@ def _compare(observation: Observation, policy: Policy, loads: Mapping[str, Load]
         # All replicas apply the same records, so a difference there is noise, or a replica that catches up.
         record_cpu = median_low(load.record_cpu for load in group.values())
         least_lag_seconds = min(load.lag_seconds for load in group.values())
-        cpu, room = [], []
+        cpu, occupancy = [], []
         for pod, load in group.items():
             leading_cpu = load.write_cpu if pod in leaders else 0.0
             movable = load.serve_cpu + load.write_cpu - leading_cpu
@@ -209,9 +208,9 @@ def _compare(observation: Observation, policy: Policy, loads: Mapping[str, Load]
             if load.lag_seconds > least_lag_seconds + policy.target_lag_seconds:
                 fixed = max(fixed, policy.read_utilization * load.cpu - movable)  # it has no room for more clients
             cpu.append(_Usage(pod, load, load.cpu, fixed, movable, movable * load.latest.heaviest_share))
-            room.append(_Usage(pod, load, capacity=1.0, fixed=0.0, movable=load.latest.occupancy, heaviest=0.0))
+            occupancy.append(_Usage(pod, load, capacity=1.0, fixed=0.0, movable=load.latest.occupancy, heaviest=0.0))
         yield _Comparison(cpu, is_by_count=False, busy_level=BUSY_TARGET_SHARE * policy.read_utilization)
-        yield _Comparison(room, is_by_count=True, busy_level=BUSY_OCCUPANCY)
+        yield _Comparison(occupancy, is_by_count=True, busy_level=BUSY_OCCUPANCY)
 
 
 def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, Move]:
@@ -226,7 +225,7 @@ def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, Move]:
     shares = {usage.pod: amounts[usage.pod] / usage.movable if usage.movable else 0.0 for usage in senders}
 
     handshakes = HANDSHAKES_PER_CPU * sum(usage.load.cpu for usage in receivers)
-    free_connections = sum(_count_free_connections(usage.load) for usage in receivers)
+    free_connections = sum(_count_free_connections(usage.load, senders) for usage in receivers)
     limit = math.ceil(min(handshakes, free_connections) / sum(share > 0 for share in shares.values()))
     moved = sum(min(limit, shares[usage.pod] * usage.load.latest.connections) for usage in senders)
     # A sender gets as many of the moved clients as a receiver, on average. Twice that leaves room for bad luck.
@@ -244,7 +243,9 @@ def _plan_round(comparison: _Comparison, busiest: _Usage) -> dict[str, Move]:
     }
 
 
-def _count_free_connections(load: Load) -> float:
+def _count_free_connections(load: Load, senders: Sequence[_Usage]) -> float:
     """Returns about how many more connections the replica accepts. A moved client must not be refused."""
-    used = max(load.latest.occupancy, load.latest.user_occupancy)
+    used = load.latest.occupancy
+    if load.latest.user_occupancy + sum(each.load.latest.user_occupancy for each in senders) > 1:
+        used = max(used, load.latest.user_occupancy)  # one user's connections may not all fit here
     return max(0, math.floor(load.latest.connections * (MAX_OCCUPANCY / used - 1))) if used else math.inf

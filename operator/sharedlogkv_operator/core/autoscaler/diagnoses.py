@@ -85,20 +85,36 @@ def heavy_connection(snapshot: Snapshot) -> Decision | None:
 
 
 def uneven(snapshot: Snapshot) -> Decision | None:
-    """Matches if a replica is overloaded, although its clients could reach an idle one."""
-    if not snapshot.idle_neighbours:
+    """Matches if a replica is overloaded, although its clients could reach one with room."""
+    if snapshot.idle_neighbours:
+        idle, overloaded = min(snapshot.idle_neighbours.items())
+        finding, is_stuck = f"{overloaded} is overloaded while {idle} has room", snapshot.are_clients_stuck
+    elif (hot := _find_hot_replica(snapshot)) is not None:
+        finding, is_stuck = f"{hot} is overloaded while the others have room", not snapshot.observation.is_moving
+    else:
         return None
-    idle, overloaded = min(snapshot.idle_neighbours.items())
-    finding = f"{overloaded} is overloaded while {idle} has room"
-    if not snapshot.are_clients_stuck:
+    if not is_stuck:
         return hold(snapshot, Rule.REBALANCING, f"{finding}: waiting for clients to move")
-    remedy = "let them connect through the Service, without pipelining, and upgrade replicas older than 0.4.0"
+    remedy = "let them open several connections through the Service, without pipelining"
     if not snapshot.policy.moves_clients:
         remedy = "set spec.service.moveClients to true, or let them reconnect regularly"
+    elif not any(load.latest.connections for load in snapshot.loads.values()):
+        remedy = "upgrade the replicas to 0.4.0 or newer"
     elif snapshot.observation.prefers_zone and not all(pod.zone for pod in snapshot.observation.ready):
         remedy += '. The zones are unknown: if most clients are in one, set spec.service.trafficDistribution to "None"'
     message = f"{finding}, and its clients do not move: more replicas can't help; {remedy}"
     return hold(snapshot, Rule.INEFFECTIVE, message)
+
+
+def _find_hot_replica(snapshot: Snapshot) -> str | None:
+    """Returns a replica that stays far above the target, although its zone as a whole has enough replicas."""
+    free_share_of = snapshot.estimates.free_share_of
+    for loads in snapshot.group_by_reach().values():
+        if sum(map(free_share_of, loads.values())) >= -TOLERANCE * len(loads):
+            for name, load in loads.items():
+                if max(free_share_of(load), free_share_of(snapshot.loads[name])) < -needs.SMALL_SHORTAGE:
+                    return name
+    return None
 
 
 def zone_bound(snapshot: Snapshot) -> Decision | None:

@@ -23,6 +23,7 @@ SLOW_RECORD_SECONDS: Final = 60.0
 FAST_READ_SECONDS: Final = 20.0
 SLOW_READ_SECONDS: Final = 120.0
 """The same for the reads. A scale-down waits for both."""
+READ_COST_SECONDS: Final = 10.0
 JUMP_FACTOR: Final = 1.3
 """A change of the reads by this factor is not noise. The fast average follows it at once."""
 MIN_AVERAGE_SECONDS: Final = 5.0
@@ -100,6 +101,10 @@ class Estimates:
         whole = self.whole_demand_of(load)
         return whole - max(0.0, whole * load.latest.heaviest_share - CONNECTION_ROOM_SHARE * self.room)
 
+    def free_share_of(self, load: Load) -> float:
+        """Returns the room that this replica has left, as a share of `room`. Negative if it is overloaded."""
+        return (self.room_of(load) - self.demand_of(load)) / self.room
+
     def cpu_beside_reads(self, replicas: float) -> float:
         """Returns the CPUs that the reads leave to each of these replicas."""
         return self.cpu - min(READ_SHARE * self.cpu, self.read_cpu / replicas)
@@ -142,7 +147,7 @@ def update(estimates: Estimates, loads: Collection[Load], *, silent: int, utiliz
         cpu=average(estimates.cpu, cpu, FAST_READ_SECONDS),
         record_cpu=average(estimates.record_cpu, record_cpu, fast_seconds),
         slow_record_cpu=average(estimates.slow_record_cpu, record_cpu, SLOW_RECORD_SECONDS),
-        read_cost=average(estimates.read_cost or read_cost, read_cost, FAST_RECORD_RISE_SECONDS),
+        read_cost=average(estimates.read_cost or read_cost, read_cost, READ_COST_SECONDS),
     )
     read_cpu = sum(map(known.demand_of, loads)) * (1 + silent / len(loads))
     is_jump = not known.read_cpu / JUMP_FACTOR <= read_cpu <= known.read_cpu * JUMP_FACTOR

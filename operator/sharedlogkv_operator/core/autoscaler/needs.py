@@ -5,7 +5,7 @@ whatever the cause.
 """
 
 import math
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -37,6 +37,7 @@ class Demand:
         present: the replicas that these clients can reach, including those that start.
         for_reads, for_connections: the counts that they need now.
         with_reserve: the count that must stay for them.
+        kept_for_connections: the count that must stay for their connections alone.
     """
 
     zone: str
@@ -44,6 +45,7 @@ class Demand:
     for_reads: float
     for_connections: float
     with_reserve: float
+    kept_for_connections: float
 
     @property
     def replicas(self) -> float:
@@ -83,19 +85,29 @@ def measure_zones(snapshot: Snapshot) -> list[Demand]:
 def _measure(snapshot: Snapshot, zone: str, loads: Collection[Load], *, present: int) -> Demand:
     """Returns the demand at these replicas. They get their present share of the store's averages."""
     estimates, all_loads = snapshot.estimates, snapshot.latest.values()
-    read_share = _divide(*(sum(map(estimates.demand_of, each)) for each in (loads, all_loads)))
-    losses = (sum(estimates.room - estimates.room_of(load) for load in each) for each in (loads, all_loads))
-    lost_cpu = estimates.lost_room_cpu * _divide(*losses)
+
+    def share_of(measure: Callable[[Load], float]) -> float:
+        return _divide(sum(map(measure, loads)), sum(map(measure, all_loads)))
+
+    read_share = share_of(estimates.demand_of)
+    lost_cpu = estimates.lost_room_cpu * share_of(lambda load: estimates.room - estimates.room_of(load))
     for_reads, for_past_reads = (
         (read_cpu * read_share + lost_cpu) / estimates.room
         for read_cpu in (estimates.read_cpu, estimates.slow_read_cpu)
     )
-    occupancy = sum(HIDDEN_DEMAND if load.is_refusing else min(1.0, load.latest.occupancy) for load in loads)
+    occupancy = sum(map(_measure_occupancy, loads))
     for_connections = occupancy * (1 + _divide(snapshot.observation.silent, len(all_loads))) / TARGET_OCCUPANCY
     # A user at its own limit gets no further replicas, but a scale-down must not lock it out.
     for_users = sum(load.latest.user_occupancy for load in loads)
-    with_reserve = max(for_users, max(for_reads, for_past_reads, for_connections) * (1 + DOWN_RESERVE))
-    return Demand(zone, present, for_reads, for_connections, with_reserve)
+    kept_for_connections = max(for_users, for_connections * (1 + DOWN_RESERVE))
+    with_reserve = max(kept_for_connections, max(for_reads, for_past_reads) * (1 + DOWN_RESERVE))
+    return Demand(zone, present, for_reads, for_connections, with_reserve, kept_for_connections)
+
+
+def _measure_occupancy(load: Load) -> float:
+    """Returns the share of a replica that its connections need. Refusals in a burst that is over do not count."""
+    occupancy = load.latest.occupancy
+    return HIDDEN_DEMAND if load.is_refusing and occupancy >= TARGET_OCCUPANCY else min(1.0, occupancy)
 
 
 def _divide(part: float, whole: float) -> float:
@@ -119,14 +131,14 @@ def list_needs(snapshot: Snapshot) -> list[Need]:
 def _count_for_zone(snapshot: Snapshot, zone: Demand, zone_count: int) -> int:
     """Returns the store's count at which the scheduler's even spread gives this zone enough replicas.
 
-    If the present spread is uneven, the next pods go to this zone. But it may have no free node. So only a few
-    pods are tried, unless `routing` can step in.
+    For 2 replicas in one of 3 zones, this is 6. If the zone still lacks replicas at 6, the next pods should go there.
+    But it may have no free node, so the count stops at 8. With automatic routing, `routing` steps in before that.
     """
     wanted = math.ceil(zone.replicas)
     if snapshot.is_booting:
         return zone_count * wanted
     filled = snapshot.replicas + wanted - zone.present
-    if not snapshot.policy.chooses_routing:
+    if not snapshot.policy.is_routing_automatic:
         filled = min(filled, (zone_count + 1) * wanted)
     return max(zone_count * wanted, filled)
 
@@ -136,18 +148,33 @@ def find_shortage(snapshot: Snapshot) -> Need | None:
     unmet = [
         need
         for need in list_needs(snapshot)
-        if need.replicas > snapshot.replicas and (need.demand is None or need.demand.shortage > TOLERANCE)
+        if need.replicas > snapshot.replicas
+        and (need.demand is None or need.demand.shortage > TOLERANCE)
+        and not _has_idle_replica(snapshot, need)
     ]
     return max(unmet, key=lambda need: (need.demand is not None, need.replicas), default=None)
 
 
-def _count_to_keep(snapshot: Snapshot) -> int:
-    """Returns the count below which a scale-down would hurt. It removes pods from the fullest zone first."""
-    counts = [math.ceil(measure_store(snapshot).with_reserve), catch_up.count_to_keep_up(snapshot)]
-    by_zone = [math.ceil(zone.with_reserve) for zone in measure_zones(snapshot)]
-    if (most := max(by_zone, default=0)) > 1:  # the clients of a zone without replicas reach all others
-        counts.append(len(by_zone) * (most - 1) + by_zone.count(most))
-    return max(counts)
+def _has_idle_replica(snapshot: Snapshot, need: Need) -> bool:
+    """Returns True if the reads behind this need could use an idle replica. Another one would be idle too."""
+    if need.rule is Rule.CONNECTIONS:
+        return False
+    reachable = snapshot.group_by_reach()[need.demand.zone] if need.demand and need.demand.zone else snapshot.latest
+    return any(name in snapshot.idle_neighbours for name in reachable)
+
+
+def _count_to_keep(snapshot: Snapshot, replicas_for: Callable[[Demand], float]) -> int:
+    """Returns the smallest count with an even spread that is enough for each zone.
+
+    Zones that need 3, 1 and 1 replicas keep 3, 2 and 2.
+    """
+    for_store = math.ceil(replicas_for(measure_store(snapshot)))
+    by_zone = sorted(map(replicas_for, measure_zones(snapshot)), reverse=True)
+    # A zone may lose its last replica if the busiest zone can take its part of those clients.
+    if not by_zone or by_zone[0] + by_zone[1] / (len(by_zone) - 1) <= 1:
+        return for_store
+    most = math.ceil(by_zone[0])
+    return max(for_store, sum(max(1, most - 1, math.ceil(each)) for each in by_zone))
 
 
 def update_state(snapshot: Snapshot) -> State:
@@ -158,9 +185,11 @@ def update_state(snapshot: Snapshot) -> State:
     needed = keep = snapshot.replicas
     if snapshot.latest:
         needed = max(need.replicas for need in list_needs(snapshot))
-        keep = max(needed, _count_to_keep(snapshot))
-    if snapshot.are_clients_stuck:  # one idle replica stays, and shows when the clients move again
-        keep = min(keep, snapshot.replicas - len(snapshot.idle_neighbours) + 1)
+        for_clients = _count_to_keep(snapshot, lambda demand: demand.with_reserve)
+        keep = max(needed, for_clients, catch_up.count_to_keep_up(snapshot))
+    if snapshot.are_clients_stuck:  # one idle replica stays in their reach, and shows when they move again
+        useful = snapshot.replicas - len(snapshot.idle_neighbours) + len(set(snapshot.idle_neighbours.values()))
+        keep = max(min(keep, useful), _count_to_keep(snapshot, lambda demand: demand.kept_for_connections))
     window_seconds = max(policy.scale_up_window_seconds, policy.scale_down_window_seconds, NOISE_WINDOW_SECONDS)
     recent = [entry for entry in state.recommendations if entry.at >= now - window_seconds]
     return replace(state, recommendations=(*recent, Recommendation(now, needed, max(policy.min_replicas, keep))))

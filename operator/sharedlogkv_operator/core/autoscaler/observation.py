@@ -124,6 +124,8 @@ BUSY_SHARE: Final = 0.6
 """A lagging replica below this utilization is not limited by its CPU."""
 BEHIND_SECONDS: Final = 1.0
 """Below this lag, a replica keeps up, and a difference between appended and applied records is noise."""
+MAX_OCCUPANCY: Final = 0.9
+"""From this occupancy on, a replica may refuse the connections of a tenant."""
 MIN_CPU: Final = 0.001
 
 T = TypeVar("T")
@@ -180,6 +182,11 @@ class Load:
     def utilization(self) -> float:
         """The used share of `cpu`."""
         return (self.apply_cpu + self.serve_cpu + self.write_cpu) / self.cpu
+
+    @property
+    def is_full(self) -> bool:
+        """True if the replica may refuse a client's next connection."""
+        return max(self.latest.occupancy, self.latest.user_occupancy) >= MAX_OCCUPANCY
 
     @property
     def record_cost(self) -> float:

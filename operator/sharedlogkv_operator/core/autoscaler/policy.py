@@ -18,7 +18,7 @@ class Policy:
         scale_down_window_seconds: a scale-down uses the highest recommendation within this window.
         scale_down_period_seconds: the minimum time between two scale-downs.
         moves_clients: busy replicas may end connections.
-        chooses_routing: the user has left the routing across zones to the operator.
+        is_routing_automatic: the user has left the routing across zones to the operator.
     """
 
     min_replicas: int = 2
@@ -31,7 +31,7 @@ class Policy:
     scale_down_window_seconds: float = 300.0
     scale_down_period_seconds: float = 30.0
     moves_clients: bool = True
-    chooses_routing: bool = True
+    is_routing_automatic: bool = True
 
     def clamp(self, replicas: int) -> int:
         """Returns `replicas` limited to the bounds."""

@@ -20,6 +20,12 @@ def order_for_removal(snapshot: Snapshot) -> tuple[str, ...]:
 
 
 def _choose(snapshot: Snapshot, pods: list[PodObservation], demand_by_zone: Mapping[str, float]) -> PodObservation:
+    """Returns the next pod to remove. Each criterion only breaks the ties of those before it.
+
+    1. A follower, and then a pod that is not ready.
+    2. A pod that its zone can spare; in the fullest zone; on the fullest node; in the zone with the least demand.
+    3. An idle pod; one that lags; the youngest.
+    """
     zones, nodes = Counter(pod.zone for pod in pods), Counter(pod.node for pod in pods)
 
     def rank(pod: PodObservation) -> tuple[bool, bool, bool, int, int, float, bool, bool, float, str]:

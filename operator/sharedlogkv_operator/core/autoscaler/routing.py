@@ -19,7 +19,7 @@ MAX_SKEW: Final = 1.3
 def should_cross_zones(snapshot: Snapshot, need: needs.Need, *, is_limited: bool) -> bool:
     """Returns True if routing meets `need` better than replicas. With `is_limited`, a limit forbids these replicas."""
     zone = need.demand
-    if zone is None or not zone.zone or not snapshot.policy.chooses_routing:
+    if zone is None or not zone.zone or not snapshot.policy.is_routing_automatic:
         return False
     zone_count = len(snapshot.group_by_reach())
     is_skewed = zone.replicas > MAX_SKEW * needs.measure_store(snapshot).replicas / zone_count
@@ -29,7 +29,7 @@ def should_cross_zones(snapshot: Snapshot, need: needs.Need, *, is_limited: bool
 def update_state(snapshot: Snapshot) -> State:
     """Returns the state without routing across zones, once one replica was enough for the scale-down window."""
     state, policy = snapshot.state, snapshot.policy
-    if not state.is_cross_zone or not policy.chooses_routing:
+    if not state.is_cross_zone or not policy.is_routing_automatic:
         return replace(state, is_cross_zone=False, light_since=None)
     if not snapshot.latest or needs.measure_store(snapshot).with_reserve > 1:
         return replace(state, light_since=None)

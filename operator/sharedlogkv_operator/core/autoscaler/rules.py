@@ -16,7 +16,7 @@ that one slow replica does not look like too many writes.
 | Down | fewer replicas were enough for the whole window, and none lags | remove one replica |
 | WriteBound | records and writes take most of a replica's CPU | hold |
 | HeavyConnection | one connection needs more than a replica | hold |
-| Rebalancing, Ineffective | a replica is overloaded beside an idle one; and its clients do not move | hold |
+| Rebalancing, Ineffective | one replica is overloaded, but not all; its clients move, or they do not | hold |
 | ZoneBound | new replicas do not start in the zone that needs them | hold |
 | Steady | no other rule matches, no scale-up is pending, and the store does not lag | hold |
 
@@ -65,7 +65,7 @@ def decide(observation: Observation, policy: Policy, state: State, *, now: float
     return _complete(snapshot, next(filter(None, (rule(snapshot) for rule in RULES)), None) or _steady(snapshot))
 
 
-def decide_by_hand(observation: Observation, policy: Policy, state: State, *, replicas: int, now: float) -> Decision:
+def decide_manual(observation: Observation, policy: Policy, state: State, *, replicas: int, now: float) -> Decision:
     """Returns the decision for a count that a person has chosen. The bounds do not limit it."""
     snapshot = take_snapshot(observation, policy, replace(state, replacement=None), now=now)
     return _complete(snapshot, scale_to(snapshot, Rule.MANUAL, replicas, "spec.replicas changed during a pause"))
@@ -117,9 +117,7 @@ def _clients_need_more(snapshot: Snapshot) -> bool:
 
 def _up(snapshot: Snapshot) -> Decision | None:
     need = needs.find_shortage(snapshot)
-    if need is None:
-        return None
-    if need.rule is not Rule.CONNECTIONS and (snapshot.idle_neighbours or catch_up.is_short_surge(snapshot)):
+    if need is None or (need.rule is not Rule.CONNECTIONS and catch_up.is_short_surge(snapshot)):
         return None
     wanted = needs.stabilize_up(snapshot, need)
     if wanted <= snapshot.replicas:
@@ -172,7 +170,7 @@ def _down(snapshot: Snapshot) -> Decision | None:
     if keep >= snapshot.replicas or snapshot.now - snapshot.state.scaled_at < policy.scale_down_period_seconds:
         return None
     has_lag = any(load.lag_seconds > policy.target_lag_seconds for load in snapshot.loads.values())
-    if has_lag and not snapshot.are_clients_stuck:
+    if (has_lag and not snapshot.are_clients_stuck) or any(load.is_refusing for load in snapshot.loads.values()):
         return None
     message = f"the load of the last {policy.scale_down_window_seconds:.0f} s needed only {format_count(keep)}"
     return scale_to(snapshot, Rule.DOWN, snapshot.replicas - 1, message)

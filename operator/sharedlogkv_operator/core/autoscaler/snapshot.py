@@ -88,16 +88,20 @@ class Snapshot:
 
     @cached_property
     def idle_neighbours(self) -> dict[str, str]:
-        """The idle replicas that the clients of an overloaded replica could reach, each with that replica."""
-        estimates, neighbours = self.estimates, {}
-        # An overload begins above the target, and ends below it. So noise does not end it.
-        min_free_share = -TOLERANCE if self.state.uneven_since is None else 2 * TOLERANCE
+        """Maps each idle replica to an overloaded replica whose clients could use it."""
+        neighbours = {}
         for loads in self.group_by_reach().values():
-            free = {name: estimates.room_of(load) - estimates.demand_of(load) for name, load in loads.items()}
-            if min(free.values(), default=0.0) < min_free_share * estimates.room:
-                idle = [name for name, cpu in free.items() if cpu > IDLE_SHARE * estimates.room]
-                neighbours.update(dict.fromkeys(idle, min(free, key=free.__getitem__)))
+            free = {name: self.estimates.free_share_of(load) for name, load in loads.items()}
+            if overloaded := [name for name in loads if self._is_overloaded(name)]:
+                idle = [name for name, load in loads.items() if free[name] > IDLE_SHARE and not load.is_full]
+                neighbours.update({name: overloaded[0] for name in idle if name not in overloaded})
         return neighbours
+
+    def _is_overloaded(self, name: str) -> bool:
+        """An overload begins with one period above the tolerance. It ends with a whole window below the target."""
+        free_share_of = self.estimates.free_share_of
+        is_lasting = self.state.uneven_since is not None and not self.observation.is_moving
+        return free_share_of(self.latest[name]) < -TOLERANCE or (is_lasting and free_share_of(self.loads[name]) < 0)
 
     @property
     def are_clients_stuck(self) -> bool:

@@ -73,7 +73,7 @@ class ScalingRegistry:
         """Returns `spec.service` with the autoscaler's latest routing, which may not be in the status yet."""
         spec, report = resource.spec, self._reports.get(resource.identity.key)
         scaling = parse_scaling(resource.raw) if report is None else report.status or {}
-        if spec.is_autoscaled and spec.scaling_policy.chooses_routing and scaling.get("crossZone"):
+        if spec.is_autoscaled and spec.scaling_policy.is_routing_automatic and scaling.get("crossZone"):
             return structs.replace(spec.service, traffic_distribution="None")
         return spec.service
 

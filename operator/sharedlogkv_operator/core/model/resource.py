@@ -370,7 +370,7 @@ class Spec(ApiStruct, frozen=True, kw_only=True):
             scale_down_window_seconds=scaling.behavior.scale_down.stabilization_window_seconds,
             scale_down_period_seconds=scaling.behavior.scale_down.period_seconds,
             moves_clients=service.move_clients,
-            chooses_routing=service.traffic_distribution is None and not has_topology_mode(service.annotations),
+            is_routing_automatic=service.traffic_distribution is None and not has_topology_mode(service.annotations),
         )
 
     @property

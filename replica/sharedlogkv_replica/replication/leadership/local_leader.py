@@ -44,6 +44,7 @@ class LocalLeader:
         The lease must hold when the read arrives, and may have ended when the answer is sent. So a batch that was sent
         after the arrival is enough, even if its acknowledgement takes longer than a read lease.
         """
+        self._state.load.book_to(WRITES)
         driver = self._election_driver
         if not driver.long_lease_holds():
             return None

@@ -5,7 +5,7 @@ The CPU time of the event loop goes to one of four accounts:
 | account | work | with more replicas |
 |---|---|---|
 | `READS` | reads, and deliveries to watches | it is shared |
-| `WRITES` | taking writes from clients, and the leader's work | the store takes no more writes |
+| `WRITES` | taking writes from clients, and the leader's work | write throughput does not rise |
 | `RECORDS` | following the log; also all time of other threads | each replica repeats it |
 | `BACKGROUND` | a start, a snapshot for a peer, checks of the map | it ends soon |
 
