@@ -60,7 +60,7 @@ from sharedlogkv_replica.ports.transfers import Transfers
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
-from sharedlogkv_replica.replication.resources.load import READS
+from sharedlogkv_replica.replication.resources.load import READS, RECORDS
 from sharedlogkv_replica.replication.resources.meter import Meter, ProcessMeter
 from sharedlogkv_replica.replication.resources.shortage_limiter import ShortageLimiter
 from sharedlogkv_replica.replication.start.peer_start import SMALL_LOG_OFFSETS, PeerStartSettings
@@ -391,13 +391,19 @@ class App:
         async with asyncio.TaskGroup() as tasks:
             tasks.create_task(self._reloader.run(), name="file reloader")
             tasks.create_task(self._shortage_limiter.run(self._follow_budget), name="shortage limiter")
-            tasks.create_task(measure_loop_lag(self._loop_lag.observe), name="loop lag")
+            tasks.create_task(measure_loop_lag(self._note_loop_lag), name="loop lag")
             if self.etcd is not None and self.peers is not None and self.replica.url_announcer is not None:
                 find_urls = functools.partial(self._etcd_urls.list_own, self.etcd.port)
                 are_configured = bool(self._config.etcd_advertise_urls)
                 announcing = self.replica.url_announcer.run(find_urls, are_configured=are_configured)
                 tasks.create_task(announcing, name="url announcer")
             await self.replica.run()
+
+    def _note_loop_lag(self, seconds: float) -> None:
+        self._loop_lag.observe(seconds)
+        # This frequent timer ends the account of a rare read, which would otherwise get all timers and probes after it.
+        if self.replica.state.has_map:
+            self.replica.state.load.book_to(RECORDS)
 
     def _follow_budget(self) -> None:
         for server in self._client_ports:

@@ -115,3 +115,13 @@ async def test_a_connection_with_open_calls_moves_only_if_its_user_may_open_anot
     client.metadata["token"] = token_of("shop")
     assert (await (await client.open("Watch", pb.WatchRequest(create_request={"key": b"k"}))).receive()).created
     assert (replica.load["userOccupancy"], await replica.move(ALL)) == (1 / limit, moved)
+
+
+async def test_the_time_after_a_rare_read_does_not_count_for_reads(replica):
+    await (await replica.connect()).ask("GET", "/v1/kv/key")
+    timer = replica.app._loop_lag
+    ticks = sum(timer.counts)
+    await eventually(lambda: sum(timer.counts) > ticks)
+    before = replica.load["serveCpuSeconds"]
+    await (await replica.connect(replica.app.admin.port)).ask("GET", "/readyz")
+    assert replica.load["serveCpuSeconds"] == before

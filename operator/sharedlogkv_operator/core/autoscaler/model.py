@@ -30,7 +30,7 @@ MIN_AVERAGE_SECONDS: Final = 5.0
 """At first, averages span only the observed time, but at least this. Otherwise the first sample would dominate."""
 
 IDLE_CPU: Final = 0.01
-"""The measured overhead of probes, timers and status requests. A replica books it to the reads that precede it."""
+"""The measured overhead of probes, timers and status requests. A busy replica books it to its reads."""
 HEALTHY_SHARE: Final = 0.8
 """A replica below this share of the median CPU is throttled. It works in small slices, which cost more."""
 READ_SHARE: Final = 0.95

@@ -181,6 +181,8 @@ def _steady(snapshot: Snapshot) -> Decision:
         return hold(snapshot, Rule.CATCH_UP, catch_up.explain(snapshot, snapshot.replicas))
     if (need := needs.find_shortage(snapshot)) is not None:
         return hold(snapshot, need.rule, f"{_explain(snapshot, need, need.replicas)}, if the load lasts")
+    if len(snapshot.loads) + snapshot.observation.silent < len(snapshot.observation.ready):
+        return hold(snapshot, Rule.BOOTING, "collecting the first metrics from a new replica")
     if full := [name for name, load in snapshot.loads.items() if load.is_refusing]:
         return hold(snapshot, Rule.CONNECTIONS, f"{full[0]} refuses connections, but other replicas have room")
     # The message has no figures, so that a steady store causes no status writes.
