@@ -27,14 +27,14 @@ from tools.project import REPOSITORY
 
 CHART = REPOSITORY / "docs/autoscaling.svg"
 RESULTS = REPOSITORY / "build/autoscaling.json"
-CPU = {"wrk": "200m", "go": "200m", "python": "125m"}
+CPU = {"wrk": "200m", "go": "200m", "python": "160m"}
 """The CPU limit of a replica. The more CPU a client needs for a read, the smaller the replicas must be."""
 VALUE_BYTES = {"wrk": 200, "go": 200, "python": 65_536}
 """With small values, the Python client would need more than a core to saturate four replicas."""
 TARGET_LAG_SECONDS = 5
 BASE_READS = 0.8
 """Two replicas are enough for these reads, and too few for three times as many."""
-LIGHT_READS = 0.05
+LIGHT_READS_PER_SECOND = 20
 LONG_SECONDS = 600
 
 pytestmark = pytest.mark.timeout(1500)
@@ -154,7 +154,7 @@ def test_the_reads_triple(make_store, client):
             if surge[-1].replicas < 4 and follow_to_count(timeline, 4, what="unlimited reads add replicas"):
                 timeline.follow(30, what="the clients move")
             _, *four = timeline.follow(15, what="four saturated replicas")
-            reads.set_rate(max(CONNECTIONS, LIGHT_READS * capacity))
+            reads.set_rate(LIGHT_READS_PER_SECOND)
             down_seconds = follow_to_count(timeline, 2, what="the reads fall")
             store.await_pods(timeline.samples[-1].desired)
     print("changes:", changes_of(store)[::-1])
@@ -216,7 +216,7 @@ def test_ten_minutes_of_writes_alone_and_of_steady_load(make_store):
 def test_the_chart_shows_that_reads_add_replicas_and_writes_do_not(make_store):
     store = create_pair(make_store("recorded"), "wrk", down_seconds=20)
     capacity = mean_reads(saturate_pair(store, "wrk")) / 2
-    with checking_guarantees(store) as failures, reading(store, rate=LIGHT_READS * capacity) as reads:
+    with checking_guarantees(store) as failures, reading(store, rate=LIGHT_READS_PER_SECOND) as reads:
         with Timeline(store) as timeline:
             timeline.follow(20, what="the autoscaler forgets the saturation")
         set_autoscaling(store, maxReplicas=4)
@@ -224,7 +224,7 @@ def test_the_chart_shows_that_reads_add_replicas_and_writes_do_not(make_store):
             calm = timeline.follow(25, what="light load")
             reads.set_rate(3 * BASE_READS * capacity)
             read_surge = timeline.follow(100, what="too many reads")
-            reads.set_rate(LIGHT_READS * capacity)
+            reads.set_rate(LIGHT_READS_PER_SECOND)
             calm += timeline.follow(80, what="light load")[-1:]
             with writing(store) as writes:
                 write_surge = timeline.follow(55, what="too many writes")

@@ -19,12 +19,12 @@ def create_scaled(
 ) -> Store:
     """Create an autoscaled store, and wait until its Service answers. `replicas` is also the default minimum.
 
-    Only the CPU and the waits before a scale-down differ from the defaults, unless `spec` or `autoscaling` set more.
+    Only the CPU limit and the waits before a scale-down differ from the defaults, unless the caller sets more.
     """
     behavior = {"scaleDown": {"stabilizationWindowSeconds": down_seconds, "periodSeconds": 5}}
     store.apply(
         replicas=replicas,
-        resources={"requests": {"cpu": cpu, "memory": "256Mi"}, "limits": {"cpu": cpu}},
+        resources={"requests": {"cpu": "100m", "memory": "256Mi"}, "limits": {"cpu": cpu}},
         autoscaling={"mode": "BuiltIn", "minReplicas": replicas, "behavior": behavior, **autoscaling},
         **(spec or {}),
     )
