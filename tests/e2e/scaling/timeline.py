@@ -23,6 +23,8 @@ from tests.support.replica.client import ReplicaClient
 
 SAMPLE_SECONDS = 2.5
 PRINT_SECONDS = 9
+MAX_IDLE_SECONDS = 7
+"""The admin port closes a connection that is idle for 10 s."""
 
 
 @dataclass(frozen=True)
@@ -94,6 +96,7 @@ class Timeline(ExitStack):
         self._began_at = time.monotonic()
         self._printed_seconds = 0.0
         self._admins: dict[str, ReplicaClient] = {}
+        self._asked_seconds: dict[str, float] = {}
         self._counters: dict[str, Counter[str]] = {}
         self._zones: dict[str, str] = {}
         self.samples: list[Sample] = []
@@ -140,6 +143,9 @@ class Timeline(ExitStack):
         if pod.name not in self._admins:
             (self._admins[pod.name],) = self.enter_context(self._store.clients([pod], port=ADMIN_PORT))
             self._zones |= zones_of(self._store)
+        elif self.seconds > self._asked_seconds[pod.name] + MAX_IDLE_SECONDS:
+            self._admins[pod.name].close()
+        self._asked_seconds[pod.name] = self.seconds
         try:
             status = self._admins[pod.name].request("GET", "/status").json()
         except (OSError, http.client.HTTPException):
