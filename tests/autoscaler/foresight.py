@@ -12,7 +12,15 @@ from dataclasses import dataclass
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from tests.autoscaler.scalers import MAX_REPLICAS, MIN_REPLICAS, TARGET_LAG_SECONDS
 from tests.autoscaler.scenarios import Result, Scenario, play
-from tests.autoscaler.world import IDLE_CPU, RECORD_COST, REQUEST_COST, SNAPSHOT_RECORDS, START_SECONDS, World
+from tests.autoscaler.world import (
+    IDLE_CPU,
+    RECORD_COST,
+    REQUEST_COST,
+    SNAPSHOT_RECORDS,
+    START_SECONDS,
+    WRITE_COST,
+    World,
+)
 
 BOOT_SECONDS = START_SECONDS + int(SNAPSHOT_RECORDS * RECORD_COST) + 1
 CATCH_UP_SECONDS = int(Policy().catch_up_seconds)
@@ -144,4 +152,5 @@ def _need(scenario: Scenario, second: int, *, cpu: float) -> float:
     left = cpu * scenario.node_cpu(second) - RECORD_COST * scenario.appends(second)
     if left <= 0:
         return math.inf
-    return max(MIN_REPLICAS, math.ceil(round(scenario.reads(second) * REQUEST_COST / left, 6)))
+    leading = min(left, scenario.writes(second) * WRITE_COST) if scenario.writes else 0.0
+    return max(MIN_REPLICAS, math.ceil(round((scenario.reads(second) * REQUEST_COST + leading) / left, 6)))

@@ -26,7 +26,7 @@ COLOURS = ("#c2185b", "#1976d2", "#388e3c", "#f57c00", "#9e9e9e")
 
 
 def render_table(results: Results, bounds: AllBounds) -> str:
-    """Returns a Markdown table of peak replicas, mean pod-minutes and mean late seconds over all seeds."""
+    """Returns a Markdown table of peak replicas, and the means of pod-minutes, late seconds and refused reads."""
     names = [*SCALERS, RESERVED, FORESEEN]
     lines = ["| scenario | " + " | ".join(names) + " |", "|---" * (len(names) + 1) + "|"]
     for scenario in SCENARIOS:
@@ -49,7 +49,8 @@ def _cell(found: Sequence[Result], known: Sequence[Bounds]) -> str:
     peak = max(result.peak for result in found)
     minutes = _mean(found)
     late = mean(result.late_seconds for result in found)
-    return f"{peak} / {minutes:.0f} / {late:.0f}{'' if _is_kept(found, known) else ' ' + LATE}"
+    shed = mean(result.shed for result in found)
+    return f"{peak} / {minutes:.0f} / {late:.0f} / {shed:.0%}{'' if _is_kept(found, known) else ' ' + LATE}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -4,6 +4,7 @@ import itertools
 import math
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import partial
 
 from sharedlogkv_operator.core.autoscaler.policy import Policy
 from tests.autoscaler.clients import ZONES, Clients
@@ -39,7 +40,7 @@ class Scenario:
     seconds: int = HOUR
     replicas: int = MIN_REPLICAS
     sticky: bool = False
-    writes: Rate | None = field(default=lambda second: 100.0)
+    writes: Rate | None = None
     clients: Clients = field(default_factory=Clients)
     node_cpu: Rate = field(default=lambda second: 1.0)
 
@@ -92,33 +93,39 @@ def day(second: int) -> float:
     return 6_500 - 4_500 * math.cos(phase) - 1_500 * math.cos(3 * phase)
 
 
+with_leader = partial(Scenario, writes=steady(100))
+
 SCENARIOS = (
-    Scenario("read spike", steady(2_000), pulse(3_000, 14_000, start=600, seconds=900)),
-    Scenario("write surge above the ceiling", pulse(2_000, 15_000, start=600, seconds=600), steady(3_000), writes=None),
-    Scenario("one slow replica", steady(2_000), steady(3_000), inject_fault=slow_down_one),
-    Scenario("steady writes, reads x 3", steady(6_000), pulse(2_000, 6_000, start=600, seconds=1_200), replicas=3),
-    Scenario("boot storm", steady(2_000), steady(6_000), inject_fault=restart_all, replicas=3),
-    Scenario("broker stall", steady(2_000), steady(3_000), lambda second: 0.0 if 900 <= second < 1_080 else math.inf),
-    Scenario(
+    with_leader("read spike", steady(2_000), pulse(3_000, 14_000, start=600, seconds=900)),
+    with_leader(
+        "write surge above the ceiling", pulse(2_000, 15_000, start=600, seconds=600), steady(3_000), writes=None
+    ),
+    with_leader("one slow replica", steady(2_000), steady(3_000), inject_fault=slow_down_one),
+    with_leader("steady writes, reads x 3", steady(6_000), pulse(2_000, 6_000, start=600, seconds=1_200), replicas=3),
+    with_leader("boot storm", steady(2_000), steady(6_000), inject_fault=restart_all, replicas=3),
+    with_leader(
+        "broker stall", steady(2_000), steady(3_000), lambda second: 0.0 if 900 <= second < 1_080 else math.inf
+    ),
+    with_leader(
         "slow brokers", steady(2_000), steady(3_000), lambda second: 1_200.0 if 900 <= second < 1_200 else math.inf
     ),
-    Scenario(
+    with_leader(
         "metrics outage",
         steady(2_000),
         pulse(9_000, 3_000, start=1_000, seconds=900),
         metrics_missing=lambda second: 960 <= second < 1_500,
         replicas=5,
     ),
-    Scenario("clients that stay", steady(2_000), pulse(3_000, 9_000, start=600, seconds=1_200), sticky=True),
-    Scenario(
+    with_leader("clients that stay", steady(2_000), pulse(3_000, 9_000, start=600, seconds=1_200), sticky=True),
+    with_leader(
         "readers in one zone",
         steady(2_000),
         pulse(2_000, 9_000, start=600, seconds=1_200),
-        clients=Clients(zones=ZONES[:1]),
+        clients=Clients(zones=ZONES[1:]),
     ),
-    Scenario("busy nodes", steady(2_000), steady(4_500), node_cpu=pulse(1.0, 0.5, start=600, seconds=1_200)),
-    Scenario("writes alone", steady(6_000), steady(0), writes=steady(2_000)),
-    Scenario("a day", steady(2_000), day, seconds=4 * HOUR),
+    with_leader("busy nodes", steady(2_000), steady(4_500), node_cpu=pulse(1.0, 0.5, start=600, seconds=1_200)),
+    with_leader("writes alone", steady(4_400), steady(0), writes=steady(220)),
+    with_leader("a day", steady(2_000), day, seconds=4 * HOUR),
 )
 
 SCALERS: dict[str, Callable[[], Scaler]] = {

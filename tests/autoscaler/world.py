@@ -14,8 +14,8 @@ from tests.autoscaler.clients import ZONES, Clients, Service
 
 RECORD_COST = 100e-6
 REQUEST_COST = 200e-6
-WRITE_COST = 500e-6
-HANDSHAKE_COST = 5e-3
+WRITE_COST = 2.5e-3
+HANDSHAKE_COST = 3e-3
 IDLE_CPU = 0.015
 """Seconds of a replica's whole CPU limit for each operation, and its idle share. README.md has their origin."""
 READ_SHARE = 0.95

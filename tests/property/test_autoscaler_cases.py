@@ -13,7 +13,8 @@ pytestmark = pytest.mark.parametrize("seed", [1, 2, 3])
 
 
 def run(appends, reads, *, seed, policy=None, seconds=1_200, **fields):
-    return play(Scenario("", steady(appends), reads, seconds=seconds, sticky=True, **fields), Ours(policy), seed=seed)
+    scenario = Scenario("", steady(appends), reads, seconds=seconds, sticky=True, writes=steady(20), **fields)
+    return play(scenario, Ours(policy), seed=seed)
 
 
 @pytest.mark.parametrize("is_routing_automatic", [True, False])

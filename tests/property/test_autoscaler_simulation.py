@@ -1,36 +1,25 @@
 """Compares the autoscaler with other autoscalers in every simulated scenario and for every seed."""
 
-import functools
 from pathlib import Path
 
 import pytest
 
 from sharedlogkv_operator.core.autoscaler.decision import Rule
-from sharedlogkv_operator.core.autoscaler.model import SLOW_APPEND_SECONDS
+from sharedlogkv_operator.core.autoscaler.model import SLOW_RECORD_SECONDS
+from sharedlogkv_operator.core.autoscaler.needs import NOISE_WINDOW_SECONDS
 from sharedlogkv_operator.core.autoscaler.rules import WARM_UP_SECONDS
-from sharedlogkv_operator.core.autoscaler.snapshot import NOISE_WINDOW_SECONDS
-from tests.autoscaler.foresight import BOOT_SECONDS, CATCH_UP_SECONDS, Bounds, find_bounds
+from tests.autoscaler.__main__ import bounds, result
+from tests.autoscaler.foresight import BOOT_SECONDS, CATCH_UP_SECONDS
 from tests.autoscaler.report import OURS, SEEDS, draw, render_table
 from tests.autoscaler.scalers import SYNC_SECONDS, Ours, Restarted
-from tests.autoscaler.scenarios import SCALERS, SCENARIOS, Result, Scenario, play
-from tests.autoscaler.world import RECORD_COST, REQUEST_COST
+from tests.autoscaler.scenarios import SCALERS, SCENARIOS, Scenario, play
+from tests.autoscaler.world import REQUEST_COST
 
 pytestmark = pytest.mark.slow
 
 SIMULATION = Path(__file__).parents[1] / "autoscaler"
 OTHERS = tuple(scaler for scaler in SCALERS if scaler != OURS)
-NAMES = {scenario.name: scenario for scenario in SCENARIOS}
 WRITE_SURGE = "write surge above the ceiling"
-
-
-@functools.cache
-def result(scenario: str, scaler: str, seed: int) -> Result:
-    return play(NAMES[scenario], SCALERS[scaler](), seed=seed)
-
-
-@functools.cache
-def bounds(scenario: str, seed: int) -> Bounds:
-    return find_bounds(NAMES[scenario], seed=seed)
 
 
 each_seed = pytest.mark.parametrize("seed", SEEDS)
@@ -74,7 +63,7 @@ def test_above_the_apply_ceiling_foresight_with_as_many_pods_is_hardly_quicker(s
     """
     ours = result(WRITE_SURGE, OURS, seed)
     least = bounds(WRITE_SURGE, seed).least_late_within(ours.pod_minutes)
-    assert ours.late_seconds <= least + (SLOW_APPEND_SECONDS + BOOT_SECONDS) * 2_000 / 6_900
+    assert ours.late_seconds <= least + (SLOW_RECORD_SECONDS + BOOT_SECONDS) * 2_000 / 6_900
 
 
 @each_seed
@@ -143,14 +132,16 @@ def test_scaling_reverses_at_most_twice_in_ten_minutes(scenario: Scenario, seed:
 
 @each_seed
 @each_scenario
-def test_costs_are_known_within_a_fifth_from_the_first_minute_on(scenario: Scenario, seed: int) -> None:
+def test_the_cost_of_a_read_is_known_within_a_fifth_from_the_first_minute_on(scenario: Scenario, seed: int) -> None:
     """Costs vary by 30 % each second, and the simulated idle CPU is higher than the model assumes."""
-    scaler = result(scenario.name, OURS, seed).scaler
-    assert isinstance(scaler, Ours)
-    begin = scaler.estimates[0].at
-    known = [estimates for estimates in scaler.estimates if estimates.at >= begin + 60]
-    assert [estimates.record_cost for estimates in known] == pytest.approx([RECORD_COST] * len(known), rel=0.2)
-    assert [estimates.request_cost for estimates in known] == pytest.approx([REQUEST_COST] * len(known), rel=0.2)
+    known = result(scenario.name, OURS, seed).scaler.estimates[60 // SYNC_SECONDS :]
+    cost = REQUEST_COST if scenario.reads(0) else 0
+    assert [estimates.read_cost for estimates in known] == pytest.approx([cost] * len(known), rel=0.2)
+
+
+@each_seed
+def test_clients_that_stay_lag_for_two_minutes_at_most(seed: int) -> None:
+    assert result("clients that stay", OURS, seed).late_seconds <= 120
 
 
 @each_seed
@@ -180,7 +171,10 @@ def test_operator_restarts_cost_little_and_cause_no_flapping(scenario: Scenario,
         ("broker stall", Rule.APPLY_STALLED),
         ("slow brokers", Rule.FETCH_BOUND),
         ("metrics outage", Rule.METRICS_UNAVAILABLE),
-        ("clients that stay", Rule.INEFFECTIVE),
+        ("clients that stay", Rule.READ_STEAL),
+        ("readers in one zone", Rule.CROSS_ZONE),
+        ("busy nodes", Rule.READ_STEAL),
+        ("writes alone", Rule.WRITE_BOUND),
         ("a day", Rule.DOWN),
     ],
 )

@@ -233,7 +233,8 @@ class AutoscalingLoop:
         spec, now, previous = resource.spec, self._now(), self._previous(tracked, resource.raw)
         tracked.state, is_requested = decision.state, is_scale_requested(spec, previous)
         is_warming_up = now.timestamp() - decision.state.observed_since < WARM_UP_SECONDS
-        if is_warming_up and decision.desired == replicas and "specReplicas" in previous and not is_requested:
+        is_inherited = tracked.published is None and "specReplicas" in previous
+        if is_warming_up and is_inherited and decision.desired == replicas and not is_requested:
             return  # keep the previous operator's report during the warm-up
         events = derive_scaling_events(decision, tracked.published, replicas=replicas)
         if is_requested and spec.replicas != decision.desired:

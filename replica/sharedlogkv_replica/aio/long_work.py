@@ -27,6 +27,11 @@ FREE_TURNS: Final = 8
 """Turns without long work after a slice. They end early once they have taken as long as the slice. So long work gets
 its share even if short work alone could fill the processor."""
 
+URGENT_SHARE: Final = 0.25
+MAX_URGENT_SECONDS: Final = 0.1
+"""The slice of an urgent queue grows to this share of the time that it has waited, up to this limit. In a saturated
+replica, one turn can take hundreds of slices."""
+
 Job: TypeAlias = Callable[[], None]
 
 
@@ -36,9 +41,11 @@ class WorkQueue:
 
     Args:
         may_run: a tenant's jobs wait while this returns False for it. Call `resume` when the result may have changed.
+        is_urgent: True if its jobs have deadlines, so that it needs a share of the time even if turns are long.
     """
 
-    def __init__(self, may_run: Callable[[str], bool] = lambda _: True) -> None:
+    def __init__(self, may_run: Callable[[str], bool] = lambda _: True, *, is_urgent: bool = False) -> None:
+        self.is_urgent = is_urgent
         self._may_run = may_run
         self._jobs: Turns[Job] = Turns()
 
@@ -81,13 +88,14 @@ class _Scheduler:
     """Gives slices to the queues of one event loop, in turns."""
 
     def __init__(self) -> None:
-        self._queues: dict[WorkQueue, None] = {}
+        self._queues: dict[WorkQueue, float] = {}  # an urgent one has the start of its wait
         self._is_scheduled = False
         self._free_turns = 0
         self._free_until = 0.0
 
     def add(self, queue: WorkQueue) -> None:
-        self._queues[queue] = None
+        if queue not in self._queues:
+            self._queues[queue] = clock.slice_time() if queue.is_urgent else 0.0
         if not self._is_scheduled:
             self._is_scheduled = True
             asyncio.get_running_loop().call_soon(self._take_turn)
@@ -106,8 +114,9 @@ class _Scheduler:
 
     def _run_slice(self, began: float) -> None:
         queue = next(iter(self._queues))
+        owed_seconds = URGENT_SHARE * (began - self._queues[queue]) if queue.is_urgent else 0.0
         try:
-            queue.run_until(began + SLICE_SECONDS)
+            queue.run_until(began + max(SLICE_SECONDS, min(owed_seconds, MAX_URGENT_SECONDS)))
         finally:
             del self._queues[queue]
             queue.resume()  # behind the other queues

@@ -93,7 +93,7 @@ class TlsServer:
         self._next_log_at = dict.fromkeys(HandshakeFailure, 0.0)
         self._handshake_seconds, self._max_handshakes = handshake_seconds, max_handshakes
         self._handshakes: dict[TlsTransport, asyncio.TimerHandle] = {}  # oldest first
-        self._steps = WorkQueue()
+        self._steps = WorkQueue(is_urgent=True)
         self._certified: dict[TlsTransport, _CaKeys] = {}  # connections with a client certificate, and its issuers
         files = [certificate_file, key_file, *([client_ca_file] if client_ca_file else [])]
         reloader.watch(f"{port_name}-tls", files, self._load)

@@ -189,3 +189,9 @@ def test_stuck_clients_are_no_longer_reported_once_their_replica_has_room() -> N
     for served, rule in ((3_600.0, Rule.INEFFECTIVE), (2_600.0, Rule.STEADY)):
         fleet.set_each(served=[served, 0.0])
         assert fleet.sync(15).rule is rule
+
+
+def test_a_busy_leader_does_not_hide_slow_brokers() -> None:
+    fleet = Fleet(2, lag=6.0, lag_slope=0.5)
+    fleet.set_each(applied=[500.0, 500.0], write_cpu=[0.4, 0.0])
+    assert fleet.sync(6).rule is Rule.FETCH_BOUND

@@ -142,7 +142,7 @@ def test_a_stuck_scale_up_blocks_a_replacement_for_ten_minutes_at_most() -> None
     for name, pod in fleet.pods.items():
         pod.is_ready = name in ("store-1", "store-2")
     count = fleet.replicas
-    fleet.pods["store-2"].lag = 20.0
+    fleet.pods["store-2"].lag, fleet.pods["store-2"].served = 20.0, 2_500.0
     assert {fleet.sync().rule for _ in range(119)} == {Rule.BOOTING}
     surge = next(decision for decision in (fleet.sync() for _ in range(5)) if decision.desired != count)
     assert (surge.rule, surge.desired) == (Rule.STRAGGLER, count + 1)

@@ -56,3 +56,9 @@ def test_a_scale_down_leaves_the_busy_zone_its_replicas():
 
 def test_an_idle_replica_in_one_zone_does_not_hold_back_the_help_for_another():
     assert in_zones("aabb", [3_600.0, 0.0, 3_900.0, 3_900.0], is_routing_automatic=False).sync(20).desired == 8
+
+
+def test_the_leaders_work_in_one_zone_does_not_double_the_store():
+    fleet = in_zones("ab", [1_900.0, 1_900.0])
+    fleet.set_each(write_cpu=[0.25, 0.0])
+    assert (fleet.sync(4).rule, fleet.sync(SETTLED).desired) == (Rule.CROSS_ZONE, 2)

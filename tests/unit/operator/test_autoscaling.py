@@ -167,6 +167,8 @@ async def test_the_pause_annotation_freezes_the_count() -> None:
         "ScalingPaused",
     )
     world.body["metadata"]["annotations"] = {"sharedlog.dev/pause-scaling": "false"}
+    await world.sync()
+    assert world.condition("ScalingActive").reason == "MetricsUnavailable"
     await world.sync(20)
     assert world.count == 3
 

@@ -25,7 +25,8 @@ SLOW_READ_SECONDS: Final = 120.0
 """The same for the reads. A scale-down waits for both."""
 READ_COST_SECONDS: Final = 10.0
 JUMP_FACTOR: Final = 1.3
-"""A change of the reads by this factor is not noise. The fast average follows it at once."""
+DROP_FACTOR: Final = 0.6
+"""A change of the reads by these factors is not noise. The fast average follows it at once."""
 MIN_AVERAGE_SECONDS: Final = 5.0
 """At first, averages span only the observed time, but at least this. Otherwise the first sample would dominate."""
 
@@ -150,7 +151,7 @@ def update(estimates: Estimates, loads: Collection[Load], *, silent: int, utiliz
         read_cost=average(estimates.read_cost or read_cost, read_cost, READ_COST_SECONDS),
     )
     read_cpu = sum(map(known.demand_of, loads)) * (1 + silent / len(loads))
-    is_jump = not known.read_cpu / JUMP_FACTOR <= read_cpu <= known.read_cpu * JUMP_FACTOR
+    is_jump = not known.read_cpu * DROP_FACTOR <= read_cpu <= known.read_cpu * JUMP_FACTOR
     lost_room_cpu = sum(known.room - known.room_of(load) for load in loads)
     return replace(
         known,

@@ -5,6 +5,7 @@ across zones uses the idle ones instead. It hides where the clients are, so it e
 them all.
 """
 
+import math
 from dataclasses import replace
 from typing import Final
 
@@ -13,7 +14,7 @@ from sharedlogkv_operator.core.autoscaler.snapshot import Snapshot
 from sharedlogkv_operator.core.autoscaler.state import State
 
 MAX_SKEW: Final = 1.3
-"""A zone with up to this multiple of the mean demand gets replicas, and its traffic stays in the zone."""
+"""Above this multiple of the mean demand, a zone's clients are routed across zones."""
 
 
 def should_cross_zones(snapshot: Snapshot, need: needs.Need, *, is_limited: bool) -> bool:
@@ -21,9 +22,11 @@ def should_cross_zones(snapshot: Snapshot, need: needs.Need, *, is_limited: bool
     zone = need.demand
     if zone is None or not zone.zone or not snapshot.policy.is_routing_automatic:
         return False
-    zone_count = len(snapshot.group_by_reach())
-    is_skewed = zone.replicas > MAX_SKEW * needs.measure_store(snapshot).replicas / zone_count
-    return is_skewed or is_limited or zone.present < len(snapshot.observation.ready) // zone_count
+    zone_count, pooled = len(snapshot.group_by_reach()), needs.measure_store(snapshot).replicas
+    is_skewed = zone.replicas > MAX_SKEW * pooled / zone_count
+    saves_a_replica_per_zone = need.replicas - math.ceil(pooled) >= zone_count
+    lacks_nodes = zone.present < len(snapshot.observation.ready) // zone_count
+    return is_skewed or saves_a_replica_per_zone or lacks_nodes or is_limited
 
 
 def update_state(snapshot: Snapshot) -> State:

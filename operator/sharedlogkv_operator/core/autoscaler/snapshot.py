@@ -79,8 +79,9 @@ class Snapshot:
         return self.now - self.state.observed_since
 
     def is_majority(self, pods: Collection[str]) -> bool:
-        """Returns True if these pods are most of the measured replicas."""
-        return 2 * len(pods) > len(self.loads)
+        """Returns True if these pods are most of the measured replicas. Half of them is enough if all replicas lag."""
+        all_lag = all(load.lag_seconds > self.policy.target_lag_seconds for load in self.loads.values())
+        return 2 * len(pods) >= len(self.loads) if all_lag else 2 * len(pods) > len(self.loads)
 
     def group_by_reach(self) -> dict[str, dict[str, Load]]:
         """Returns the latest loads by the zone whose clients they serve. A change of the routing counts at once."""

@@ -78,15 +78,16 @@ def _find_straggler(snapshot: Snapshot) -> str | None:
 def _is_overloaded(snapshot: Snapshot, suspect: str) -> bool:
     """Returns True if the suspect has too many reads or writes for any replica, or if the store should grow.
 
-    Under too many reads all replicas fall behind, but one of them is first.
+    Under too many reads all replicas fall behind, but one of them is first. At the maximum count, a suspect with only
+    its share of the reads is replaced despite the overload.
     """
     estimates = snapshot.estimates
     if estimates.record_cpu >= estimates.cpu:
         return True
-    usual = max(estimates.room, mean(map(estimates.whole_demand_of, snapshot.loads.values())))
-    if estimates.whole_demand_of(snapshot.loads[suspect]) > usual * (1 + TOLERANCE):
-        return True
-    return snapshot.replicas < snapshot.policy.max_replicas and needs.find_shortage(snapshot) is not None
+    demand = estimates.whole_demand_of(snapshot.loads[suspect]) / (1 + TOLERANCE)
+    if snapshot.replicas < snapshot.policy.max_replicas:
+        return demand > estimates.room or needs.find_shortage(snapshot) is not None
+    return demand > max(estimates.room, mean(map(estimates.whole_demand_of, snapshot.loads.values())))
 
 
 def _continue_replacement(snapshot: Snapshot, replacement: Replacement) -> Decision | None:
