@@ -46,7 +46,7 @@ class ScalingStory:
         self._create_store()
         self._write()
         self._read()
-        self._terminal.say("Five minutes after the load, the operator would remove the replica. Delete this store now.")
+        self._terminal.say("After five quiet minutes, the operator would remove the new replica. Delete the store.")
         self._terminal.run(f"{self._kubectl} delete slkv {STORE} --wait=false")
         self._terminal.run_quietly(f"rm {STORE}.curlrc {STORE}.ca.crt")
 

@@ -1,6 +1,6 @@
 """Measures the autoscaler on stores with default settings, and draws `docs/autoscaling.svg`.
 
-It takes half an hour and needs an idle machine, so no suite collects it. `make bench-autoscaling` runs it, and
+It takes 40 minutes and needs an idle machine, so no suite collects it. `make bench-autoscaling` runs it, and
 `ARGS="-k NAME"` selects `wrk`, `python`, `go`, `ten_minutes` or `chart`. A missed target fails the measurement after
 all its figures are printed. `build/autoscaling.json` keeps the latest figures and samples of each measurement.
 
@@ -12,7 +12,6 @@ import itertools
 import json
 import math
 import statistics
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from dataclasses import asdict, dataclass
 
@@ -185,47 +184,46 @@ def test_the_reads_triple(make_store, client):
     report(client, figures, timeline)
 
 
-def test_ten_minutes_of_writes_alone_and_of_steady_load(make_store):
-    """Both stores run at the same time, with the default window for a scale-down."""
-    steady = create_pair(make_store("steady"), "wrk", down_seconds=300)
-    capacity = mean_reads(saturate_pair(steady, "wrk")) / 2
-    with (
-        Timeline(steady) as of_steady,
-        checking_guarantees(steady) as failures,
-        reading(steady, rate=1.7 * capacity) as reads,
-    ):
-        set_autoscaling(steady, maxReplicas=10)
-        written = create_scaled(make_store("written"), replicas=2, cpu=CPU["wrk"], down_seconds=300)
-        with Timeline(written) as of_written, writing(written) as writes, ThreadPoolExecutor() as pool:
-            writes_alone = pool.submit(of_written.follow, LONG_SECONDS, what="writes alone")
-            *_, settled = of_steady.follow(90, what="the count adapts to the load")
-            samples = [settled, *of_steady.follow(LONG_SECONDS, what="steady load")]
-            added = max(sample.desired for sample in writes_alone.result()) - 2
+def test_ten_minutes_of_writes_alone(make_store):
+    store = create_scaled(make_store("written"), replicas=2, cpu=CPU["wrk"], down_seconds=300)
+    with Timeline(store) as timeline, writing(store) as writes:
+        added = max(sample.desired for sample in timeline.follow(LONG_SECONDS, what="writes alone")) - 2
+    figures = [Figure("replicas added in ten minutes of writes alone", added, at_most=0), *count_failures([], writes)]
+    report("writes_alone", figures, timeline)
+
+
+def test_ten_minutes_of_steady_load(make_store):
+    """No other store may run meanwhile, because it would change the CPU time of a read."""
+    store = create_pair(make_store("steady"), "wrk", down_seconds=300)
+    rate = 1.7 * mean_reads(saturate_pair(store, "wrk")) / 2
+    with Timeline(store) as timeline, checking_guarantees(store) as failures, reading(store, rate=rate) as reads:
+        set_autoscaling(store, maxReplicas=10)
+        *_, settled = timeline.follow(100, what="the count adapts to the load")
+        samples = [settled, *timeline.follow(LONG_SECONDS, what="steady load")]
     changes = sum(before.desired != after.desired for before, after in itertools.pairwise(samples))
     moved = [sum(load.moved_connections for load in sample.loads) for sample in samples]
     figures = [
-        Figure("replicas added in ten minutes of writes alone", added, at_most=0),
         Figure("changes of the count in ten minutes of steady load", changes, at_most=0),
         Figure("replicas under steady load", settled.desired),
         Figure("connections moved under steady load", moved[-1] - moved[0]),
-        *count_failures(failures, reads, writes),
+        *count_failures(failures, reads),
     ]
-    report("ten_minutes", figures, of_written, of_steady)
+    report("steady_load", figures, timeline)
 
 
 def test_the_chart_shows_that_reads_add_replicas_and_writes_do_not(make_store):
     store = create_pair(make_store("recorded"), "wrk", down_seconds=20)
-    capacity = mean_reads(saturate_pair(store, "wrk")) / 2
     with checking_guarantees(store) as failures, reading(store, rate=LIGHT_READS_PER_SECOND) as reads:
         with Timeline(store) as timeline:
-            timeline.follow(20, what="the autoscaler forgets the saturation")
+            timeline.follow(20, what="the autoscaler warms up")
         set_autoscaling(store, maxReplicas=4)
         with Timeline(store) as timeline:
             calm = timeline.follow(25, what="light load")
-            reads.set_rate(3 * BASE_READS * capacity)
-            read_surge = timeline.follow(100, what="too many reads")
+            reads.set_rate(UNLIMITED)
+            read_surge = timeline.follow(80, what="too many reads")
             reads.set_rate(LIGHT_READS_PER_SECOND)
-            calm += timeline.follow(80, what="light load")[-1:]
+            timeline.follow_until(lambda now: now.replicas == 2, what="the reads fall", timeout_seconds=300)
+            calm += timeline.follow(15, what="light load")
             with writing(store) as writes:
                 write_surge = timeline.follow(55, what="too many writes")
             write_surge += timeline.follow(20, what="light load")

@@ -28,7 +28,7 @@ FREE_TURNS: Final = 8
 its share even if short work alone could fill the processor."""
 
 URGENT_SHARE: Final = 0.25
-MAX_URGENT_SECONDS: Final = 0.1
+MAX_URGENT_SECONDS: Final = 0.5
 """The slice of an urgent queue grows to this share of the time that it has waited, up to this limit. In a saturated
 replica, one turn can take hundreds of slices."""
 

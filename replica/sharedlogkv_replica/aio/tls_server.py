@@ -135,10 +135,19 @@ class TlsServer:
         transport = TlsTransport(
             protocol, self._context, server_name=None, on_handshake=admit, on_lost=self._forget, steps=self._steps
         )
-        self._handshakes[transport] = asyncio.get_running_loop().call_later(
-            self._handshake_seconds, self._give_up, transport, HandshakeFailure.TIMEOUT
-        )
+        self._start_timeout(transport)
         return transport
+
+    def _start_timeout(self, transport: TlsTransport) -> None:
+        loop = asyncio.get_running_loop()
+        self._handshakes[transport] = loop.call_later(self._handshake_seconds, self._time_out, transport)
+
+    def _time_out(self, transport: TlsTransport) -> None:
+        """End a slow handshake, unless the replica itself is behind with the steps. `max_handshakes` still holds."""
+        if self._steps:
+            self._start_timeout(transport)
+        else:
+            self._give_up(transport, HandshakeFailure.TIMEOUT)
 
     def abort_handshakes(self) -> None:
         """Close the connections that are still in their handshake."""

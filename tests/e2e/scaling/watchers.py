@@ -47,8 +47,8 @@ class Watchers(ClientThreads):
         while not self._stop.is_set():
             try:
                 with self._open(f"/v1/watch?key={WATCHED_KEY}{resume}") as lines:
-                    self.watching.add(number)
                     for line in lines:
+                        self.watching.add(number)
                         if "error" in line:
                             assert line["error"]["type"].endswith("/not-ready"), line
                             break

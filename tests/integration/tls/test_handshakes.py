@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
+from sharedlogkv_replica.aio.long_work import WorkQueue
 from tests.support.certificates import Certificate, client_context, create_authority, issue
 from tests.support.eventually import eventually
 from tests.support.replica.tls_port import Recorder, TlsPort
@@ -144,6 +145,19 @@ async def test_a_silent_client_is_closed_after_the_timeout(tmp_path: Path, clien
     async with TlsPort(tmp_path, handshake_seconds=0.05).listening() as port:
         assert await read_all(clients.open_tcp(port)) == b""
         await await_failures(port, {"timeout": 1})
+
+
+async def test_no_handshake_times_out_while_the_replica_is_behind_with_the_steps(tmp_path: Path, clients: Clients):
+    async with TlsPort(tmp_path, handshake_seconds=0.05).listening() as port:
+        steps = port.tls._steps = WorkQueue(lambda _: False)
+        steps.add(print)
+        silent = clients.open_tcp(port)
+        await eventually(lambda: port.tls._handshakes)
+        first_timers = list(port.tls._handshakes.values())
+        await eventually(lambda: list(port.tls._handshakes.values()) != first_timers)
+        assert not any(port.tls.failures.values())
+        steps.discard(print)
+        assert await read_all(silent) == b""
 
 
 async def test_silent_clients_make_room_for_others_and_end_with_the_listener(tmp_path: Path, clients: Clients) -> None:

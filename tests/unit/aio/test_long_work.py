@@ -92,12 +92,12 @@ async def test_a_cancelled_turn_is_skipped() -> None:
 
 
 @pytest.mark.parametrize(
-    ("is_urgent", "turn_ms", "jobs"), [(False, 200, 1), (True, 4, 1), (True, 200, 17), (True, 900, 34)]
+    ("is_urgent", "turn_ms", "jobs"), [(False, 200, 1), (True, 4, 1), (True, 200, 17), (True, 9_000, 167)]
 )
 async def test_an_urgent_queue_gets_a_share_of_a_long_turn(replace_clocks, is_urgent, turn_ms, jobs) -> None:
     queue, done, waited_ms = WorkQueue(is_urgent=is_urgent), [], 0
     replace_clocks(slice_time=lambda: (waited_ms + 3 * len(done)) / 1000)
-    for number in range(50):
+    for number in range(200):
         queue.add(functools.partial(done.append, number))
     waited_ms = turn_ms
     await asyncio.sleep(0)

@@ -112,9 +112,14 @@ def test_a_throttled_replica_loses_only_its_own_room(healthy: int) -> None:
     assert (known.cpu, known.record_cpu, known.lost_room_cpu) == pytest.approx((1.0, 0.1, 0.65 - 0.075 / 4))
 
 
-@pytest.mark.parametrize("fields", [{"cpu_limit": 0.5}, {"cpu_wait_seconds": 2.5}], ids=str)
+@pytest.mark.parametrize("fields", [{"cpu_limit": 0.5}, {"cpu_wait_seconds": 5 * 0.31}], ids=str)
 def test_the_room_falls_if_all_replicas_get_less_cpu(fields) -> None:
     assert learn([load(**fields)] * 2).room == pytest.approx(0.275)
+
+
+def test_the_delays_of_waking_up_do_not_make_a_node_look_busy() -> None:
+    idle = load(apply_cpu_seconds=10.05, serve_cpu_seconds=21.0, cpu_wait_seconds=0.5)
+    assert idle.cpu == pytest.approx(0.9)
 
 
 def test_a_new_topic_has_no_negative_append_rate() -> None:

@@ -117,7 +117,7 @@ def test_clients_that_do_not_move_are_reported_and_one_idle_replica_waits_for_th
     assert decision.rule is Rule.INEFFECTIVE
     assert {"store-1", "store-2"} < set(fleet.pods)
     fleet.set_all(served=4_000.0)
-    assert fleet.sync().desired > 3, "there is no ban"
+    assert fleet.sync().desired > 3, "a later scale-up is still possible"
 
 
 def test_a_scale_up_that_helped_stays() -> None:

@@ -11,7 +11,7 @@ from sharedlogkv_operator.core.autoscaler.start_time import estimate_start_secon
 MIN_GAIN: Final = 0.02
 """An extra replica must speed up the catching up by at least this share."""
 MIN_FREED_SHARE: Final = 0.005
-"""It must also free this share of each replica's CPU. Near the capacity, a few reads would pass `MIN_GAIN`."""
+"""It must also free this share of each replica's CPU. With little spare CPU, a tiny gain exceeds `MIN_GAIN`."""
 BUSIEST_FACTOR: Final = 1.3
 """The balancer leaves the busiest replica up to about this multiple of the mean reads."""
 SURGE_SHARE: Final = 0.9

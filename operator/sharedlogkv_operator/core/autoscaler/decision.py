@@ -27,7 +27,7 @@ class Rule(Enum):
     INEFFECTIVE = "Ineffective"
     ZONE_BOUND = "ZoneBound"
     STEADY = "Steady"
-    MANUAL = "Manual"  # no rule: a paused store follows `kubectl scale`
+    MANUAL = "Manual"
 
 
 class Limit(Enum):

@@ -23,7 +23,6 @@ SLOW_RECORD_SECONDS: Final = 60.0
 FAST_READ_SECONDS: Final = 20.0
 SLOW_READ_SECONDS: Final = 120.0
 """The same for the reads. A scale-down waits for both."""
-READ_COST_SECONDS: Final = 10.0
 JUMP_FACTOR: Final = 1.3
 DROP_FACTOR: Final = 0.6
 """A change of the reads by these factors is not noise. The fast average follows it at once."""
@@ -31,7 +30,7 @@ MIN_AVERAGE_SECONDS: Final = 5.0
 """At first, averages span only the observed time, but at least this. Otherwise the first sample would dominate."""
 
 IDLE_CPU: Final = 0.01
-"""The measured overhead of probes, timers and status requests. A busy replica books it to its reads."""
+"""The measured overhead of probes, timers and status requests. A busy replica counts it as CPU for reads."""
 HEALTHY_SHARE: Final = 0.8
 """A replica below this share of the median CPU is throttled. It works in small slices, which cost more."""
 READ_SHARE: Final = 0.95
@@ -148,7 +147,7 @@ def update(estimates: Estimates, loads: Collection[Load], *, silent: int, utiliz
         cpu=average(estimates.cpu, cpu, FAST_READ_SECONDS),
         record_cpu=average(estimates.record_cpu, record_cpu, fast_seconds),
         slow_record_cpu=average(estimates.slow_record_cpu, record_cpu, SLOW_RECORD_SECONDS),
-        read_cost=average(estimates.read_cost or read_cost, read_cost, READ_COST_SECONDS),
+        read_cost=average(estimates.read_cost or read_cost, read_cost, FAST_READ_SECONDS),
     )
     read_cpu = sum(map(known.demand_of, loads)) * (1 + silent / len(loads))
     is_jump = not known.read_cpu * DROP_FACTOR <= read_cpu <= known.read_cpu * JUMP_FACTOR
@@ -163,9 +162,10 @@ def update(estimates: Estimates, loads: Collection[Load], *, silent: int, utiliz
 
 
 def _measure_read_cost(loads: Collection[Load]) -> float:
-    """Returns the CPU seconds of a read at the replicas that refuse none, or 0."""
-    serving = [load for load in loads if load.served and not load.shed]
-    return sum(map(_read_cpu, serving)) / sum(load.served for load in serving) if serving else 0.0
+    """Returns the CPU seconds of a read at the replicas that refuse none; 0 unless they serve most reads."""
+    serving = [load for load in loads if not load.shed]
+    served = sum(load.served for load in serving)
+    return sum(map(_read_cpu, serving)) / served if 2 * served > sum(load.served for load in loads) else 0.0
 
 
 def _read_cpu(load: Load) -> float:

@@ -69,7 +69,7 @@ class Need:
 
 def measure_store(snapshot: Snapshot) -> Demand:
     """Returns the demand of all clients."""
-    return _measure(snapshot, "", snapshot.latest.values(), present=snapshot.replicas)
+    return _measure(snapshot, "", snapshot.last_period.values(), present=snapshot.replicas)
 
 
 def measure_zones(snapshot: Snapshot) -> list[Demand]:
@@ -84,7 +84,7 @@ def measure_zones(snapshot: Snapshot) -> list[Demand]:
 
 def _measure(snapshot: Snapshot, zone: str, loads: Collection[Load], *, present: int) -> Demand:
     """Returns the demand at these replicas. They get their present share of the store's averages."""
-    estimates, all_loads = snapshot.estimates, snapshot.latest.values()
+    estimates, all_loads = snapshot.estimates, snapshot.last_period.values()
 
     def share_of(measure: Callable[[Load], float]) -> float:
         return _divide(sum(map(measure, loads)), sum(map(measure, all_loads)))
@@ -159,7 +159,9 @@ def _has_idle_replica(snapshot: Snapshot, need: Need) -> bool:
     """Returns True if the reads behind this need could use an idle replica. Another one would be idle too."""
     if need.rule is Rule.CONNECTIONS:
         return False
-    reachable = snapshot.group_by_reach()[need.demand.zone] if need.demand and need.demand.zone else snapshot.latest
+    reachable = (
+        snapshot.group_by_reach()[need.demand.zone] if need.demand and need.demand.zone else snapshot.last_period
+    )
     return any(name in snapshot.idle_neighbours for name in reachable)
 
 
@@ -170,7 +172,7 @@ def _count_to_keep(snapshot: Snapshot, replicas_for: Callable[[Demand], float]) 
     """
     for_store = math.ceil(replicas_for(measure_store(snapshot)))
     by_zone = sorted(map(replicas_for, measure_zones(snapshot)), reverse=True)
-    # A zone may lose its last replica if the busiest zone can take its part of those clients.
+    # A zone may lose its last replica if one replica in the busiest zone can also serve its share of those clients.
     if not by_zone or by_zone[0] + by_zone[1] / (len(by_zone) - 1) <= 1:
         return for_store
     most = math.ceil(by_zone[0])
@@ -180,14 +182,14 @@ def _count_to_keep(snapshot: Snapshot, replicas_for: Callable[[Demand], float]) 
 def update_state(snapshot: Snapshot) -> State:
     """Returns the state with the counts of this evaluation. Without measurements, they are the present count."""
     policy, state, now = snapshot.policy, snapshot.state, snapshot.now
-    if not (snapshot.latest or state.recommendations):
+    if not (snapshot.last_period or state.recommendations):
         return state
     needed = keep = snapshot.replicas
-    if snapshot.latest:
+    if snapshot.last_period:
         needed = max(need.replicas for need in list_needs(snapshot))
         for_clients = _count_to_keep(snapshot, lambda demand: demand.with_reserve)
         keep = max(needed, for_clients, catch_up.count_to_keep_up(snapshot))
-    if snapshot.are_clients_stuck:  # one idle replica stays in their reach, and shows when they move again
+    if snapshot.are_clients_stuck:  # keep one idle replica in their reach, to detect when they move again
         useful = snapshot.replicas - len(snapshot.idle_neighbours) + len(set(snapshot.idle_neighbours.values()))
         keep = max(min(keep, useful), _count_to_keep(snapshot, lambda demand: demand.kept_for_connections))
     window_seconds = max(policy.scale_up_window_seconds, policy.scale_down_window_seconds, NOISE_WINDOW_SECONDS)

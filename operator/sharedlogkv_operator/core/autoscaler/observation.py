@@ -227,8 +227,7 @@ def measure_load(first: Sample, last: Sample) -> Load:
         return max(0.0, counter(last) - counter(first)) / seconds
 
     used_cpu = rate(lambda each: each.apply_cpu_seconds + each.serve_cpu_seconds + each.write_cpu_seconds)
-    # A replica runs, waits for the CPU, or sleeps. It could also use the time in which it sleeps.
-    available_cpu = max(MIN_CPU, used_cpu, 1 - rate(lambda each: each.cpu_wait_seconds))
+    available_cpu = _estimate_available_cpu(used_cpu, rate(lambda each: each.cpu_wait_seconds))
     return Load(
         latest=last,
         cpu=min(last.cpu_limit, available_cpu),
@@ -245,6 +244,17 @@ def measure_load(first: Sample, last: Sample) -> Load:
         is_applying=last.position > first.position,
         is_refusing=last.refused_connections > first.refused_connections,
     )
+
+
+def _estimate_available_cpu(used: float, waited: float) -> float:
+    """Returns the CPUs that a replica could get, from the shares of the time in which it ran and waited.
+
+    A busy replica would wait for the same share of any further work. The waits of one that mostly sleeps are only the
+    delays of waking up, so it could use all of its sleep.
+    """
+    slept = max(0.0, 1 - used - waited)
+    usable_share = used / (used + waited) if slept < 1 - BUSY_SHARE else 1.0
+    return max(MIN_CPU, used + slept * usable_share)
 
 
 def measure_ready(history: History, observation: Observation, *, periods: int = WINDOW_PERIODS) -> dict[str, Load]:

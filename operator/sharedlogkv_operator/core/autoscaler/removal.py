@@ -22,7 +22,7 @@ def order_for_removal(snapshot: Snapshot) -> tuple[str, ...]:
 def _choose(snapshot: Snapshot, pods: list[PodObservation], demand_by_zone: Mapping[str, float]) -> PodObservation:
     """Returns the next pod to remove. Each criterion only breaks the ties of those before it.
 
-    1. A follower, and then a pod that is not ready.
+    1. Followers before the leader; unready pods before Ready pods.
     2. A pod that its zone can spare; in the fullest zone; on the fullest node; in the zone with the least demand.
     3. An idle pod; one that lags; the youngest.
     """

@@ -34,7 +34,7 @@ def update_state(snapshot: Snapshot) -> State:
     state, policy = snapshot.state, snapshot.policy
     if not state.is_cross_zone or not policy.is_routing_automatic:
         return replace(state, is_cross_zone=False, light_since=None)
-    if not snapshot.latest or needs.measure_store(snapshot).with_reserve > 1:
+    if not snapshot.last_period or needs.measure_store(snapshot).with_reserve > 1:
         return replace(state, light_since=None)
     light_since = state.light_since or snapshot.now
     window_seconds = max(policy.scale_down_window_seconds, needs.NOISE_WINDOW_SECONDS)

@@ -12,13 +12,17 @@ that one slow replica does not look like too many writes.
 | FetchBound | replicas fall behind, although they could get more CPU | hold |
 | Straggler | one replica lags and the others do not | replace it |
 | CrossZone | one zone needs more replicas than the others | route across zones |
-| ReadSteal, Connections, CatchUp | the load has needed more replicas for the whole window (`needs`) | scale up |
+| ReadSteal | reads have needed more replicas for the whole window (`needs`) | scale up |
+| Connections | the same for connections and watches | scale up |
+| CatchUp | the same for ending a lag in time | scale up |
 | Down | fewer replicas were enough for the whole window, and none lags | remove one replica |
 | WriteBound | records and writes take most of a replica's CPU | hold |
 | HeavyConnection | one connection needs more than a replica | hold |
-| Rebalancing, Ineffective | one replica is overloaded, but not all; its clients move, or they do not | hold |
+| Rebalancing | the clients of an overloaded replica are moving to others | hold |
+| Ineffective | these clients do not move | hold |
 | ZoneBound | new replicas do not start in the zone that needs them | hold |
 | Steady | no other rule matches, no scale-up is pending, and the store does not lag | hold |
+| Manual | scaling is paused, and `spec.replicas` changes (`decide_manual`) | scale to it |
 
 Invariants:
 
@@ -139,7 +143,7 @@ def _explain(snapshot: Snapshot, need: needs.Need, count: int) -> str:
     if need.demand.zone:
         return f"{_describe_zone(need.demand)}: an even spread over the zones takes {replicas}"
     if need.rule is Rule.CONNECTIONS:
-        connections = sum(load.latest.connections for load in snapshot.latest.values())
+        connections = sum(load.latest.connections for load in snapshot.last_period.values())
         return f"{connections:,} connections and their watches fill the replicas: {replicas} leave room for more"
     return (
         f"reads need {estimates.read_cpu:.2f} CPU in total, and a replica has {estimates.room:.2f} of its "

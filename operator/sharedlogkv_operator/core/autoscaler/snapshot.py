@@ -36,7 +36,7 @@ class Snapshot:
         policy: the store's autoscaling settings.
         state: the state, updated with this observation.
         loads: the recent load of each ready pod that has at least two samples.
-        latest: the load of the same pods in the last period alone.
+        last_period: the load of the same pods in the last period alone.
         now: seconds since the epoch.
     """
 
@@ -44,7 +44,7 @@ class Snapshot:
     policy: Policy
     state: State
     loads: dict[str, Load]
-    latest: dict[str, Load]
+    last_period: dict[str, Load]
     now: float
 
     @property
@@ -85,7 +85,7 @@ class Snapshot:
 
     def group_by_reach(self) -> dict[str, dict[str, Load]]:
         """Returns the latest loads by the zone whose clients they serve. A change of the routing counts at once."""
-        return {"": self.latest} if self.state.is_cross_zone else group_by_zone(self.observation, self.latest)
+        return {"": self.last_period} if self.state.is_cross_zone else group_by_zone(self.observation, self.last_period)
 
     @cached_property
     def idle_neighbours(self) -> dict[str, str]:
@@ -102,7 +102,9 @@ class Snapshot:
         """An overload begins with one period above the tolerance. It ends with a whole window below the target."""
         free_share_of = self.estimates.free_share_of
         is_lasting = self.state.uneven_since is not None and not self.observation.is_moving
-        return free_share_of(self.latest[name]) < -TOLERANCE or (is_lasting and free_share_of(self.loads[name]) < 0)
+        return free_share_of(self.last_period[name]) < -TOLERANCE or (
+            is_lasting and free_share_of(self.loads[name]) < 0
+        )
 
     @property
     def are_clients_stuck(self) -> bool:
@@ -131,11 +133,15 @@ class Snapshot:
 def take_snapshot(observation: Observation, policy: Policy, state: State, *, now: float) -> Snapshot:
     """Returns the snapshot of an observation, with updated history and estimates."""
     history = extend_history(state.history, observation)
-    latest = measure_ready(history, observation, periods=1)
+    last_period = measure_ready(history, observation, periods=1)
     estimates = model.update(
-        state.estimates, tuple(latest.values()), silent=observation.silent, utilization=policy.read_utilization, now=now
+        state.estimates,
+        tuple(last_period.values()),
+        silent=observation.silent,
+        utilization=policy.read_utilization,
+        now=now,
     )
     state = replace(state, history=history, estimates=estimates, observed_since=state.observed_since or now)
-    snapshot = Snapshot(observation, policy, state, measure_ready(history, observation), latest, now)
+    snapshot = Snapshot(observation, policy, state, measure_ready(history, observation), last_period, now)
     uneven_since = (state.uneven_since or now) if snapshot.idle_neighbours else None
     return replace(snapshot, state=replace(state, uneven_since=uneven_since))
