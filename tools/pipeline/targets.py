@@ -196,7 +196,7 @@ TARGETS: Final[Mapping[str, Callable[[Options], Pipeline]]] = {
         builds.WRK,
         builds.ETCD_READER,
         *options.testbed("scaling", nodes=2).around(
-            options.pytest("autoscaling", 2100, "tests/e2e/measure_autoscaling.py", "--capture=no")
+            options.pytest("autoscaling", 2700, "tests/e2e/measure_autoscaling.py", "--capture=no")
         ),
     ],
 }

@@ -19,8 +19,8 @@ from sharedlogkv_operator.core.model.zones import parse_node_zones, prefers_zone
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.reconcile.replicas import read_replica_login
 
-REFUSAL_PAUSE_SECONDS: Final = 600.0
-"""Hand-written roles may lack the right to list EndpointSlices. The next attempt waits for this time."""
+MAX_PAUSE_SECONDS: Final = 600.0
+"""Pauses between lists of EndpointSlices grow to this time while a node is missing there, or the list is refused."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,7 +40,7 @@ class LoadObserver:
         self._replica_client = replica_client
         self._now = now
         self._node_zones: dict[str, str] = {}
-        self._refused_at = 0.0
+        self._listed_at = self._pause_seconds = 0.0
 
     async def observe(self, resource: Resource, *, replicas: int) -> ObservedStore:
         """Returns the store's pods and their samples, which are read concurrently."""
@@ -64,12 +64,16 @@ class LoadObserver:
     async def _add_zones(self, identity: Identity, pods: Sequence[PodView]) -> list[PodView]:
         """Returns the pods with their zones. Before Kubernetes 1.35, only the EndpointSlices name them."""
         is_unknown = any(pod.ip and pod.node and not pod.zone and pod.node not in self._node_zones for pod in pods)
-        if is_unknown and self._now().timestamp() - self._refused_at >= REFUSAL_PAUSE_SECONDS:
+        now = self._now().timestamp()
+        if not is_unknown:
+            self._pause_seconds = 0.0
+        elif now - self._listed_at >= self._pause_seconds:
+            self._listed_at, self._pause_seconds = now, min(MAX_PAUSE_SECONDS, 3 * self._pause_seconds + 1)
             try:
                 slices = await self._kube.list_endpoint_slices(identity.namespace, identity.name)
                 self._node_zones = parse_node_zones(slices)
             except KubeRefused as error:
-                self._refused_at = self._now().timestamp()
+                self._pause_seconds = MAX_PAUSE_SECONDS  # a hand-written role may lack this right
                 log.warning("the zones of the replicas are unknown", resource=identity.key, error=str(error))
         return [replace(pod, zone=pod.zone or self._node_zones.get(pod.node, "")) for pod in pods]
 

@@ -94,3 +94,9 @@ async def test_without_the_right_to_read_zones_a_hot_replica_is_reported():
     effective = world.condition("ScalingEffective")
     assert (effective.reason, len(refusals)) == ("Ineffective", 1)
     assert "The zones are unknown" in effective.message
+
+
+async def test_a_node_that_is_in_no_endpoint_slice_is_looked_up_ever_more_rarely():
+    world = await begin("a")
+    await world.sync(60)
+    assert world.kube.calls.count("list_endpoint_slices") == 6
