@@ -69,6 +69,19 @@ def reading(store: Store, client="wrk", *, rate=UNLIMITED, connections=CONNECTIO
     return _running(store, client, {"LOAD_KEY": READ_KEY}, rate, connections, pod)
 
 
+def listing(store: Store):
+    """Return a context in which wrk lists the keys of `change_listed_keys` through the Service."""
+    return _running(store, "wrk", {"LOAD_PATH": "/v1/kv?prefix=listed/&limit=1000"}, UNLIMITED, CONNECTIONS, None)
+
+
+def change_listed_keys(store: Store, operation: str, **fields: str) -> None:
+    """Apply `put` or `delete` to 500 keys."""
+    with store.through_service()() as client:
+        for first in range(0, 500, 100):
+            operations = [{operation: f"listed/{number}", **fields} for number in range(first, first + 100)]
+            assert client.request("POST", "/v1/txn", body=json.dumps({"then": operations}).encode()).status == 200
+
+
 def writing(store: Store, *, rate=UNLIMITED, connections=CONNECTIONS):
     """Return a context in which wrk writes one key through the Service."""
     return _running(store, "wrk", {"LOAD_KEY": "written", "LOAD_VALUE": "x" * 100}, rate, connections, None)

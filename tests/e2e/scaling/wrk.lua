@@ -1,4 +1,4 @@
--- Reads a key, or writes LOAD_VALUE to it. load.py describes the settings, the pace and the output.
+-- Reads a key or LOAD_PATH, or writes LOAD_VALUE. load.py describes the settings, the pace and the output.
 
 local ffi = require("ffi")
 ffi.cdef([[
@@ -7,7 +7,7 @@ ffi.cdef([[
 ]])
 local CLOCK_MONOTONIC, TICK_SECONDS, OVERDUE_SECONDS, REFRESH_SECONDS = 1, 0.1, 0.2, 0.2
 
-wrk.path = "/v1/kv/" .. os.getenv("LOAD_KEY")
+wrk.path = os.getenv("LOAD_PATH") or "/v1/kv/" .. os.getenv("LOAD_KEY")
 wrk.body = os.getenv("LOAD_VALUE")
 wrk.method = wrk.body and "PUT" or "GET"
 wrk.headers["Authorization"] = "Bearer " .. os.getenv("SLKV_TOKEN")
