@@ -8,7 +8,13 @@ from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ResourceGone
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object, get_objects
 from sharedlogkv_operator.core.model.resource import IgnoredFields, PartialResource, parse_partial_resource
-from sharedlogkv_operator.core.model.saved_spec import ANNOTATION, build_annotation, find_whole_spec, list_differences
+from sharedlogkv_operator.core.model.saved_spec import (
+    ANNOTATION,
+    build_annotation,
+    build_spec_patch,
+    find_whole_spec,
+    list_differences,
+)
 from sharedlogkv_operator.logs import log
 
 
@@ -41,7 +47,7 @@ async def keep_spec_whole(kube: KubeClient, resource: PartialResource) -> tuple[
 
 async def _write_back(kube: KubeClient, resource: PartialResource, whole: JsonObject) -> PartialResource:
     """Write the whole spec. While the older CRD is installed, this changes nothing."""
-    written = await _patch(kube, resource, {"spec": whole})
+    written = await _patch(kube, resource, {"spec": build_spec_patch(whole, get_object(resource.raw, "spec"))})
     if written.identity.generation == resource.identity.generation:
         return written
     fields = list(list_differences(written.raw["spec"], resource.raw["spec"]))

@@ -8,7 +8,7 @@ import pytest
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.model.conditions import ConditionStatus, parse_conditions
 from sharedlogkv_operator.core.model.resource import IgnoredFields, Resource, parse_partial_resource
-from sharedlogkv_operator.core.model.saved_spec import ANNOTATION, build_annotation, find_whole_spec
+from sharedlogkv_operator.core.model.saved_spec import ANNOTATION, build_annotation, build_spec_patch, find_whole_spec
 from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
 from sharedlogkv_operator.manager.watch import ChangeFilter
 from tests.support.operator.crd import CRD
@@ -57,6 +57,13 @@ def test_all_pruned_fields_return_if_nobody_has_edited_the_spec(owned):
 def test_a_saved_value_replaces_the_default_of_the_next_upgrade_and_other_defaults_stay():
     stored = PRUNED | {"backup": {"url": "one", "encryption": "none"}, "newer": True}
     assert find_whole_spec(build(stored, owned=[NEW], annotation=SAVED)) == NEW | {"newer": True}
+
+
+@pytest.mark.parametrize("is_chosen", [False, True])
+def test_the_routing_that_an_older_crd_fills_in_is_removed_unless_a_user_has_set_it(is_chosen):
+    stored = NEW | {"service": {"trafficDistribution": "PreferClose"}}
+    whole = find_whole_spec(build(stored, owned=[stored if is_chosen else NEW], generation=2, annotation=SAVED))
+    assert build_spec_patch(whole, stored)["service"] == {"trafficDistribution": "PreferClose" if is_chosen else None}
 
 
 def test_an_edit_during_the_rollback_stays_and_the_pruned_fields_return():

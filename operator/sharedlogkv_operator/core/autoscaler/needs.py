@@ -198,7 +198,7 @@ def update_state(snapshot: Snapshot) -> State:
 
 
 def stabilize_up(snapshot: Snapshot, need: Need) -> int:
-    """Returns the lowest count that was needed within the scale-up window, and at most that of `need`."""
+    """Returns the lowest count that was needed within the scale-up window, and at most `need.replicas`."""
     window_seconds = snapshot.policy.scale_up_window_seconds
     if snapshot.observed_seconds < window_seconds:
         return snapshot.replicas

@@ -69,7 +69,24 @@ def find_whole_spec(resource: PartialResource) -> JsonObject:
     before = current if is_unedited else saved.stored or _UNKNOWN
     owners = _read_owners(resource)
     merge = _Merge(saved.unowned if owners is not None else ("spec",))
-    return merge.merge_objects(saved.spec, before, current, owners, "spec")
+    return _drop_former_default(merge.merge_objects(saved.spec, before, current, owners, "spec"), saved.spec, owners)
+
+
+def _drop_former_default(whole: JsonObject, saved: JsonObject, owners: "Owners") -> JsonObject:
+    """Return the spec without a routing that a CRD before 0.4.0 has filled in. It would count as the user's choice."""
+    name, service = "trafficDistribution", get_object(whole, "service")
+    is_unowned = owners is not None and f"f:{name}" not in get_object(owners, "f:service")
+    if name in service and is_unowned and name not in get_object(saved, "service"):
+        return {**whole, "service": {field: value for field, value in service.items() if field != name}}
+    return whole
+
+
+def build_spec_patch(whole: JsonObject, stored: JsonObject) -> JsonObject:
+    """Return the merge patch that turns the stored spec into the whole one (RFC 7386)."""
+    return dict.fromkeys(stored) | {
+        name: build_spec_patch(value, get_object(stored, name)) if isinstance(value, Mapping) else value
+        for name, value in whole.items()
+    }
 
 
 def list_differences(whole: object, stored: object, path: str = "spec") -> Iterator[str]:
