@@ -62,9 +62,9 @@ def draw_chart(samples):
 
 
 def _find_surge(samples, field):
-    """Return the first and the last second at which a load is above half of its peak."""
+    """Return the first and the last second at which a load is above a tenth of its peak."""
     peak = max(getattr(sample, field) for sample in samples)
-    high = [sample.seconds for sample in samples if getattr(sample, field) > peak / 2]
+    high = [sample.seconds for sample in samples if getattr(sample, field) > peak / 10]
     return high[0], high[-1]
 
 
