@@ -11,7 +11,7 @@ from sharedlogkv_replica.config import parse_config
 from sharedlogkv_replica.core.records import LogRecord
 from tests.chaos.http_client import ADMIN_PORT, HTTP_PORT
 from tests.chaos.log_watch import LogContents
-from tests.simulation.world.log import Broker, RemoteLog
+from tests.simulation.world.log import BROKER_HOST, Broker, RemoteLog
 from tests.simulation.world.network import HostProcess
 from tests.simulation.world.world import World
 from tests.support.eventually import eventually
@@ -103,6 +103,16 @@ class Replica:
             if self.process is process:
                 process.resume()
 
+    @contextmanager
+    def cut_from_log(self) -> Iterator[None]:
+        """Let no packet pass between the replica and the broker during the block."""
+        network, links = self._store.world.network, ((self.address, BROKER_HOST), (BROKER_HOST, self.address))
+        network.cut(*links)
+        try:
+            yield
+        finally:
+            network.heal(*links)
+
     @property
     def runs(self) -> bool:
         """True while the replica has a process, also a paused one."""
@@ -141,6 +151,10 @@ class Replica:
     async def status(self) -> Mapping[str, Any]:
         """Return the `/status` document."""
         return (await self.ask("GET", "/status", port=ADMIN_PORT)).json
+
+    async def warnings(self) -> list[str]:
+        """Return the reasons of the warnings in `/status`."""
+        return [warning["reason"] for warning in (await self.status())["warnings"]]
 
     async def items(self) -> dict[str, tuple[int, str]]:
         """Return the version and the value of each key."""

@@ -6,12 +6,12 @@ It adds what Kafka does after a loss of records: readers notice the loss, and pr
 import asyncio
 import random
 from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable, Iterator, Sequence
-from contextlib import aclosing, asynccontextmanager, suppress
+from contextlib import aclosing, asynccontextmanager, contextmanager, suppress
 from typing import Any, Final
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.control_records import ProducerIdentity
-from sharedlogkv_replica.core.records import Batch, Entry, LogRecord, Offset, Position
+from sharedlogkv_replica.core.records import START, Batch, Entry, LogRecord, Offset, Position
 from sharedlogkv_replica.errors import LogTruncated, LogUnavailable, OutcomeUnknown, ReplicaError
 from sharedlogkv_replica.log.fenced_writer import Appended, OutOfSequence
 from sharedlogkv_replica.log.own_batches import REST_SECONDS
@@ -50,6 +50,7 @@ class Broker(MemoryBroker):
         self._waiters: list[asyncio.Future[None]] = []
         self._batches: list[tuple[Position, ProducerIdentity]] = []  # the end of each batch under a claim
         self._out_of_sequence: set[ProducerIdentity] = set()
+        self._gaps: list[tuple[range, Sequence[str]]] = []  # of each bad copy, with its readers
         now = self.process.unix_seconds
         self._clock = clock.Source(monotonic=now, unix_seconds=now, slice_time=now)
 
@@ -97,6 +98,30 @@ class Broker(MemoryBroker):
         self.losses.append(end)
         super().lose_from(end)
 
+    def recreate(self) -> None:
+        """See `MemoryBroker.recreate`. The new log knows no producer."""
+        self._batches, self._out_of_sequence = [], set()
+        super().recreate()
+
+    @contextmanager
+    def bad_copy(self, start: Position, end: Position, *hosts: str) -> Iterator[None]:
+        """Let the hosts, or else all, read from a broker that lacks the offsets from `start` up to `end`."""
+        gap = range(start, end), hosts
+        self._gaps.append(gap)
+        try:
+            yield
+        finally:
+            self._gaps.remove(gap)
+
+    def copy_for(self, host: str, batch: Batch) -> Batch:
+        """Return the batch as the broker of this host has it."""
+        gaps = [offsets for offsets, hosts in self._gaps if not hosts or host in hosts]
+        if not gaps:
+            return batch
+        kept = [at for at, record in enumerate(batch.records) if not any(record[0] in gap for gap in gaps)]
+        origins = [batch.origins[at] for at in kept]
+        return Batch([batch.records[at] for at in kept], batch.position, origins[-1].logged_ms if kept else 0, origins)
+
     def wake(self) -> None:
         """See `MemoryPartition.wake`."""
         waiters, self._waiters = self._waiters, []
@@ -117,6 +142,7 @@ class RemoteLog(FaultyLog):
         super().__init__(broker)
         self._broker: Broker = broker
         self._network = network
+        self._host = host
         self._there, self._back = (host, BROKER_HOST), (BROKER_HOST, host)
         self._is_connected = True  # False after an append without an answer, until both links work
         self._known_losses = len(broker.losses)
@@ -132,12 +158,28 @@ class RemoteLog(FaultyLog):
                 if batch is None:
                     return
                 self._check_losses(start)
-                for part in _split(batch, chance):
+                for part in _split(self._broker.copy_for(self._host, batch), chance):
                     await self._network.travel(self._back)
                     yield part
                 start = batch.position
                 if self.own_batches.end >= start:
                     await asyncio.sleep(REST_SECONDS)
+
+    async def scan(self, start: Position = START) -> AsyncGenerator[Batch, None]:
+        """See `SharedLog.scan`."""
+        known_losses = len(self._broker.losses)
+        async with aclosing(super().scan(start)) as batches:
+            while True:
+                async with self._exchange():
+                    batch = await anext(batches, None)
+                    if batch is None:
+                        return
+                    if any(end < start for end in self._broker.losses[known_losses:]):
+                        raise LogTruncated(f"the log has lost records before offset {start}")
+                    known_losses, batch = len(self._broker.losses), self._broker.copy_for(self._host, batch)
+                for part in _split(batch, self._network.scheduler.chance):
+                    yield part
+                start = batch.position
 
     def _check_losses(self, position: Position) -> None:
         """Raise `LogTruncated` if the log has lost records that the reader has read, as Kafka's does (KIP-320)."""

@@ -132,6 +132,16 @@ class MemoryBroker(MemoryPartition):
         self.end = end
         self.wake()
 
+    def lose_between(self, start: Position, end: Position) -> None:
+        """Drop the records from `start` up to `end`, like a lost segment. Readers can't tell this from compaction."""
+        low, high = (bisect_left(self._records, int(each), key=itemgetter(0)) for each in (start, end))
+        del self._records[low:high], self._origins[low:high]
+
+    def empty(self) -> None:
+        """Drop all records, and begin again at offset 0 with the same id, like a broker with a new disk."""
+        self.begin = START
+        self.lose_from(START)
+
     def delete(self) -> None:
         """Delete the log. There is none until `recreate`."""
         self.log_id = ""
