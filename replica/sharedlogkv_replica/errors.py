@@ -63,7 +63,7 @@ class NotReady(ReplicaError):
 
 
 class MapDiffers(NotReady):
-    """The replica has dropped its map because of a difference (`core/health/repair.py`)."""
+    """The replica has dropped its map because of a difference (`core/repair/turns.py`)."""
 
 
 class RecordTooLarge(ReplicaError):

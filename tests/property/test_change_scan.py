@@ -5,8 +5,8 @@ from random import Random
 from hypothesis import given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.changes.change_scan import ChangeScan, HoleCause
-from sharedlogkv_replica.core.changes.past_scan import ALL_KEYS, ScanTarget
+from sharedlogkv_replica.core.past.change_scan import ChangeScan, HoleCause
+from sharedlogkv_replica.core.past.past_scan import ALL_KEYS, ScanTarget
 from sharedlogkv_replica.core.records import Batch, Origin, Position
 from sharedlogkv_replica.core.revisions import revision_of
 from tests.property.test_past_scan import TimedLog

@@ -26,10 +26,10 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
 )
 from sharedlogkv_replica.core.digests import Digest
-from sharedlogkv_replica.core.health.digest_check import DigestState
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import BARRIER, Entry, LeaseId, Offset, Revision, records_from
-from sharedlogkv_replica.core.storage.recount import Recount
+from sharedlogkv_replica.core.repair.digest_check import DigestState
+from sharedlogkv_replica.core.repair.recount import Recount
 from sharedlogkv_replica.core.storage.store import Store
 from tests.property.written_log import WrittenLog
 from tests.support import virtual_time

@@ -5,7 +5,7 @@ from random import Random
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from sharedlogkv_replica.core.changes.past_scan import PastScan, ScanRefusal, ScanTarget
+from sharedlogkv_replica.core.past.past_scan import PastScan, ScanRefusal, ScanTarget
 from sharedlogkv_replica.core.records import Batch, Position
 from tests.property.written_log import WrittenLog
 from tests.support.log.memory import MemoryBroker

@@ -1,4 +1,4 @@
-"""The invariants of `core/health/repair.py`, on a model of a store.
+"""The invariants of `core/repair/turns.py`, on a model of a store.
 
 A map is one number, and a digest is the leader's number. Replicas read the log late, their appends fail, they die
 during their turn, and other programs forge reports.
@@ -10,9 +10,9 @@ import pytest
 
 from sharedlogkv_replica.core.control_records import DifferenceEnd, DifferenceReport, RepairStage, Term
 from sharedlogkv_replica.core.digests import Digest, Sums
-from sharedlogkv_replica.core.health.difference_reports import DifferenceReports
-from sharedlogkv_replica.core.health.digest_check import DigestCheck, DigestState
-from sharedlogkv_replica.core.health.repair import MAX_ATTEMPTS, DropMap, HandOver, Repair, Situation
+from sharedlogkv_replica.core.repair.difference_reports import DifferenceReports
+from sharedlogkv_replica.core.repair.digest_check import DigestCheck, DigestState
+from sharedlogkv_replica.core.repair.turns import MAX_ATTEMPTS, DropMap, HandOver, Repair, Situation
 
 STEP_SECONDS = 1.0
 TRUE_MAP = 0

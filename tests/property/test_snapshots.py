@@ -10,7 +10,7 @@ import pytest
 from sharedlogkv_replica.core.records import Position
 from sharedlogkv_replica.core.snapshot.layout import PIECE_LIMIT_BYTES
 from sharedlogkv_replica.errors import BadSnapshot
-from sharedlogkv_replica.replication.snapshot.writer import SnapshotWriter, find_refusal
+from sharedlogkv_replica.replication.start.writer import SnapshotWriter, find_refusal
 from tests.property.varied_log import VariedLog
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker

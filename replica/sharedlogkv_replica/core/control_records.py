@@ -21,7 +21,7 @@ newer one tells how the changes are numbered.
 | `\0Slkv/loss` | `LossReport` | A replica knows that the log has lost records (`core/lost_revisions.py`). |
 | `\0Slkv/skip` | `RevisionSkip` | The revisions continue above the lost ones, and the history begins here. |
 | `\0Slkv/deletions` | `DeletionSummary` | The deletions so far, for replicas that come after their tombstones. |
-| `\0Slkv/difference/` and a name | `DifferenceReport` | This replica's map differs (`core/health/repair.py`). |
+| `\0Slkv/difference/` and a name | `DifferenceReport` | This replica's map differs (`core/repair/turns.py`). |
 | `\0Slkv/difference/` and a name | `DifferenceEnd` (a deletion) | It no longer differs, or the replica is gone. |
 | `\0Slkv/url/` and a URL | `UrlAnnouncement` | A replica serves etcd's API at this URL (`core/announced_urls.py`). |
 | `\0Slkv/url/` and a URL | `UrlExpiry` (a deletion) | No replica announces this URL anymore. |
@@ -354,7 +354,7 @@ class UrlExpiry:
 
 
 class RepairStage(enum.Enum):
-    """The stages of the repair of a map. `core/health/repair.py` explains them."""
+    """The stages of the repair of a map. `core/repair/turns.py` explains them."""
 
     DIFFERS = "differs"
     REPLAYS = "replays"

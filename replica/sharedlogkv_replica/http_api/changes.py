@@ -16,8 +16,8 @@ import itertools
 from collections.abc import AsyncGenerator, Callable, Iterator
 from typing import Final
 
-from sharedlogkv_replica.core.changes.past_scan import Change
 from sharedlogkv_replica.core.packed_origins import pack_origin
+from sharedlogkv_replica.core.past.past_scan import Change
 from sharedlogkv_replica.core.revisions import revision_of
 from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.http_api import listing, read_options

@@ -13,9 +13,9 @@ import functools
 from collections.abc import AsyncGenerator, Callable, Mapping
 from typing import Final
 
-from sharedlogkv_replica.core.changes.past_scan import ScanStep, ScanTarget
 from sharedlogkv_replica.core.lease.lease_records import decode_lease, parse_lease_key
 from sharedlogkv_replica.core.packed_origins import pack_origin
+from sharedlogkv_replica.core.past.past_scan import ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import LogRecord, Revision
 from sharedlogkv_replica.core.times import format_time
 from sharedlogkv_replica.errors import printable

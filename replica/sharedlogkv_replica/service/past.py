@@ -1,4 +1,4 @@
-"""Reads of the past from the log. `core/changes/past_scan.py` and `change_scan.py` have the rules.
+"""Reads of the past from the log. `core/past/past_scan.py` and `change_scan.py` have the rules.
 
 A read scans the whole log, and passes on the changes before its point. The client keeps the last change of each key, so
 the replica needs no memory for the state. A read of changes scans the whole log too, and has the same limits.
@@ -11,9 +11,9 @@ from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.aio import clock, idle, long_work
 from sharedlogkv_replica.core.access.authorization import Action, KeyRange, allowed_ranges
-from sharedlogkv_replica.core.changes.change_scan import ChangeScan, Hole, HoleCause
 from sharedlogkv_replica.core.changes.moments import Moment, find_revision_at
-from sharedlogkv_replica.core.changes.past_scan import Change, PastScan, ScanRefusal, ScanStep, ScanTarget
+from sharedlogkv_replica.core.past.change_scan import ChangeScan, Hole, HoleCause
+from sharedlogkv_replica.core.past.past_scan import Change, PastScan, ScanRefusal, ScanStep, ScanTarget
 from sharedlogkv_replica.core.records import START, Batch, Position, Revision
 from sharedlogkv_replica.core.shares import Pool
 from sharedlogkv_replica.core.times import format_time

@@ -13,8 +13,8 @@ from sharedlogkv_replica.core.snapshot.layout import PieceCutter, PieceJoiner, S
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import NotReady
 from sharedlogkv_replica.replication.resources.load import LoadMeter
-from sharedlogkv_replica.replication.snapshot.loader import SnapshotLoader
-from sharedlogkv_replica.replication.snapshot.writer import SnapshotWriter
+from sharedlogkv_replica.replication.start.loader import SnapshotLoader
+from sharedlogkv_replica.replication.start.writer import SnapshotWriter
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
 from sharedlogkv_replica.replication.state.quota_keeper import QuotaKeeper
 from tests.support.log.memory import MemoryBroker

@@ -15,10 +15,10 @@ from sharedlogkv_replica.core.control_records import (
     encode_control_record,
 )
 from sharedlogkv_replica.core.digests import DIGEST_VERSION, Digest, Donor, Sums, encode_digest
-from sharedlogkv_replica.core.health.digest_check import MISMATCHES, Difference, DigestCheck, DigestState, FoundBy
 from sharedlogkv_replica.core.lease.lease_records import Lease, encode_lease
 from sharedlogkv_replica.core.records import Entry, records_from
-from sharedlogkv_replica.core.storage.recount import Recount
+from sharedlogkv_replica.core.repair.digest_check import MISMATCHES, Difference, DigestCheck, DigestState, FoundBy
+from sharedlogkv_replica.core.repair.recount import Recount
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.repair.recounter import PASS_PAUSE_SECONDS

@@ -25,8 +25,8 @@ from sharedlogkv_replica.core.snapshot.layout import Section
 from sharedlogkv_replica.core.snapshot.superseded_records import MAX_TERMS
 from sharedlogkv_replica.core.storage.entries import EntryCodec
 from sharedlogkv_replica.errors import BadSnapshot
-from sharedlogkv_replica.replication.snapshot.loader import SnapshotLoader
-from sharedlogkv_replica.replication.snapshot.writer import find_refusal
+from sharedlogkv_replica.replication.start.loader import SnapshotLoader
+from sharedlogkv_replica.replication.start.writer import find_refusal
 from tests.support import virtual_time
 from tests.support.log.memory import MemoryBroker
 from tests.support.replica.snapshot_contents import DECISIONS

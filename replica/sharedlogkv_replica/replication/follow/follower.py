@@ -26,7 +26,7 @@ Records become visible in steps, so that reads only see states that the log went
 | offsets are missing after an outage longer than the log keeps deletions | dropped, unless the only copy | replay |
 | too many records are held back (`held_batches.py`) | kept | NotReady; a replay continues from the map's position |
 | the map is about to exceed the memory limit | dropped | see `map_size_guard.py` |
-| the map differs, and it is this replica's turn (`core/health/repair.py`) | dropped | replay |
+| the map differs, and it is this replica's turn (`core/repair/turns.py`) | dropped | replay |
 | the log ends among repeated records of a copy | kept, but not advanced | waits until the copy continues |
 | a replay took longer than the log keeps deletions | dropped | another replay; a second slow one is accepted |
 

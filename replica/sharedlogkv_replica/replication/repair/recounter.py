@@ -1,4 +1,4 @@
-"""The slow check in the background: recounts the map (`core/storage/recount.py`) again and again, in every write mode.
+"""The slow check in the background: recounts the map (`core/repair/recount.py`) again and again, in every write mode.
 
 A slice takes about a millisecond. So the check takes 0.2 % of a core while a pass runs, and 0.05 % if the replica is
 idle. A small store needs one slice for each pass.
@@ -7,7 +7,7 @@ idle. A small store needs one slice for each pass.
 from typing import Final
 
 from sharedlogkv_replica.aio import idle, long_work
-from sharedlogkv_replica.core.storage.recount import Recount
+from sharedlogkv_replica.core.repair.recount import Recount
 from sharedlogkv_replica.replication.resources.load import BACKGROUND
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 

@@ -1,4 +1,4 @@
-"""Reports a difference of the map, and carries out the decisions of `core/health/repair.py`.
+"""Reports a difference of the map, and carries out the decisions of `core/repair/turns.py`.
 
 A replica without the write mode `Leader` only reports. It can't know whether another replica would serve meanwhile.
 """
@@ -10,10 +10,10 @@ from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, DifferenceEnd, DifferenceReport
-from sharedlogkv_replica.core.health.digest_check import Difference, DigestState, FoundBy
-from sharedlogkv_replica.core.health.repair import DropMap, HandOver, Repair, Situation
 from sharedlogkv_replica.core.leadership.leader_view import Role
 from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.repair.digest_check import Difference, DigestState, FoundBy
+from sharedlogkv_replica.core.repair.turns import DropMap, HandOver, Repair, Situation
 from sharedlogkv_replica.errors import MapDiffers, NoLeader, NoStandby, ReplicaError
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower

@@ -25,8 +25,8 @@ from sharedlogkv_replica.core.snapshot.layout import LAYOUT_VERSION
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import BadSnapshot
 from sharedlogkv_replica.replication.resources.load import BACKGROUND
-from sharedlogkv_replica.replication.snapshot.writer import SnapshotWriter, find_refusal
 from sharedlogkv_replica.replication.start.exchange import Failure, SnapshotOffer, SnapshotTerms, StartFailed
+from sharedlogkv_replica.replication.start.writer import SnapshotWriter, find_refusal
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
 logger = logging.getLogger(__name__)

@@ -25,7 +25,6 @@ from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.errors import LogTruncated
 from sharedlogkv_replica.log.base import SharedLog
 from sharedlogkv_replica.replication.resources.meter import Meter
-from sharedlogkv_replica.replication.snapshot.loader import SnapshotLoader
 from sharedlogkv_replica.replication.start.exchange import (
     ConnectDonor,
     DonorLink,
@@ -34,6 +33,7 @@ from sharedlogkv_replica.replication.start.exchange import (
     SnapshotTerms,
     StartFailed,
 )
+from sharedlogkv_replica.replication.start.loader import SnapshotLoader
 from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
 from sharedlogkv_replica.replication.start.receiver import Receiver
 from sharedlogkv_replica.replication.start.search import NamedDonors, find_donors

@@ -15,8 +15,8 @@ from sharedlogkv_replica.core.records import Batch
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow, RequestCheck
 from sharedlogkv_replica.errors import BadSnapshot
 from sharedlogkv_replica.replication.resources.meter import Meter
-from sharedlogkv_replica.replication.snapshot.loader import SnapshotLoader
 from sharedlogkv_replica.replication.start.exchange import DonorLink, Failure, SnapshotOffer, StartFailed
+from sharedlogkv_replica.replication.start.loader import SnapshotLoader
 from sharedlogkv_replica.replication.start.progress import Phase, StartProgress
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 

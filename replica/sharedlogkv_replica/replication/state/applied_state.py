@@ -39,8 +39,6 @@ from sharedlogkv_replica.core.control_records import (
     UrlExpiry,
     term_of,
 )
-from sharedlogkv_replica.core.health.difference_reports import DifferenceReports
-from sharedlogkv_replica.core.health.digest_check import DigestCheck
 from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
@@ -59,6 +57,8 @@ from sharedlogkv_replica.core.records import (
     origins_of,
     records_from,
 )
+from sharedlogkv_replica.core.repair.difference_reports import DifferenceReports
+from sharedlogkv_replica.core.repair.digest_check import DigestCheck
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.snapshot.superseded_records import SupersededRecords
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign

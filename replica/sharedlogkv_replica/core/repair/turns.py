@@ -26,9 +26,9 @@ from dataclasses import dataclass
 from typing import Final, TypeAlias, final
 
 from sharedlogkv_replica.core.control_records import DifferenceEnd, DifferenceReport, RepairStage, Term
-from sharedlogkv_replica.core.health.difference_reports import EXPIRY_SECONDS, RENEW_SECONDS, DifferenceReports
-from sharedlogkv_replica.core.health.digest_check import FoundBy
 from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.repair.difference_reports import EXPIRY_SECONDS, RENEW_SECONDS, DifferenceReports
+from sharedlogkv_replica.core.repair.digest_check import FoundBy
 
 MAX_ATTEMPTS: Final = 3
 ATTEMPT_PAUSE_SECONDS: Final = 60.0

@@ -32,11 +32,11 @@ from dataclasses import dataclass
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.access.authorization import KeyRange
-from sharedlogkv_replica.core.changes.expiries import Expiries, Expiry
-from sharedlogkv_replica.core.changes.predecessors import Predecessor, Predecessors
 from sharedlogkv_replica.core.control_records import BatchHeader, Ownership, Restore, RevisionSkip
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, parse_lease_key
+from sharedlogkv_replica.core.past.expiries import Expiries, Expiry
+from sharedlogkv_replica.core.past.predecessors import Predecessor, Predecessors
 from sharedlogkv_replica.core.records import START, Batch, LogRecord, Origin, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, is_rev, lease_of, revision_of
 from sharedlogkv_replica.core.store_ids import is_take_over

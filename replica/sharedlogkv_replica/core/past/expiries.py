@@ -6,8 +6,8 @@ Keepalives are not in the log, so the true expiry may be later.
 
 from typing import NamedTuple, final
 
-from sharedlogkv_replica.core.changes.predecessors import Predecessors
 from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.past.predecessors import Predecessors
 from sharedlogkv_replica.core.records import LeaseId
 from sharedlogkv_replica.core.revisions import FOREIGN_REV
 

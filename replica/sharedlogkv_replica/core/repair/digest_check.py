@@ -8,7 +8,7 @@ A match always counts. A mismatch proves nothing by itself:
 | The map may be unlike the log, as after a skipped record. | While there is such a *doubt*, no mismatch counts. |
 | Another program has written the header. | Only `MISMATCHES` in a row count; the leader's next header ends the row. |
 
-`core/health/repair.py` decides what follows from a difference.
+`core/repair/turns.py` decides what follows from a difference.
 """
 
 import enum
@@ -17,7 +17,7 @@ from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.digests import Digest, Sums
 from sharedlogkv_replica.core.records import Offset
-from sharedlogkv_replica.core.storage.recount import PART_NAMES
+from sharedlogkv_replica.core.repair.recount import PART_NAMES
 
 MISMATCHES: Final = 3
 

@@ -18,7 +18,6 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.access.authorization import KeyRange
-from sharedlogkv_replica.core.changes.past_scan import Change, ScanTarget, find_rev, is_new_owner
 from sharedlogkv_replica.core.control_records import (
     BATCH_HEADER_KEY,
     CLAIM_KEY,
@@ -30,6 +29,7 @@ from sharedlogkv_replica.core.control_records import (
     RevisionSkip,
 )
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
+from sharedlogkv_replica.core.past.past_scan import Change, ScanTarget, find_rev, is_new_owner
 from sharedlogkv_replica.core.records import NO_ORIGIN, START, Batch, LogRecord, Position, Revision
 from sharedlogkv_replica.core.revisions import FOREIGN_REV, RevisionTracker, revision_of
 

@@ -1,0 +1,1 @@
+"""Finds wrong maps and damaged logs, and decides what follows."""
