@@ -23,6 +23,11 @@ newer one tells how the changes are numbered.
 | `\0Slkv/deletions` | `DeletionSummary` | The deletions so far, for replicas that come after their tombstones. |
 | `\0Slkv/difference/` and a name | `DifferenceReport` | This replica's map differs (`core/repair/turns.py`). |
 | `\0Slkv/difference/` and a name | `DifferenceEnd` (a deletion) | It no longer differs, or the replica is gone. |
+| `\0Slkv/damage` | `LogDamage` | An audit has found that the log lacks records (`core/repair/audit.py`). |
+| `\0Slkv/damage` | `DamageEnd` (a deletion) | A later audit has found the log whole. |
+| `\0Slkv/accepted` | `LossAcceptance` | A person has given up the records that the log lacks before this one. |
+| `\0Slkv/stop` | `WriteStop` | No replica takes writes, because the store moves to another log. |
+| `\0Slkv/stop` | `WriteStopEnd` (a deletion) | The replicas take writes again. |
 | `\0Slkv/url/` and a URL | `UrlAnnouncement` | A replica serves etcd's API at this URL (`core/announced_urls.py`). |
 | `\0Slkv/url/` and a URL | `UrlExpiry` (a deletion) | No replica announces this URL anymore. |
 
@@ -67,6 +72,9 @@ SKIP_KEY: Final = EXTENSION_PREFIX + b"skip"
 URL_KEY_PREFIX: Final = EXTENSION_PREFIX + b"url/"
 DELETIONS_KEY: Final = EXTENSION_PREFIX + b"deletions"
 DIFFERENCE_KEY_PREFIX: Final = EXTENSION_PREFIX + b"difference/"
+DAMAGE_KEY: Final = EXTENSION_PREFIX + b"damage"
+ACCEPTANCE_KEY: Final = EXTENSION_PREFIX + b"accepted"
+STOP_KEY: Final = EXTENSION_PREFIX + b"stop"
 
 LEADER_VERSION: Final = 6
 """Version of the rules that a leader follows. A claim without a version has version 1."""
@@ -359,15 +367,21 @@ class RepairStage(enum.Enum):
     DIFFERS = "differs"
     REPLAYS = "replays"
     CONFIRMED = "confirmed"
+    LACKS = "lacks"
+    KEEPS = "keeps"
 
 
 @dataclass(frozen=True, slots=True)
 class DifferenceReport:
-    """The map of `replica` differs. With the stage `CONFIRMED`, `term` names the leader from which it differs."""
+    """The map of `replica` differs from the leader's map, or from the log.
+
+    With the stage `CONFIRMED`, `term` names the leader. With `KEEPS`, `address` is the replica's port for peers.
+    """
 
     replica: str
     stage: RepairStage
     term: int = 0
+    address: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -375,6 +389,47 @@ class DifferenceEnd:
     """The report of `replica` no longer holds."""
 
     replica: str
+
+
+@dataclass(frozen=True, slots=True)
+class LogDamage:
+    """The log lacks records. The first three fields let the record lapse in a copy, and once a loss is accepted.
+
+    Attributes:
+        log_id: id of the damaged log.
+        first_offset: the offset at which the writer expects the log to begin.
+        accepted_at: offset of the last `LossAcceptance` that the writer knows; 0 if there is none.
+        is_total: True if the log has lost all records. Then only detached maps have the store's data.
+    """
+
+    log_id: str
+    first_offset: int
+    accepted_at: int
+    is_total: bool
+
+
+@dataclass(frozen=True, slots=True)
+class DamageEnd:
+    """The `LogDamage` no longer holds."""
+
+
+@dataclass(frozen=True, slots=True)
+class LossAcceptance:
+    """The log `log_id` is the truth again, as it is. Earlier digests no longer count."""
+
+    log_id: str
+
+
+@dataclass(frozen=True, slots=True)
+class WriteStop:
+    """The store in the log `log_id` takes no writes. A copy of the log does."""
+
+    log_id: str
+
+
+@dataclass(frozen=True, slots=True)
+class WriteStopEnd:
+    """The `WriteStop` no longer holds."""
 
 
 ControlRecord: TypeAlias = (
@@ -396,6 +451,11 @@ ControlRecord: TypeAlias = (
     | DeletionSummary
     | DifferenceReport
     | DifferenceEnd
+    | LogDamage
+    | DamageEnd
+    | LossAcceptance
+    | WriteStop
+    | WriteStopEnd
 )
 
 
@@ -481,9 +541,21 @@ def encode_control_record(record: ControlRecord) -> Entry:
         case UrlExpiry(url=url):
             return Entry(_url_key(url), None)
         case DifferenceReport(replica=replica, stage=stage):
-            return Entry(_difference_key(replica), orjson.dumps({"stage": stage.value, "term": record.term}))
+            address = {"address": record.address} if record.address else {}
+            return Entry(_difference_key(replica), orjson.dumps({"stage": stage.value, "term": record.term, **address}))
         case DifferenceEnd(replica=replica):
             return Entry(_difference_key(replica), None)
+        case LogDamage():
+            offsets = {"firstOffset": record.first_offset, "acceptedAt": record.accepted_at}
+            return Entry(DAMAGE_KEY, orjson.dumps({"topic": record.log_id, **offsets, "total": record.is_total}))
+        case DamageEnd():
+            return Entry(DAMAGE_KEY, None)
+        case LossAcceptance(log_id=log_id):
+            return Entry(ACCEPTANCE_KEY, orjson.dumps({"topic": log_id}))
+        case WriteStop(log_id=log_id):
+            return Entry(STOP_KEY, orjson.dumps({"topic": log_id}))
+        case WriteStopEnd():
+            return Entry(STOP_KEY, None)
         case LossReport(revision=revision):
             return Entry(LOSS_KEY, orjson.dumps({"revision": revision}))
         case RevisionSkip(revision=revision, time_ms=time_ms):
@@ -552,6 +624,10 @@ def _replica_of(key: bytes) -> str:
 def _decode_deletion(key: bytes) -> ControlRecord | None:
     if key.startswith(DIFFERENCE_KEY_PREFIX):
         return DifferenceEnd(_replica_of(key))
+    if key == DAMAGE_KEY:
+        return DamageEnd()
+    if key == STOP_KEY:
+        return WriteStopEnd()
     return UrlExpiry(_url_of(key)) if key.startswith(URL_KEY_PREFIX) else None
 
 
@@ -609,7 +685,15 @@ def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord
     if key.startswith(URL_KEY_PREFIX):
         return UrlAnnouncement(_url_of(key), str(fields["store"]), bool(fields["configured"]))
     if key.startswith(DIFFERENCE_KEY_PREFIX):
-        return DifferenceReport(_replica_of(key), RepairStage(str(fields["stage"])), _integer(fields["term"]))
+        stage, address = RepairStage(str(fields["stage"])), str(fields.get("address", ""))
+        return DifferenceReport(_replica_of(key), stage, _integer(fields["term"]), address)
+    if key == DAMAGE_KEY:
+        first_offset, accepted_at = _integer(fields["firstOffset"]), _integer(fields["acceptedAt"])
+        return LogDamage(str(fields["topic"]), first_offset, accepted_at, bool(fields["total"]))
+    if key == ACCEPTANCE_KEY:
+        return LossAcceptance(str(fields["topic"]))
+    if key == STOP_KEY:
+        return WriteStop(str(fields["topic"]))
     if key == LOSS_KEY:
         return LossReport(Revision(_integer(fields["revision"])))
     if key == SKIP_KEY:

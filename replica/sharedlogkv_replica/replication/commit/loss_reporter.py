@@ -30,7 +30,7 @@ async def report_losses(follower: Follower, committer: PlainCommitter, *, has_le
         sent = None  # the last report and its replay, which may not have reached it yet
         while state.lost.pending:
             report, position = state.lost.missing_report(), state.position
-            may_skip = state.has_map and state.ownership.may_write and not committer.fence_gate.refusal
+            may_skip = state.follows_log and state.ownership.may_write and not committer.fence_gate.refusal
             with contextlib.suppress(ReplicaError):
                 if report is not None and (report, follower.starts) != sent and state.may_report_loss:
                     await committer.append_records([report])

@@ -210,6 +210,16 @@ class AppliedState:
         """
         return self.lag.position
 
+    @property
+    def follows_log(self) -> bool:
+        """True if there is a map, and it takes the log's new records."""
+        return self.has_map
+
+    @property
+    def lacks_records(self) -> bool:
+        """True if the map is known to lack records that the store once had, and no person has accepted this."""
+        return self.has_skipped_records
+
     def staleness_ms(self) -> int | None:
         """Return the maximum age in milliseconds of an acknowledged write that the map may lack. None if unknown."""
         return self.freshness.staleness_ms(read_moment())
