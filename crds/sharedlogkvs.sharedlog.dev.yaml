@@ -95,6 +95,12 @@ spec:
                 !has(self.spec.bootstrap) || !has(self.spec.bootstrap.store) || !has(self.spec.bootstrap.store.name) ||
                 self.spec.bootstrap.store.name != self.metadata.name
               message: spec.bootstrap.store.name must name another store
+            - rule: >-
+                (has(self.spec.topic.name) ? self.spec.topic.name : '') ==
+                (has(oldSelf.spec.topic.name) ? oldSelf.spec.topic.name : '') ||
+                has(oldSelf.status) && (has(oldSelf.status.rescue) && oldSelf.status.rescue.state == 'Holding' ||
+                has(oldSelf.status.topic) && has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name)
+              message: spec.topic.name is immutable; `kubectl slkv rescue` moves a store to another topic
           properties:
             apiVersion:
               type: string
@@ -451,8 +457,6 @@ spec:
                     reclaimPolicy: Retain
                     allowDataLoss: false
                   x-kubernetes-validations:
-                    - rule: has(self.name) == has(oldSelf.name) && (!has(self.name) || self.name == oldSelf.name)
-                      message: topic.name is immutable; create another SharedLogKV to use another topic
                     - rule: self.minInSyncReplicas <= self.replicationFactor
                       message: >-
                         topic.minInSyncReplicas may not exceed topic.replicationFactor, which is the number of copies
@@ -464,8 +468,8 @@ spec:
                     name:
                       type: string
                       description: >-
-                        Name of the topic. Defaults to "<namespace>.<name>" of this resource. Cannot be updated. Must
-                        begin with "<namespace>.", unless the operator's settings allow other prefixes.
+                        Name of the topic. Defaults to "<namespace>.<name>" of this resource. Only a rescue changes it.
+                        Must begin with "<namespace>.", unless the operator's settings allow other prefixes.
                       minLength: 1
                       maxLength: 249
                       pattern: ^[a-zA-Z0-9._-]+$
@@ -2029,6 +2033,47 @@ spec:
                       type: integer
                       format: int64
                       description: A lost revision that replicas know from their start. It stays after the skip.
+                    rescued:
+                      type: boolean
+                      description: True if a rescue fills or has filled the topic. spec.bootstrap then does not.
+                    lastCopy:
+                      type: object
+                      description: Set while pods may have data that the topic lacks. The operator ends no pod meanwhile.
+                      required: [reason]
+                      properties:
+                        reason:
+                          type: string
+                          description: The reason of the condition LastCopy.
+                        since:
+                          type: string
+                          format: date-time
+                          description: Time at which the operator noticed the loss.
+                        pods:
+                          type: array
+                          description: Names of these pods.
+                          x-kubernetes-list-type: atomic
+                          items:
+                            type: string
+                        backupJob:
+                          type: string
+                          description: Name of the backup Job for this loss, which may be gone.
+                rescue:
+                  type: object
+                  description: State of kubectl slkv rescue. Unset if no rescue runs.
+                  required: [topicId, state]
+                  properties:
+                    topicId:
+                      type: string
+                      description: Id of the topic that the store leaves.
+                    state:
+                      type: string
+                      enum: [Holding, Restoring]
+                      description: >-
+                        With "Holding", the pods stay while their data is saved. With "Restoring", the store has its new
+                        topic, and waits for the data.
+                    problem:
+                      type: string
+                      description: The reason why the store can't move to the new topic.
                 progress:
                   type: object
                   description: A point that the topic has reached. If the topic lacks it later, it has lost writes.

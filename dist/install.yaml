@@ -3112,8 +3112,8 @@ spec:
                     type: integer
                   name:
                     description: Name of the topic. Defaults to "<namespace>.<name>"
-                      of this resource. Cannot be updated. Must begin with "<namespace>.",
-                      unless the operator's settings allow other prefixes.
+                      of this resource. Only a rescue changes it. Must begin with
+                      "<namespace>.", unless the operator's settings allow other prefixes.
                     maxLength: 249
                     minLength: 1
                     pattern: ^[a-zA-Z0-9._-]+$
@@ -3148,10 +3148,6 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: topic.name is immutable; create another SharedLogKV to
-                    use another topic
-                  rule: has(self.name) == has(oldSelf.name) && (!has(self.name) ||
-                    self.name == oldSelf.name)
                 - message: topic.minInSyncReplicas may not exceed topic.replicationFactor,
                     which is the number of copies
                   rule: self.minInSyncReplicas <= self.replicationFactor
@@ -3444,6 +3440,27 @@ spec:
                   with an old template.
                 format: int32
                 type: integer
+              rescue:
+                description: State of kubectl slkv rescue. Unset if no rescue runs.
+                properties:
+                  problem:
+                    description: The reason why the store can't move to the new topic.
+                    type: string
+                  state:
+                    description: With "Holding", the pods stay while their data is
+                      saved. With "Restoring", the store has its new topic, and waits
+                      for the data.
+                    enum:
+                    - Holding
+                    - Restoring
+                    type: string
+                  topicId:
+                    description: Id of the topic that the store leaves.
+                    type: string
+                required:
+                - topicId
+                - state
+                type: object
               restore:
                 description: State of the restore. Unset if the store has neither
                   spec.bootstrap nor restored data.
@@ -3605,6 +3622,30 @@ spec:
                     description: Id that Kafka assigned to the topic. A recreated
                       topic has a new id.
                     type: string
+                  lastCopy:
+                    description: Set while pods may have data that the topic lacks.
+                      The operator ends no pod meanwhile.
+                    properties:
+                      backupJob:
+                        description: Name of the backup Job for this loss, which may
+                          be gone.
+                        type: string
+                      pods:
+                        description: Names of these pods.
+                        items:
+                          type: string
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      reason:
+                        description: The reason of the condition LastCopy.
+                        type: string
+                      since:
+                        description: Time at which the operator noticed the loss.
+                        format: date-time
+                        type: string
+                    required:
+                    - reason
+                    type: object
                   lostRevision:
                     description: A lost revision that replicas know from their start.
                       It stays after the skip.
@@ -3626,6 +3667,10 @@ spec:
                       yet.
                     format: int64
                     type: integer
+                  rescued:
+                    description: True if a rescue fills or has filled the topic. spec.bootstrap
+                      then does not.
+                    type: boolean
                   skipsAfterRollout:
                     description: True after an accepted loss of the oldest records,
                       until no replica has the old keys.
@@ -3652,6 +3697,12 @@ spec:
         - message: spec.bootstrap.store.name must name another store
           rule: '!has(self.spec.bootstrap) || !has(self.spec.bootstrap.store) || !has(self.spec.bootstrap.store.name)
             || self.spec.bootstrap.store.name != self.metadata.name'
+        - message: spec.topic.name is immutable; `kubectl slkv rescue` moves a store
+            to another topic
+          rule: '(has(self.spec.topic.name) ? self.spec.topic.name : '''') == (has(oldSelf.spec.topic.name)
+            ? oldSelf.spec.topic.name : '''') || has(oldSelf.status) && (has(oldSelf.status.rescue)
+            && oldSelf.status.rescue.state == ''Holding'' || has(oldSelf.status.topic)
+            && has(self.spec.topic.name) && self.spec.topic.name == oldSelf.status.topic.name)'
     served: true
     storage: true
     subresources:

@@ -1,6 +1,5 @@
 """A store loses its log: Kafka is killed under load, or the topic is replaced."""
 
-import functools
 import json
 
 import pytest
@@ -14,9 +13,8 @@ from tests.support.replica.client import ReplicaClient
 from tests.support.waiting import wait_until
 
 
-def reports_replaced_log(client: ReplicaClient) -> bool:
-    answer = client.get(b"mine")
-    return answer.status == 503 and "LogReplaced" in answer.json()["detail"]
+def is_detached(admin: ReplicaClient) -> bool:
+    return bool(admin.request("GET", "/status").json()["map"]["detached"])
 
 
 def brokers_of(kafka: AdminClient) -> list[int]:
@@ -68,7 +66,7 @@ def test_a_replaced_topic_is_not_served_until_a_user_accepts_the_loss(
     pods = store.await_pods(3)
     with store.clients(pods) as clients:
         token = clients[0].put(b"mine", b"value").token
-        assert clients[1].get(b"mine", token=token).body == b"value"
+        assert [client.get(b"mine", token=token).body for client in clients] == [b"value"] * 3
 
         kafka.delete_topics([store.topic], operation_timeout=10)[store.topic].result(timeout=20)
         wait_until(
@@ -80,9 +78,10 @@ def test_a_replaced_topic_is_not_served_until_a_user_accepts_the_loss(
         replaced = NewTopic(store.topic, 1, 1, config=fit)
         kafka.create_topics([replaced])[store.topic].result(timeout=20)
 
+        with store.clients(pods, port=ADMIN_PORT) as admins:
+            wait_until(lambda: all(map(is_detached, admins)), what="the maps are detached", timeout_seconds=60)
         for client in clients:
-            wait_until(functools.partial(reports_replaced_log, client), what="not served", timeout_seconds=30)
-            assert client.get(b"mine").json()["type"].endswith("/not-ready")
+            assert client.get(b"mine", consistency="eventual").body == b"value"
             assert client.put(b"mine", b"lost").status == 503
 
     def stalled() -> bool:
@@ -91,9 +90,7 @@ def test_a_replaced_topic_is_not_served_until_a_user_accepts_the_loss(
     wait_until(stalled, what="the store is Stalled", timeout_seconds=60)
     assert condition_of(store.get(), "Ready")["status"] == "False"
     assert [pod.restarts for pod in store.pods()] == [0] * 3, "waiting is no reason to restart"
-    with store.clients(pods[:1], port=ADMIN_PORT) as (admin,):
-        status = json.loads(admin.request("GET", "/status").body)
-    assert (status["ready"], status["reason"], status["store"]["keys"]) == (False, "LogReplaced", 0)
+    assert condition_of(store.get(), "LastCopy")["status"] == "True"
 
     former = store.get()["status"]["topic"]["id"]
     allow = json.dumps({"spec": {"topic": {"allowDataLoss": True}}})

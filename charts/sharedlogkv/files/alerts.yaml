@@ -70,6 +70,17 @@ groups:
         annotations:
           summary: Store {{ $labels.namespace }}/{{ $labels.store }} has a problem with its topic.
           runbook_url: docs/operations.md#sharedlogkvtopicproblem
+      # The replicas' own metric also works while the operator is down.
+      - alert: SharedLogKVLastCopy
+        expr: |
+          max by (namespace, store) (slkv_operator_store_condition{condition="LastCopy", status="True"})
+          or max by (namespace, store) (label_replace(slkv_replica_last_copy, "store", "$1", "sharedlog_dev_store", "(.+)")) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: Pods may have the only copy of a store's data. Run kubectl slkv rescue {{ $labels.store }} -n {{ $labels.namespace }}
+          runbook_url: docs/operations.md#sharedlogkvlastcopy
       - alert: SharedLogKVWritesLost
         expr: |
           max by (namespace, store) (slkv_operator_store_condition{condition="TopicReady", reason="WritesLost"})

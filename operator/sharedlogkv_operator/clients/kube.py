@@ -198,8 +198,13 @@ class KubeClient(Protocol):
         """Apply a JSON merge patch if the version is unchanged. Return the store, or None if it no longer exists."""
         ...
 
-    async def write_status(self, identity: Identity, status: Mapping[str, object]) -> JsonObject | None:
-        """Replace the status. Return the store, or None if it no longer exists."""
+    async def write_status(
+        self, identity: Identity, status: Mapping[str, object], *, if_unchanged: bool = False
+    ) -> JsonObject | None:
+        """Replace the status. Return the store, or None if it no longer exists.
+
+        With `if_unchanged`, raise `KubeUnavailable` if the store has another version.
+        """
         ...
 
     async def write_finalizers(self, identity: Identity, finalizers: Sequence[str]) -> JsonObject | None:
@@ -423,12 +428,17 @@ class ApiServer(KubeClient):
         return await self._patch_store(identity, MERGE_PATCH, {**patch, "metadata": metadata})
 
     @override
-    async def write_status(self, identity: Identity, status: Mapping[str, object]) -> JsonObject | None:
+    async def write_status(
+        self, identity: Identity, status: Mapping[str, object], *, if_unchanged: bool = False
+    ) -> JsonObject | None:
         # The test fails if the store was deleted and created again.
         operations = [
             {"op": "test", "path": "/metadata/uid", "value": identity.uid},
             {"op": "add", "path": "/status", "value": status},
         ]
+        if if_unchanged:
+            version = identity.resource_version
+            operations.append({"op": "replace", "path": "/metadata/resourceVersion", "value": version})
         return await self._patch_store(identity, JSON_PATCH, operations, "/status")
 
     @override

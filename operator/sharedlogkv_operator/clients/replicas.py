@@ -59,6 +59,9 @@ class ReplicaStatus:
         log: the replica's place in its log; None until it has opened the log.
         start: the replica's latest start; None if its version does not report it.
         matches_digest: True if the replica's map matches the digest in the log. Only such a replica is a donor.
+        has_map: True if the replica reports a map. Earlier releases report none.
+        is_last_copy: True if the map may have data that the log can't give back.
+        are_writes_stopped: True if the replica refuses writes for a rescue.
     """
 
     is_ready: bool
@@ -78,6 +81,9 @@ class ReplicaStatus:
     log: LogReport | None = None
     start: Start | None = None
     matches_digest: bool = False
+    has_map: bool = False
+    is_last_copy: bool = False
+    are_writes_stopped: bool = False
 
 
 class ReplicaClient(Protocol):
@@ -109,6 +115,14 @@ class ReplicaClient(Protocol):
 
     async def report_lost_revisions(self, ip: str, login: ReplicaLogin, *, through: int) -> None:
         """Tell the replica at this address that the log may lack revisions up to `through`. This is idempotent.
+
+        Raises:
+            ReplicaUnreachable: the replica refuses, for the reason that the text gives, or there was no answer.
+        """
+        ...
+
+    async def accept_loss(self, ip: str, login: ReplicaLogin) -> None:
+        """Tell the replica at this address that a person has accepted `LogDamaged`. This is idempotent.
 
         Raises:
             ReplicaUnreachable: the replica refuses, for the reason that the text gives, or there was no answer.
@@ -215,6 +229,10 @@ class _Digest(msgspec.Struct):
     state: str
 
 
+class _Map(msgspec.Struct, rename="camel"):
+    last_copy: bool = False
+
+
 class _Warning(msgspec.Struct):
     reason: str
     message: str
@@ -239,6 +257,8 @@ class _Document(msgspec.Struct, rename="camel"):
     write_mode: str = ""
     start: _Start | None = None
     digest: _Digest | None = None
+    map: _Map | None = None
+    writes: str | None = None
 
     def to_log_report(self) -> LogReport | None:
         if self.log.id is None:
@@ -286,6 +306,9 @@ def parse_replica_status(document: object) -> ReplicaStatus:
         log=parsed.to_log_report(),
         start=parsed.start.to_start() if parsed.start else None,
         matches_digest=parsed.digest is not None and parsed.digest.state == "matches",
+        has_map=parsed.map is not None,
+        is_last_copy=parsed.map is not None and parsed.map.last_copy,
+        are_writes_stopped=parsed.writes in ("Stopping", "Stopped"),
     )
 
 
@@ -333,6 +356,10 @@ class HttpReplicaClient:
     async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
         """See `ReplicaClient`."""
         await self._command(ip, login, "/connections/move", build_move_query(move), recipient="the replica")
+
+    async def accept_loss(self, ip: str, login: ReplicaLogin) -> None:
+        """See `ReplicaClient`."""
+        await self._command(ip, login, "/loss/accept", {}, recipient="the replica")
 
     async def close(self) -> None:
         """Close the connections."""

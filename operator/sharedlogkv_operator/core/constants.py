@@ -26,7 +26,10 @@ DIGEST_LABEL: Final = f"{GROUP}/applied-digest"
 raise a Deployment's generation."""
 
 PAUSE_LABEL: Final = f"{GROUP}/applied-pause"
-"""On a Deployment that the operator has paused, because its topic has lost its beginning. Do not edit it."""
+"""On a Deployment that the operator has paused, because its pods may have the last copy. Do not edit it."""
+
+PAUSED_FOR_BEGINNING: Final = "true"
+PAUSED_FOR_LAST_COPY: Final = "last-copy"
 
 PAUSED_ANNOTATION: Final = f"{GROUP}/paused"
 """With "true", running replicas continue, and the operator only updates the status. It revokes no token, and renews no
@@ -36,9 +39,12 @@ PLAN_ANNOTATION: Final = f"{GROUP}/plan"
 """With "true", the store is paused too. `status.plan` lists the pending changes of the topic and of each child."""
 
 ACCEPT_LOSS_ANNOTATION: Final = f"{GROUP}/accept-topic-loss"
-"""`ID` gives up the lost or replaced topic with this id. `ID@OFFSET` accepts a lost beginning
-(docs/operations.md#beginninglost). Both need `topic.allowDataLoss`, and another value has no effect. The operator
-removes the annotation afterwards, or if no topic is lost."""
+"""`ID` gives up the lost or replaced topic with this id. `ID@OFFSET` accepts a lost beginning, and `ID@TIME` a damaged
+log (docs/operations.md#the-last-copy). All need `topic.allowDataLoss`, and another value has no effect. The operator
+removes the annotation afterwards, or if nothing is lost."""
+
+RESCUE_ANNOTATION: Final = f"{GROUP}/rescue"
+"""`kubectl slkv rescue` keeps its request here. Do not edit it. The operator removes it when the rescue has ended."""
 
 TRANSFER_ANNOTATION: Final = f"{GROUP}/transfer-leader"
 """The leader hands over to the pod with this name. The operator tries for 60 seconds, sends an event, and removes the

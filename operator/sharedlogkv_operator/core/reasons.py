@@ -41,6 +41,7 @@ class Reason(Enum):
     RECORD_LOST = "RecordLost"
     DELETIONS_MAY_BE_MISSING = "DeletionsMayBeMissing"
     MAP_DIFFERS = "MapDiffers"
+    LOSS_SUSPECTED = "LossSuspected"
     FOREIGN_TRANSACTION = "ForeignTransaction"
     COPY_INCOMPLETE = "CopyIncomplete"
     WRITES_LOST = "WritesLost"
@@ -54,6 +55,7 @@ class Reason(Enum):
     REPLICAS_NOT_READY = "ReplicasNotReady"
     WRITE_MODE_CHANGING = "WriteModeChanging"
     RESTORING = "Restoring"
+    RESCUING = "Rescuing"
     NO_LEADER = "NoLeader"
     LEADER_UNKNOWN = "LeaderUnknown"
     CHILD_TERMINATING = "ChildTerminating"
@@ -83,6 +85,8 @@ class Reason(Enum):
     TOPIC_CLAIMED = "TopicClaimed"
     TOPIC_LOST = "TopicLost"
     BEGINNING_LOST = "BeginningLost"
+    LOG_DAMAGED = "LogDamaged"
+    WRITES_STOPPED = "WritesStopped"
     TOPIC_REPLACED = "TopicReplaced"
     TOPIC_OWNED_ELSEWHERE = "TopicOwnedElsewhere"
     LEADERSHIP_REFUSED = "LeadershipRefused"
@@ -125,6 +129,8 @@ STALLED: Final = frozenset(
         Reason.TOPIC_CLAIMED,
         Reason.TOPIC_LOST,
         Reason.BEGINNING_LOST,
+        Reason.LOG_DAMAGED,
+        Reason.WRITES_STOPPED,
         Reason.TOPIC_REPLACED,
         Reason.TOPIC_OWNED_ELSEWHERE,
         Reason.LEADERSHIP_REFUSED,

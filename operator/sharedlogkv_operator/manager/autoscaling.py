@@ -42,6 +42,7 @@ from sharedlogkv_operator.core.errors import KubeRefused, OperatorError, Replica
 from sharedlogkv_operator.core.json_fields import JsonObject
 from sharedlogkv_operator.core.model.pods import DELETION_COST, PodView
 from sharedlogkv_operator.core.model.resource import Resource, parse_resource
+from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.logs import log
 from sharedlogkv_operator.manager.load_observer import LoadObserver, ObservedStore
 from sharedlogkv_operator.metrics import Metrics
@@ -160,7 +161,7 @@ class AutoscalingLoop:
         if body is None or resource is None or not _needs_sync(resource):
             self._registry.forget(key)
             return
-        if find_pause(resource) is not None:
+        if find_pause(resource) is not None or find_hold(resource) is not None:
             self._stores.pop(key, None)
             return
         tracked = self._track(resource)
@@ -175,6 +176,9 @@ class AutoscalingLoop:
             return
         tracked.observed_at = self._now().timestamp()
         observed = await tracked.observer.observe(resource, replicas=replicas)
+        if observed.has_last_copy:
+            self._enqueue(key)  # No pass has noticed it yet.
+            return
         await self._move_clients(resource, tracked, observed)
         if resource.spec.is_autoscaled and (decision := self._decide(resource, tracked, observed)) is not None:
             is_applied = decision.desired == replicas and autoscaler_owns_replicas(deployment)
@@ -270,9 +274,10 @@ class AutoscalingLoop:
         body = await self._kube.get_resource(old.namespace, old.name, fresh=True)
         if deployment is None or body is None or read_replicas(deployment) != replicas:
             return None
-        new = parse_resource(body).identity
+        latest = parse_resource(body)
+        new = latest.identity
         is_unchanged = (new.uid, new.generation, new.annotations) == (old.uid, old.generation, old.annotations)
-        return deployment if is_unchanged else None
+        return deployment if is_unchanged and find_hold(latest) is None else None
 
     async def _scale(
         self,

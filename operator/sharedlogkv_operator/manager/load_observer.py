@@ -30,6 +30,7 @@ class ObservedStore:
     observation: Observation
     pods: Sequence[PodView]
     login: ReplicaLogin | None
+    has_last_copy: bool
 
 
 class LoadObserver:
@@ -59,7 +60,8 @@ class LoadObserver:
             for pod in pods
         )
         has_donor = resource.spec.starts_from_peers and any(status.matches_digest for status in statuses.values())
-        return ObservedStore(Observation(replicas, observed, has_donor, prefers_zone(service or {})), pods, login)
+        observation = Observation(replicas, observed, has_donor, prefers_zone(service or {}))
+        return ObservedStore(observation, pods, login, any(status.is_last_copy for status in statuses.values()))
 
     async def _add_zones(self, identity: Identity, pods: Sequence[PodView]) -> list[PodView]:
         """Returns the pods with their zones. Before Kubernetes 1.35, only the EndpointSlices name them."""

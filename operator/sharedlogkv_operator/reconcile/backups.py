@@ -10,7 +10,7 @@ from datetime import datetime
 from sharedlogkv_operator.clients.cache import parse_metadata
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.backup.backups import follow_store, update_backup_status
-from sharedlogkv_operator.core.backup.job_manifests import BACKUP, build_job_selector_text, has_template
+from sharedlogkv_operator.core.backup.job_manifests import BACKUP, build_job_selector_text, has_template, is_loss_job
 from sharedlogkv_operator.core.backup.jobs import GRACE, JobView, is_dependent
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
@@ -74,4 +74,4 @@ def _is_blocking(job: JsonObject, view: JobView, cron_job: JsonObject, now: date
     """Return True if a sidecar holds the Job, or if it can't start and the spec has changed since its creation."""
     if view.is_held:
         return view.ended is not None and now >= view.ended + GRACE
-    return bool(view.obstacle) and not has_template(job, cron_job)
+    return bool(view.obstacle) and not has_template(job, cron_job) and not is_loss_job(job)

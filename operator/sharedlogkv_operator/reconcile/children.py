@@ -36,6 +36,7 @@ from sharedlogkv_operator.core.children.manifests import (
     build_service,
     parse_bootstrap_servers,
 )
+from sharedlogkv_operator.core.children.recreate import choose_strategy, has_other_topic, is_rollout_blocked
 from sharedlogkv_operator.core.children.scaling import (
     ScalingRegistry,
     add_initial_replicas,
@@ -51,6 +52,7 @@ from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Identity, Resource, Spec, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.core.topic.topic_check import (
     ROLLOUT_HELD,
     WAITING_FOR_TURN,
@@ -112,19 +114,23 @@ class Children:
     async def reconcile(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Apply the children of a bound resource.
 
-        After a problem, and while the replicas must stay, only the NetworkPolicy follows the spec.
+        After a problem, only the NetworkPolicy follows the spec. While the replicas must stay, the CronJob does too.
         """
-        if outcome.binding is None:
+        if (binding := outcome.binding) is None:
             return outcome
-        resource = replace(resource, binding=outcome.binding)
+        resource = replace(resource, binding=binding)
         finding = await _catch_failure(self._adopt(resource, self._kinds))
         if await self._pause.is_needed(resource):
             not_paused = await _catch_failure(self._pause.pause(resource))
             not_banned = await _catch_failure(self._write_outdated(resource, self._select_eviction_ban(resource)))
             finding = outcome.problem or finding or not_paused or not_banned
+            outcome = replace(outcome, are_pods_held=not (not_paused or not_banned))
+            outcome = await self._reconcile_cron_job(resource, outcome)
         else:
+            outcome = replace(outcome, are_pods_held=find_hold(resource) is not None)  # no pod runs
+            is_blocked = is_rollout_blocked(binding, outcome.replicas)
             check = judge_topic(outcome.topic, outcome.first_offset)
-            apply = partial(self._apply, resource, topic_id=outcome.binding.id, check=check)
+            apply = partial(self._apply, resource, topic_id=binding.id, check=check, is_blocked=is_blocked)
             finding = outcome.problem or finding or await _catch_failure(apply())
             if finding in (None, ROLLOUT_HELD, WAITING_FOR_TURN):
                 outcome = await self._reconcile_cron_job(resource, outcome)
@@ -165,12 +171,12 @@ class Children:
 
     async def _plan_pause(self, resource: Resource) -> list[str]:
         """Return the lines for a store with replicas that must stay."""
-        lines = ["hold back rollouts: the topic has lost its oldest records"]
+        lines = ["hold back rollouts: the pods may have the last copy of some data"]
         if await self._pause.would_pause(resource):
             lines.append(f"pause Deployment {resource.identity.name}")
         for group in filter(None, [self._select_eviction_ban(resource), await self._select_network_policy(resource)]):
             lines += _describe_changes(await self._find_changes(resource.identity, group))
-        return lines
+        return lines + await self._plan_cron_job(resource)
 
     async def _reconcile_cron_job(self, resource: Resource, outcome: Outcome) -> Outcome:
         """Apply or delete the CronJob, and add a failure to the outcome as a problem of the backups alone."""
@@ -236,21 +242,24 @@ class Children:
         return _Group(read, partial(is_outdated, resource.identity))
 
     async def _decide_rollout(
-        self, resource: Resource, *, topic_id: str, check: TopicCheck
+        self, resource: Resource, *, topic_id: str, check: TopicCheck, is_blocked: bool = False
     ) -> tuple[ReadChildren, Sequence[Child], RolloutDecision]:
         """Return the reader of the children that change together, their cached state, and the decision on it."""
-        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=check is TopicCheck.TOPIC_UNSEEN)
+        is_unseen = check is TopicCheck.TOPIC_UNSEEN
+        read = partial(self._read_children, resource, topic_id=topic_id, keeps_brokers=is_unseen, is_blocked=is_blocked)
         cached = await read(fresh=False)
         deployment = next(child for child in cached if child.kind == "Deployment")
         return read, cached, decide_rollout(resource, deployment, check)
 
-    async def _apply(self, resource: Resource, *, topic_id: str, check: TopicCheck) -> Finding | None:
+    async def _apply(self, resource: Resource, *, topic_id: str, check: TopicCheck, is_blocked: bool) -> Finding | None:
         """Write the outdated children. Return None, or a conflict, `ROLLOUT_HELD` or `WAITING_FOR_TURN`.
 
         Raises:
             KubeUnavailable, KubeRefused: a request failed. Some children may have been written.
         """
-        read, cached, decision = await self._decide_rollout(resource, topic_id=topic_id, check=check)
+        read, cached, decision = await self._decide_rollout(
+            resource, topic_id=topic_id, check=check, is_blocked=is_blocked
+        )
 
         async def write(*, may_roll: bool) -> Finding | None:
             group = _Group(read, partial(_needs_write, resource, may_roll=may_roll))
@@ -313,6 +322,9 @@ class Children:
     async def _choose_write_mode(self, resource: Resource, deployment: JsonObject | None) -> WriteMode:
         """Return the write mode for the pod template. ReplicaSets and pods are listed only while the mode changes."""
         identity, wanted = resource.identity, resource.spec.write_mode
+        restore = parse_restore_status(resource.status)
+        if resource.binding is not None and resource.binding.rescued and restore is not None and restore.is_pending:
+            return WriteMode.LEADER  # Replicas of another mode would serve the empty topic.
         if deployment is not None and parse_template_mode(deployment) == wanted.value:
             return wanted
         selector = build_selector_text(identity)
@@ -321,17 +333,19 @@ class Children:
         return choose_write_mode(wanted, Workload(deployment, replica_sets, pods))
 
     async def _read_children(
-        self, resource: Resource, *, topic_id: str, keeps_brokers: bool, fresh: bool
+        self, resource: Resource, *, topic_id: str, keeps_brokers: bool, is_blocked: bool, fresh: bool
     ) -> list[Child]:
         """Return all children in the order of writing. Pods need the NetworkPolicy from their start."""
         identity, config = resource.identity, self._config
         deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name, fresh=fresh)
-        spec = await self._choose_spec(resource, deployment, keeps_brokers=keeps_brokers)
+        is_moving = deployment is not None and has_other_topic(deployment, topic_id)
+        spec = await self._choose_spec(resource, deployment, keeps_brokers=keeps_brokers and not is_moving)
         resource = replace(resource, spec=spec)
 
         read = partial(self._read_child, resource, fresh=fresh)
         owner = await name_owner(self._kube, identity)
         manifest = build_deployment(resource, topic_id=topic_id, owner=owner, default_image=config.replica_image)
+        manifest = choose_strategy(manifest, deployment, topic_id=topic_id, is_blocked=is_blocked)
         children = [
             await read("NetworkPolicy", await self._build_network_policy(resource)),
             Child("Deployment", inherit(manifest, spec.inherited_metadata), deployment),

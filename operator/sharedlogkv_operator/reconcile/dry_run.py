@@ -3,7 +3,9 @@
 With the annotation `sharedlog.dev/plan`, the status also lists the pending changes.
 """
 
+from collections.abc import Callable
 from dataclasses import replace
+from datetime import datetime
 
 from sharedlogkv.kafka.topic_settings import format_settings
 from sharedlogkv_operator.core import constants
@@ -12,6 +14,7 @@ from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome
 from sharedlogkv_operator.core.model.resource import Resource, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.last_copy import update_last_copy
 from sharedlogkv_operator.core.topic.topic import CreateTopic, RefuseTopic, TopicDecision, UseTopic
 from sharedlogkv_operator.core.topic.topic_check import TopicCheck, judge_topic
 from sharedlogkv_operator.reconcile.access import AccessStep
@@ -38,7 +41,14 @@ class DryRun:
     """Runs the steps without changing anything."""
 
     def __init__(
-        self, access: AccessStep, topic: TopicStep, children: Children, observer: ReplicaObserver, restore: RestoreStep
+        self,
+        access: AccessStep,
+        topic: TopicStep,
+        children: Children,
+        observer: ReplicaObserver,
+        restore: RestoreStep,
+        *,
+        now: Callable[[], datetime],
     ) -> None:
         """Use the same steps as a normal pass."""
         self._access = access
@@ -46,6 +56,7 @@ class DryRun:
         self._children = children
         self._observer = observer
         self._restore = restore
+        self._now = now
 
     async def plan(self, resource: Resource, pause: Finding) -> Outcome:
         """Return the current state and the pending changes.
@@ -66,8 +77,10 @@ class DryRun:
                     check = judge_topic(finding, first_offset)
                 else:  # The pass would bind another topic.
                     binding, check = None, TopicCheck.PASSED
-                plan += await self._plan_children(replace(resource, binding=binding), topic_id, check)
                 observed = replace(observed, replicas=await self._observer.observe(resource))
+                observed = update_last_copy(resource, observed, now=self._now())
+                binding = update_last_copy(resource, replace(observed, binding=binding), now=self._now()).binding
+                plan += await self._plan_children(replace(resource, binding=binding), topic_id, check)
                 observed, restore_plan = await self._restore.plan(resource, observed)
                 plan += restore_plan
                 problem = observed.problem

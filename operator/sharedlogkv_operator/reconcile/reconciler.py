@@ -6,7 +6,8 @@ The order of the steps keeps data safe:
 - Access rules are written first, so that no other problem prevents a revocation.
 - The finalizer is set before the topic is created.
 - The topic's id is written to the status before a replica gets it.
-- A problem with the topic leaves running replicas alone. If it has lost its beginning, no step may end them.
+- A problem with the topic leaves running replicas alone.
+- The replicas are asked before a child changes. If they may have the last copy, no step may end them.
 - The status is written on every path. Events follow it, and annotations are removed last.
 """
 
@@ -38,6 +39,7 @@ from sharedlogkv_operator.core.model.resource import (
 )
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.ignored_fields import add_ignored_fields
+from sharedlogkv_operator.core.topic.rescue import advance_rescue
 from sharedlogkv_operator.core.topic.topic import may_bind
 from sharedlogkv_operator.reconcile import legacy
 from sharedlogkv_operator.reconcile.access import AccessStep
@@ -45,6 +47,7 @@ from sharedlogkv_operator.reconcile.backups import end_jobs, observe_backups
 from sharedlogkv_operator.reconcile.children import Children
 from sharedlogkv_operator.reconcile.deletion import Deletion
 from sharedlogkv_operator.reconcile.dry_run import DryRun, find_pause
+from sharedlogkv_operator.reconcile.last_copy import LastCopyStep
 from sharedlogkv_operator.reconcile.leader_transfer import LeaderTransfer
 from sharedlogkv_operator.reconcile.lost_revisions import LostRevisionsStep
 from sharedlogkv_operator.reconcile.replicas import ReplicaObserver
@@ -98,7 +101,10 @@ class Reconciler:
         self._deletion = Deletion(kube, access, self._observer, self._reporter, prefixes=self._prefixes, now=now)
         self._migration = legacy.Migration(kube)
         self._restore = RestoreStep(kube, default_image=config.replica_image, now=now)
-        self._dry_run = DryRun(self._access, self._topic, self._children, self._observer, self._restore)
+        self._last_copy = LastCopyStep(
+            kube, self._observer, replica_client, default_image=config.replica_image, now=now
+        )
+        self._dry_run = DryRun(self._access, self._topic, self._children, self._observer, self._restore, now=now)
 
     async def reconcile(self, namespace: str, name: str) -> Result:
         """Run one pass over the resource. It may be cancelled at any await.
@@ -165,10 +171,14 @@ class Reconciler:
         resource = await self._deletion.update_finalizer(resource)
         resource, outcome = await self._topic.reconcile(resource)
         resource, outcome = await self._migration.orphan_old_replicas(resource, access.add_to(outcome))
+        resource, outcome = await self._last_copy.record(resource, outcome)
         outcome = await self._children.reconcile(resource, outcome)
         outcome = await self._observer.check(resource, outcome)
         outcome = await self._lost_revisions.reconcile(resource, outcome)
         outcome = await self._restore.reconcile(resource, outcome)
+        outcome = await self._last_copy.back_up(resource, outcome)
+        outcome = await self._last_copy.accept_damage(resource, outcome)
+        outcome = advance_rescue(resource, outcome)
         outcome = await self._migration.stop_old_replicas(resource, outcome)
         outcome = await self._leader_transfer.advance(resource, outcome)
         outcome = await self._take_over.advance(resource, outcome)
@@ -189,7 +199,9 @@ class Reconciler:
         )
         if outcome.replicas is not None and outcome.pause is None:
             access = await self._access.reconcile(resource)
+            resource, outcome = await self._last_copy.record(resource, outcome)
             outcome = await self._children.reconcile(resource, access.add_to(outcome))
+            outcome = await self._last_copy.back_up(resource, outcome)
         return await self._report(resource, await self._lost_revisions.reconcile(resource, outcome))
 
     async def _fail(self, resource: PartialResource, problem: Finding) -> Result:

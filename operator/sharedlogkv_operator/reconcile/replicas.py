@@ -19,6 +19,7 @@ from sharedlogkv_operator.core.children.manifests import (
 from sharedlogkv_operator.core.children.scaling import count_replicas
 from sharedlogkv_operator.core.children.write_mode import parse_template_mode
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable, ReplicaUnreachable
+from sharedlogkv_operator.core.json_fields import get_object
 from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.features import list_unsupported_fields
 from sharedlogkv_operator.core.model.leader import Leader, find_deletion_costs, find_leader
@@ -31,7 +32,7 @@ from sharedlogkv_operator.core.model.pods import (
     view_deployment,
     view_pods,
 )
-from sharedlogkv_operator.core.model.replica_warnings import select_warnings
+from sharedlogkv_operator.core.model.replica_warnings import MapReport, select_warnings
 from sharedlogkv_operator.core.model.resource import Identity, Resource, SecretRole, WriteMode
 from sharedlogkv_operator.core.model.starts import REPLAYING, describe_progress
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner, find_topic_owner
@@ -54,16 +55,19 @@ class ReplicaObserver:
         self._logins: dict[tuple[str, str], ReplicaLogin] = {}
 
     async def check(self, resource: Resource, outcome: Outcome) -> Outcome:
-        """Add the state of the replicas to the outcome. They may serve although a child could not be applied."""
+        """Add the state of the replicas to the outcome. They may serve although a child could not be applied.
+
+        A second call in a pass asks them again only if the Deployment has changed.
+        """
         binding = outcome.binding
         if binding is None:
             return outcome
         try:
-            replicas = await self.observe(resource)
+            replicas = await self.observe(resource, earlier=outcome.replicas)
         except (KubeRefused, KubeUnavailable) as error:
             return replace(outcome, problem=outcome.problem or Finding(Reason.KUBE_UNAVAILABLE, str(error)))
-        if replicas is None:
-            return outcome
+        if replicas is None or replicas is outcome.replicas:
+            return replace(outcome, replicas=replicas)
         if replicas.leadership is not None:
             await self._mark_leader(resource.identity, replicas.pods, replicas.leadership.leader)
         if replicas.topic_owner is not None and replicas.topic_owner.is_ours:
@@ -72,8 +76,10 @@ class ReplicaObserver:
             binding = structs.replace(binding, beginning_lost=True)  # the operator may be unable to ask Kafka
         return replace(outcome, replicas=replicas, binding=binding)
 
-    async def observe(self, resource: Resource) -> Replicas | None:
+    async def observe(self, resource: Resource, *, earlier: Replicas | None = None) -> Replicas | None:
         """Return the state of the replicas, or None if the store has no Deployment.
+
+        This returns `earlier` if the Deployment has not changed since.
 
         Raises:
             KubeUnavailable, KubeRefused: the pods can't be listed.
@@ -82,6 +88,9 @@ class ReplicaObserver:
         deployment = await self._kube.get_child("Deployment", identity.namespace, identity.name)
         if deployment is None or not is_owned_or_adoptable(deployment, resource):
             return None
+        version = str(get_object(deployment, "metadata").get("resourceVersion"))
+        if earlier is not None and earlier.deployment_version == version:
+            return earlier
         modes = {mode.value: mode for mode in WriteMode}
         write_mode = modes.get(parse_template_mode(deployment) or "", resource.spec.write_mode)
         listed = await self._kube.list_pods(identity.namespace, build_selector_text(identity))
@@ -89,6 +98,9 @@ class ReplicaObserver:
         login = await self.read_login(identity)
         reports = await asyncio.gather(*(self._ask_replica(pod, login) for pod in pods))
         statuses = {pod.name: status for pod, (_, status) in zip(pods, reports, strict=True) if status is not None}
+        if resource.binding is not None:  # The pods of a former topic say nothing about this store.
+            former = {pod.name for pod in pods if pod.topic_id not in (None, resource.binding.id)}
+            statuses = {name: status for name, status in statuses.items() if name not in former}
         ready = {
             pod.name: status for pod in pods if pod.is_ready and (status := statuses.get(pod.name)) and status.is_ready
         }
@@ -117,6 +129,12 @@ class ReplicaObserver:
             lacks_restore_api=any(status.restore is None for status in ready.values()),
             logs={name: status.log for name, status in statuses.items() if status.log is not None},
             starts={name: status.start for name, status in statuses.items() if status.start is not None},
+            maps={
+                name: MapReport(status.has_map or status.is_ready, status.is_last_copy, frozenset(status.warnings))
+                for name, status in statuses.items()
+            },
+            are_writes_stopped=any(status.are_writes_stopped for status in ready.values()),
+            deployment_version=version,
         )
 
     async def read_topic_owner(self, resource: Resource, *, topic_id: str) -> TopicOwner | None:

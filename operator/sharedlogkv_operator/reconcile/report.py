@@ -24,6 +24,7 @@ from sharedlogkv_operator.core.model.resource import Identity, PartialResource, 
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.status.health import derive_conditions
 from sharedlogkv_operator.core.status.status import build_progressing_status, build_status
+from sharedlogkv_operator.core.topic.last_copy import find_hold
 from sharedlogkv_operator.logs import log
 
 
@@ -69,7 +70,7 @@ class Reporter:
             The new conditions.
         """
         now = self._now()
-        scaling = self._find_scaling(resource, pause=outcome.pause or _find_hold(outcome))
+        scaling = self._find_scaling(resource, pause=outcome.pause or _describe_hold(resource, outcome))
         conditions = (*derive_conditions(resource, outcome, now=now), *scaling.conditions)
         status = build_status(resource, outcome, conditions, now=now)
         if scaling.status is not None:
@@ -120,9 +121,9 @@ class Reporter:
             log.warning("an event was not posted", resource=identity.key, reason=event["reason"], error=str(error))
 
 
-def _find_hold(outcome: Outcome) -> Finding | None:
-    if outcome.is_beginning_lost:
-        return Finding(Reason.BEGINNING_LOST, "the replicas stay, because they may have the only copy of some keys")
+def _describe_hold(resource: PartialResource, outcome: Outcome) -> Finding | None:
+    if isinstance(resource, Resource) and (hold := find_hold(replace(resource, binding=outcome.binding))):
+        return Finding(hold, "the replicas stay, because they may have the only copy of some keys")
     return None
 
 

@@ -4,6 +4,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime
 
+from msgspec import structs
+
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.backup.backups import are_backups_suspended
 from sharedlogkv_operator.core.backup.job_manifests import (
@@ -74,6 +76,8 @@ class RestoreStep:
         self, resource: Resource, outcome: Outcome
     ) -> tuple[Outcome, JobAction | None, JsonObject | None]:
         """Return the new outcome, the change of the Job, and the Job as it was read."""
+        if resource.binding is not None and resource.binding.rescued:  # An older backup must not fill this topic.
+            resource = replace(resource, spec=structs.replace(resource.spec, bootstrap=None))
         spec, replicas, now = resource.spec, outcome.replicas, self._now()
         previous, reported = parse_restore_status(resource.status), replicas.restore if replicas else None
         # A store that has never had a restore has no Job, so it needs no rights on Jobs either.

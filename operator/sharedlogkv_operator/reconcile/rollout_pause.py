@@ -1,4 +1,4 @@
-"""Pauses a store's Deployment while its replicas have the only copy of some keys; see `core.topic.first_offset`.
+"""Pauses a store's Deployment while its replicas have the only copy of some keys; see `core.topic.last_copy`.
 
 It is not enough that the operator leaves the Deployment alone: a rollout may be in progress, or a person may start one.
 """
@@ -6,11 +6,13 @@ It is not enough that the operator leaves the Deployment alone: a rollout may be
 from sharedlogkv_operator.clients.kube import KubeClient
 from sharedlogkv_operator.core.children.adoption import is_owned
 from sharedlogkv_operator.core.children.scaling import read_replicas
-from sharedlogkv_operator.core.constants import PAUSE_LABEL
+from sharedlogkv_operator.core.constants import PAUSE_LABEL, PAUSED_FOR_BEGINNING, PAUSED_FOR_LAST_COPY
 from sharedlogkv_operator.core.errors import KubeRefused, KubeUnavailable
 from sharedlogkv_operator.core.json_fields import JsonObject, get_object
 from sharedlogkv_operator.core.model.pods import view_deployment
 from sharedlogkv_operator.core.model.resource import Resource
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.last_copy import find_hold
 
 
 class RolloutPause:
@@ -21,8 +23,8 @@ class RolloutPause:
         self._kube = kube
 
     async def is_needed(self, resource: Resource) -> bool:
-        """Return True if the topic has lost its oldest records, unless the store certainly runs no replicas."""
-        if resource.binding is None or not resource.binding.beginning_lost:
+        """Return True if the pods must stay, unless the store certainly runs no replicas."""
+        if find_hold(resource) is None:
             return False
         try:
             deployment = await self._read(resource, fresh=True)
@@ -38,7 +40,8 @@ class RolloutPause:
     async def pause(self, resource: Resource) -> None:
         """Pause the Deployment, unless it is paused."""
         if await self.would_pause(resource):
-            await self._patch(resource, {"metadata": {"labels": {PAUSE_LABEL: "true"}}, "spec": {"paused": True}})
+            cause = PAUSED_FOR_BEGINNING if find_hold(resource) is Reason.BEGINNING_LOST else PAUSED_FOR_LAST_COPY
+            await self._patch(resource, {"metadata": {"labels": {PAUSE_LABEL: cause}}, "spec": {"paused": True}})
 
     async def would_resume(self, resource: Resource) -> bool:
         """Return True if `pause` has paused the Deployment."""

@@ -11,6 +11,8 @@ from dataclasses import replace
 from datetime import datetime
 from typing import Final
 
+from msgspec import structs
+
 from sharedlogkv.kafka.topic_settings import CLEANUP_POLICY, format_settings
 from sharedlogkv_operator.clients.kafka import KafkaAdmin
 from sharedlogkv_operator.clients.kafka_pool import KafkaAccess
@@ -25,13 +27,17 @@ from sharedlogkv_operator.core.errors import (
     ReplicaUnreachable,
     TopicClaimed,
 )
-from sharedlogkv_operator.core.model.conditions import Finding
+from sharedlogkv_operator.core.model.backup_status import RestoreState, RestoreStatus
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event, Outcome
+from sharedlogkv_operator.core.model.rescue import RescueState, RescueStatus
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, TopicOrigin, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.first_offset import check_first_offset
+from sharedlogkv_operator.core.topic.last_copy import name_damage
 from sharedlogkv_operator.core.topic.lost_revisions import find_lost_revision
+from sharedlogkv_operator.core.topic.rescue import find_move_obstacle, is_move_requested, is_rescue_target
 from sharedlogkv_operator.core.topic.reverted_settings import CorrectionLog, describe_reverted
 from sharedlogkv_operator.core.topic.topic import (
     CreateTopic,
@@ -75,6 +81,7 @@ class TopicStep:
         self._observer = observer
         self._conflicts = TopicConflicts(kube, prefixes)
         self._now = now
+        self._prefixes = prefixes
         self._creator = TopicCreator(now)
         self._corrections = CorrectionLog()
 
@@ -84,6 +91,51 @@ class TopicStep:
         Raises:
             KubeUnavailable, KubeRefused, ResourceGone: the binding can't be written.
         """
+        if not is_move_requested(resource):
+            return await self._check(resource)
+        moved = find_move_obstacle(resource) or await self._move(resource)
+        if not isinstance(moved, str):
+            return moved
+        resource, outcome = await self._check(resource)
+        return resource, replace(outcome, move_problem=moved)
+
+    async def _move(self, resource: Resource) -> tuple[Resource, Outcome] | str:
+        """Bind the store to the new topic of its rescue, or return the problem that prevents this."""
+        former, name = resource.binding, resource.next_topic_name or resource.spec.topic.name
+        assert former is not None, "only a bound store is held"
+        spec = structs.replace(resource.spec, topic=structs.replace(resource.spec.topic, name=name))
+        target = replace(resource, spec=spec, binding=None, next_topic_name=None)
+        is_exempt = former.exempt_from_prefixes and name == former.name
+        if not is_exempt and (refusal := self._prefixes.find_refusal(target)) is not None:
+            return refusal.message
+        with self._conflicts.lock(target):
+            try:
+                async with self._kafka.borrow(target) as admin:
+                    observed = await admin.describe_topic(name)
+                    if observed is not None and (end := await admin.read_end_offset(name)) is None:
+                        return f"no broker tells if topic {name} is empty; check its leader"
+                    if observed is not None and (end or observed.id == former.id):
+                        return f"topic {name} exists and is not new; name another topic"
+                    outcome = await self._apply(admin, target, observed)
+            except _FAILURES as error:
+                return str(error)
+            assert outcome.topic is not None, "each decision has a finding"
+            if outcome.binding is None or outcome.topic.reason not in TOPIC_USABLE:
+                return outcome.topic.message
+            binding = structs.replace(outcome.binding, exempt_from_prefixes=is_exempt)
+            status = {
+                **resource.status,
+                "topic": binding.to_json(),
+                "rescue": RescueStatus(former.id, RescueState.RESTORING).to_json(),
+                "restore": RestoreStatus(RestoreState.AWAITED).to_json(),
+            }
+            # If the rescue was cancelled meanwhile, the old pods take writes again, and must stay.
+            written = await self._kube.write_status(resource.identity, status, if_unchanged=True)
+            self._creator.forget(target)
+        return target.after_write(written), replace(outcome, binding=binding, wants_leader=True, first_offset=0)
+
+    async def _check(self, resource: Resource) -> tuple[Resource, Outcome]:
+        """Check the bound topic, or bind the topic of the spec."""
         recorded, first_offset = resource.binding, None
         events: tuple[Event, ...] = ()
         with self._conflicts.lock(resource):
@@ -192,6 +244,7 @@ class TopicStep:
                 exempt_from_prefixes=is_exempt,
                 first_offset=first_offset,
                 lost_revision=find_lost_revision(resource),
+                rescued=binding is None and is_rescue_target(resource),
             )
             events += _build_binding_events(resource, binding)
         is_new_topic = binding != resource.binding and binding.is_created
@@ -216,7 +269,10 @@ class TopicStep:
         if postponed:
             message += f"; once a replica has read that no other store owns the topic, it gets {postponed}"
         finding = Finding(decision.reason, message)
-        finished = set() if binding.beginning_lost else resource.annotations.keys() & {constants.ACCEPT_LOSS_ANNOTATION}
+        # The topic exists, so its bare id must not stay: it would accept a later loss.
+        names_records = "@" in resource.annotations.get(constants.ACCEPT_LOSS_ANNOTATION, "")
+        is_pending = names_records and (binding.beginning_lost or name_damage(binding) is not None)
+        finished = set() if is_pending else resource.annotations.keys() & {constants.ACCEPT_LOSS_ANNOTATION}
         return Outcome(
             describe_reverted(reverted, finding) if reverted else finding,
             binding,

@@ -37,7 +37,7 @@ class TopicCreator:
 
     def __init__(self, now: Callable[[], datetime]) -> None:
         self._now = now
-        self._creations: dict[tuple[str, str], _Creation] = {}
+        self._creations: dict[tuple[str, str, str], _Creation] = {}
 
     async def create(self, admin: KafkaAdmin, resource: Resource, wanted: CreateTopic) -> bool:
         """Create the topic with the settings that Kafka accepts. Return False if it existed already."""
@@ -128,5 +128,5 @@ async def _require_topic(admin: KafkaAdmin, name: str) -> ObservedTopic:
     return topic
 
 
-def _key(resource: Resource) -> tuple[str, str]:
-    return resource.identity.uid, resource.spec.kafka.bootstrap_servers
+def _key(resource: Resource) -> tuple[str, str, str]:
+    return resource.identity.uid, resource.spec.kafka.bootstrap_servers, resource.spec.topic.name

@@ -1,9 +1,6 @@
 """A past state is the true one or is refused, also if the log or the replica lacks records."""
 
-import asyncio
 import json
-import re
-import textwrap
 import time
 from contextlib import aclosing
 from dataclasses import replace
@@ -16,7 +13,6 @@ from sharedlogkv.cli.errors import ExitStatus
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
-from tests.support.replica.cli import RUNBOOK
 from tests.support.replica.contents import read_values, take_moment, with_store
 from tests.support.replica.http import LOOPBACK, serving
 from tests.support.replica.times import strip_times
@@ -77,20 +73,6 @@ def test_a_backup_has_the_keys_that_only_the_replica_still_has(start_store, slkv
     restored = start_store()
     assert slkv(restored.url, "restore", tmp_path / "rescued").status == 0
     assert read_values(restored.url) == {"pear": b"0.70"}
-
-
-@pytest.mark.asyncio
-async def test_the_program_of_the_runbook_writes_the_keys_of_a_lost_beginning_again(monkeypatch):
-    (program,) = re.findall(r"^ *```python\n(.*?)^ *```$", RUNBOOK, re.MULTILINE | re.DOTALL)
-    async with serving(write_mode=WriteMode.LEADER) as old:
-        await write(old, "pear")
-        await write(old, "%FF", b"\xff\x00")
-        cut = old.broker.end
-        old.broker.delete_before(cut)
-        monkeypatch.setenv("SLKV_URL", f"http://{LOOPBACK}:{old.server.port}")
-        await asyncio.to_thread(exec, textwrap.dedent(program), {})
-    async with serving(write_mode=WriteMode.READ_ONLY, broker=old.broker, first_offset=cut) as new:
-        assert [(await new.ask("GET", f"/v1/kv/{key}")).body for key in ("pear", "%FF")] == [b"1", b"\xff\x00"]
 
 
 @pytest.mark.asyncio

@@ -390,7 +390,9 @@ class FakeKube:
                 self._touch(body)
             return _copy(body)
 
-    async def write_status(self, identity: Identity, status: Mapping[str, object]) -> Manifest | None:
+    async def write_status(
+        self, identity: Identity, status: Mapping[str, object], *, if_unchanged: bool = False
+    ) -> Manifest | None:
         """See `KubeClient`."""
         await asyncio.sleep(0)
         with self._call("write_status"):
@@ -399,6 +401,8 @@ class FakeKube:
                 return None
             if body["metadata"]["uid"] != identity.uid:
                 raise KubeRefused("the uid is another one")
+            if if_unchanged and body["metadata"]["resourceVersion"] != identity.resource_version:
+                raise KubeUnavailable("the object has been modified")
             if body.get("status") != status:
                 body["status"] = _copy(dict(status))
                 self._touch(body)
@@ -588,6 +592,8 @@ class FakeReplicas:
         self.take_over_error = ""
         self.loss_reports: list[tuple[str, int]] = []
         self.loss_report_error = ""
+        self.acceptances: list[str] = []
+        self.acceptance_error = ""
         self.moves: list[tuple[str, Move]] = []
 
     async def read_status(self, ip: str, login: ReplicaLogin) -> ReplicaStatus:
@@ -614,6 +620,12 @@ class FakeReplicas:
         self.loss_reports.append((ip, through))
         if self.loss_report_error:
             raise ReplicaUnreachable(self.loss_report_error)
+
+    async def accept_loss(self, ip: str, login: ReplicaLogin) -> None:
+        """See `ReplicaClient`."""
+        if self.acceptance_error:
+            raise ReplicaUnreachable(self.acceptance_error)
+        self.acceptances.append(ip)
 
     async def move_clients(self, ip: str, login: ReplicaLogin, move: Move) -> None:
         """See `ReplicaClient`."""

@@ -239,6 +239,14 @@ class KubeContract:
         assert version(await read(site, "SharedLogKV")) == version(body)
 
     @pytest.mark.asyncio
+    async def test_a_conditional_write_of_the_status_requires_the_current_version(self, site: KubeSite) -> None:
+        identity = (await get(site)).identity
+        await site.kube.write_status(identity, {"replicas": 1}, if_unchanged=True)
+        with pytest.raises(KubeUnavailable):
+            await site.kube.write_status(identity, {"replicas": 2}, if_unchanged=True)
+        assert (await read(site, "SharedLogKV"))["status"] == {"replicas": 1}
+
+    @pytest.mark.asyncio
     async def test_writing_finalizers_requires_the_current_version(self, site: KubeSite) -> None:
         stale = (await get(site)).identity
         await site.kube.write_status(stale, {"replicas": 1})

@@ -156,6 +156,25 @@ tests:
               runbook_url: docs/operations.md#sharedlogkvtopicproblem
     promql_expr_test: *alone
 
+  - name: SharedLogKVLastCopy fires from either source, and alone
+    interval: 1m
+    input_series:
+      - *active
+      - series: slkv_operator_store_condition{namespace="shop", store="prices", condition="LastCopy", status="True", reason="TopicLost"}
+        values: _x2 1 stale
+      - series: slkv_replica_last_copy{namespace="shop", sharedlog_dev_store="prices", pod="prices-1"}
+        values: 0 0 0 1x60
+    alert_rule_test:
+      - {alertname: SharedLogKVLastCopy, eval_time: 2m, exp_alerts: []}
+      - alertname: SharedLogKVLastCopy
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: shop, store: prices}
+            exp_annotations:
+              summary: Pods may have the only copy of a store's data. Run kubectl slkv rescue prices -n shop
+              runbook_url: docs/operations.md#sharedlogkvlastcopy
+    promql_expr_test: *alone
+
   - name: SharedLogKVWritesLost fires at once, and alone
     interval: 1m
     input_series:

@@ -70,6 +70,20 @@ async def test_the_topic_name_is_immutable(
         assert "topic.name is immutable" in answer["message"]
 
 
+@pytest.mark.parametrize(
+    ("state", "name", "answer"), [("Holding", "new", 200), ("Restoring", "new", 422), (None, "bound", 200)]
+)
+async def test_the_topic_name_changes_during_a_rescue_or_back_to_the_bound_topic(
+    environment: Environment, namespace: str, state: str | None, name: str, answer: int
+) -> None:
+    async with connect(environment.kubeconfig) as api:
+        await api.create("SharedLogKV", build_store(namespace, **with_topic(name="one")))
+        status = {"topic": {"name": "bound", "id": "1"}, "rescue": state and {"topicId": "1", "state": state}}
+        path = f"{RESOURCES.format(namespace=namespace)}/store/status"
+        assert (await api.request("PATCH", path, body={"status": status}, content_type=MERGE))[0] == 200
+        assert (await change(api, namespace, {"topic": {"name": name}}))[0] == answer
+
+
 async def test_everything_else_can_be_changed(environment: Environment, namespace: str) -> None:
     async with connect(environment.kubeconfig) as api:
         await api.create("SharedLogKV", build_store(namespace, **with_topic(name="fixed")))

@@ -179,7 +179,7 @@ async def second(environment: Environment, namespace: str, tmp_path: Path) -> As
 async def test_a_store_moves_to_another_kafka_with_all_versions_and_leaves_the_original_as_it_was(
     stores: Stores, topic: str, kafka_cluster: KafkaCluster, new_kafka: KafkaCluster
 ) -> None:
-    suspend, use_copy, take_over, start = read_commands("Move to another Kafka")
+    suspend, use_copy, take_over, start = read_commands("Continue from a copy")
     async with stores.run_first(topic) as items:
         await stores.suspend(suspend)
         original = await asyncio.to_thread(kafka_cluster.read, topic)
@@ -199,8 +199,7 @@ async def test_a_store_moves_to_another_kafka_with_all_versions_and_leaves_the_o
 async def test_a_restored_store_has_the_versions_of_the_back_up_and_no_later_write(
     stores: Stores, topic: str, kafka_cluster: KafkaCluster, new_kafka: KafkaCluster
 ) -> None:
-    suspend, _, take_over, start = read_commands("Move to another Kafka")
-    (adopt,) = read_commands("Continue from a copy")
+    suspend, use_copy, take_over, start = read_commands("Continue from a copy")
     async with stores.run_first(topic) as items:
         await write_copy(new_kafka, topic, await asyncio.to_thread(kafka_cluster.read, topic))
         with await stores.connect("store") as client:
@@ -210,7 +209,7 @@ async def test_a_restored_store_has_the_versions_of_the_back_up_and_no_later_wri
         await asyncio.to_thread(kafka_cluster.delete_topic, topic)
         await write_copy(kafka_cluster, topic, await asyncio.to_thread(new_kafka.read, topic))
         await stores.await_condition("store", "TopicReady", "TopicReplaced")
-        await stores.follow(adopt)
+        await stores.follow(use_copy.replace("NEW:9092", kafka_cluster.bootstrap_servers))
         await stores.follow(take_over)
         await stores.follow(start)
         await stores.check_taken_over("store", items)

@@ -289,9 +289,14 @@ def test_pods_that_cannot_be_created_get_a_remedy_instead_of_the_advice_to_wait(
     assert words in step.text
 
 
-@pytest.mark.parametrize("reason", ["NoLeader", "BeginningLost"])
+@pytest.mark.parametrize("reason", ["NoLeader", "LossSuspected"])
 def test_a_command_about_replicas_leaves_out_the_pods_of_jobs(reason):
     assert "app.kubernetes.io/component=replica," in STEPS[reason].command
+
+
+def test_the_rescue_of_the_last_copy_is_the_first_step():
+    store = build_store(Ready=("False", "TopicLost", ""), LastCopy=("True", "TopicLost", ""))
+    assert choose_next_steps(report_on(store))[0].command.startswith("kubectl slkv rescue ")
 
 
 def report_on_quotas(*quotas: Manifest, count: int) -> Report:

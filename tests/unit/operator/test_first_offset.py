@@ -103,7 +103,7 @@ async def test_only_the_exact_annotation_with_allow_data_loss_accepts_the_loss(s
     world.annotate({ACCEPT: value})
     await world.reconcile()
     assert world.condition("Stalled").reason == "BeginningLost"
-    assert world.body["metadata"]["annotations"][ACCEPT] == value
+    assert (ACCEPT in world.requests) == ("@" in value), "the bare id would accept a later loss of the topic"
 
 
 async def test_a_deployment_that_a_user_has_paused_stays_paused():

@@ -119,15 +119,7 @@ async def test_a_request_that_changed_meanwhile_is_left_and_has_its_own_minute()
 async def test_a_secret_that_cannot_be_read_does_not_block_the_status() -> None:
     world = await led()
     world.annotate({ANNOTATION: "store-1-b"})
-    secrets = 0
-
-    def refuse(moment: str) -> None:
-        nonlocal secrets
-        secrets += moment == "before get_child"
-        if secrets > 4 and moment == "before get_child":  # the children's own four come first
-            raise KubeRefused("forbidden")
-
-    world.kube.interfere = refuse
+    world.kube.secret_errors["store-operator"] = KubeRefused("forbidden")
     world.kube.calls.clear()
     result = await world.reconcile()
     assert result.conditions is not None

@@ -168,7 +168,6 @@ async def test_settings_that_wait_for_a_replica_are_changed_soon_after_it_has_re
 
 
 async def test_a_copy_in_another_kafka_is_taken_over_with_one_annotation() -> None:
-    """The replicas of the former topic still run, and refuse the request."""
     world = await store(OwnershipReport("cluster/demo/store", "id-1", "s1"))
     assert world.status["topic"]["storeId"] == "s1"
     config = world.kafka.topics["demo.store"].config
@@ -182,6 +181,10 @@ async def test_a_copy_in_another_kafka_is_taken_over_with_one_annotation() -> No
     await world.reconcile()
     assert world.status["topic"]["id"] == "id-2"
     assert "TopicLossAccepted" not in world.event_reasons
+    assert world.deployment["spec"]["strategy"] == {"type": "Recreate"}
+    world.kube.pods.clear()
+    world.add_pod("store-2-0", ip="10.0.0.0", is_ready=False)
+    await world.reconcile()
     assert world.replicas.take_overs[-1][1] == "s1"
     report(world, OwnershipReport("cluster/demo/store", "id-2", "s2"))
     await world.reconcile()
@@ -200,7 +203,7 @@ async def test_a_take_over_of_another_store_does_not_accept_a_replaced_topic() -
 
 
 async def test_a_suspended_store_moves_to_a_copy_and_takes_it_over_when_it_starts_again() -> None:
-    """The steps of "Move to another Kafka" in docs/moving.md."""
+    """The steps of "Continue from a copy" in docs/moving.md."""
     world = await store(OwnershipReport("cluster/demo/store", "id-1", "s1"))
     world.kube.change_spec("demo", "store", suspend=True)
     world.kube.pods.clear()
@@ -225,6 +228,7 @@ async def test_a_suspended_store_moves_to_a_copy_and_takes_it_over_when_it_start
     assert world.replicas.take_overs == [("10.0.0.0", "s1", world.operator_token)]
     assert world.kafka.topics["demo.store"].config["message.timestamp.type"] == "LogAppendTime"
     report(world, OwnershipReport("cluster/demo/store", "id-2", "s2"))
+    world.serve()
     await world.reconcile()
     assert world.condition("Ready").status is ConditionStatus.TRUE
     assert world.requests == {}

@@ -34,6 +34,7 @@ _LOGS: Final = "{kubectl} logs " + _REPLICAS + " --prefix --tail 20"
 _PODS: Final = "{kubectl} get pods --selector sharedlog.dev/store={name} --watch"
 _EDIT: Final = "{kubectl} edit slkv {name}"
 _BACK_UP: Final = "kubectl slkv backup {name} {options}"
+_RESCUE: Final = "kubectl slkv rescue {name} {options}"
 _OPERATOR: Final = "{cluster} get pods --all-namespaces --selector app.kubernetes.io/name=sharedlogkv-operator"
 _TAKE_OVER: Final = "docs/moving.md#take-over-a-topic"
 _SCALING: Final = f"{RUNBOOK}#when-replicas-are-scaled"
@@ -63,10 +64,11 @@ STEPS: Final = {
     "WritesThrottled": Step("Raise the producer quota of the store's Kafka user or client id, or write less."),
     "TokenUnavailable": Step("Repair the source of access tokens that the message names. No pod needs a restart."),
     "RecordsLeftOut": Step("Check that no client needs the records in the message. The store serves all other keys."),
-    "BeginningLost": Step(
-        "Do not restart the pods. Save the keys from the oldest pod and write them again. Then accept the loss.",
-        "{kubectl} get pods " + _REPLICAS + " --sort-by .metadata.creationTimestamp",
-    ),
+    "BeginningLost": Step("Stop what deletes the topic's records. Accept the loss only if no pod has the keys."),
+    "LogDamaged": Step("Check the brokers' copies of the topic. Accept the loss only if no pod has the keys."),
+    "LossSuspected": Step("Find the cause in the logs of the pods in the message.", _LOGS),
+    "Rescuing": Step("Wait for the rescue. If it was interrupted, run it again.", _RESCUE),
+    "WritesStopped": Step("Finish the rescue, or add --cancel to resume the writes.", _RESCUE),
     "WriteModeChanging": Step("Wait until all pods of the old write mode have stopped.", _PODS),
     "Suspended": Step(
         "The store is suspended. Start it when you need it.",
@@ -111,7 +113,7 @@ STEPS: Final = {
     "TopicNotAdopted": Step("Use another topic, or set spec.topic.adoptionPolicy to IfCompatible."),
     "DataLossNotAllowed": Step("Use another topic. Allow data loss only if no other program needs its records."),
     "TopicClaimed": Step("Use another topic, or wait until the resource or the pod in the message is gone."),
-    "TopicLost": Step("Check that spec.kafka names the right Kafka. Then restore a back-up, or accept the loss."),
+    "TopicLost": Step("Check that spec.kafka names the right Kafka. If no pod has the data, restore a backup."),
     "TopicReplaced": Step("If the topic is a copy of the former one, take it over. Otherwise find who replaced it."),
     "TopicOwnedElsewhere": Step(
         "Use another topic, or stop the other store and take the topic over.", None, _TAKE_OVER
@@ -135,6 +137,10 @@ STEPS: Final = {
     "InternalError": Step("Report this bug with the traceback from the operator's log.", _OPERATOR),
 }
 """The advice for each reason of a condition. Without `runbook`, the section has the name of the reason."""
+
+_LAST_COPY: Final = Step(
+    "Do not restart the pods: they may have the only copy of some data. Save it.", _RESCUE, f"{RUNBOOK}#the-last-copy"
+)
 
 _IMAGE: Final = Step(
     "A pod can't pull its image. Correct the image's name, or spec.podTemplate.imagePullSecrets.", _EDIT
@@ -201,6 +207,9 @@ def choose_next_steps(report: Report, *, options: Sequence[str] = ()) -> list[St
 def _find_steps(report: Report) -> Iterator[Step]:
     pod_steps = [_POD_STEPS[replica.state] for replica in report.replicas or () if replica.state in _POD_STEPS]
     pod_steps += _find_creation_steps(report)
+    if report.find_condition("LastCopy") is not None:
+        backup = replace(_LAST_COPY, command="slkv backup FILE --consistency eventual")
+        yield backup if report.write_mode == "ReadOnly" else _LAST_COPY
     for reason in _find_reasons(report):
         if not (pod_steps and reason in _WAITING_REASONS):  # Waiting would not help.
             yield _link_runbook(reason)
@@ -260,5 +269,6 @@ def _find_reasons(report: Report) -> Iterator[str]:
             continue
         if condition is ready or condition.reason not in consequences or (ready and ready.status == "True"):
             yield condition.reason
-    if report.suspended and not (ready and ready.reason == "BeginningLost"):  # The replicas still run then.
+    is_held = report.find_condition("LastCopy") or (ready and ready.reason in ("BeginningLost", "Rescuing"))
+    if report.suspended and not is_held:  # The replicas still run then.
         yield "Suspended"

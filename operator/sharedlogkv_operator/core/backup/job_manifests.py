@@ -6,6 +6,7 @@ of the store's namespace. So a store can copy only what a pod of its namespace c
 
 import re
 from collections.abc import Mapping, Sequence
+from datetime import datetime
 from typing import Final
 
 from sharedlogkv_operator.core import constants
@@ -40,6 +41,7 @@ RESTORE: Final = "restore"
 SCRATCH_FOLDER: Final = "/scratch"
 CLONE_FILE: Final = f"{SCRATCH_FOLDER}/source.slkv.gz"
 RESULT_OPTION: Final = "--result-file=/dev/termination-log"
+EVENTUAL_OPTION: Final = "--consistency=eventual"
 CA_VOLUME: Final = "storage-ca"
 BACKUP_RETRIES: Final = 2
 UNLIMITED_RETRIES: Final = 2**31 - 1
@@ -56,6 +58,48 @@ def build_cron_job(resource: Resource, backup: BackupSpec, *, default_image: str
         arguments.append(f"--keep={retention.count}")
     if (age := retention.max_age_seconds) is not None:
         arguments.append(f"--keep-for={age}" if isinstance(age, str) else f"--keep-for={round(age)}s")
+    spec = {
+        "schedule": backup.schedule,
+        "timeZone": backup.time_zone,
+        "suspend": is_suspended,
+        "concurrencyPolicy": "Forbid",
+        "jobTemplate": _build_backup_job(resource, backup, arguments, default_image=default_image),
+    }
+    return build_object(identity, api_version="batch/v1", kind="CronJob", name=identity.name, content={"spec": spec})
+
+
+def build_loss_job(
+    resource: Resource, backup: BackupSpec, cron_job: JsonObject, *, name: str, default_image: str
+) -> Manifest:
+    """Return the Job that saves the last copy. It deletes no backup, and counts as a Job of the CronJob."""
+    identity, arguments = resource.identity, [backup.destination.url, RESULT_OPTION, EVENTUAL_OPTION]
+    job = _build_backup_job(resource, backup, arguments, default_image=default_image)
+    uid = get_object(cron_job, "metadata")["uid"]
+    owner = {"apiVersion": "batch/v1", "kind": "CronJob", "name": identity.name, "uid": uid, "controller": True}
+    metadata = {
+        **get_object(job, "metadata"),
+        "name": name,
+        "namespace": identity.namespace,
+        "ownerReferences": [owner],
+    }
+    return {**job, "apiVersion": "batch/v1", "kind": "Job", "metadata": metadata}
+
+
+def is_loss_job(job: JsonObject) -> bool:
+    """Return True if the Job saves a replica's memory. The CronJob would not replace it."""
+    commands = [each.get("command") for each in get_objects(job, "spec", "template", "spec", "containers")]
+    return any(isinstance(command, list) and EVENTUAL_OPTION in command for command in commands)
+
+
+def name_loss_job(identity: Identity, since: datetime) -> str:
+    """Return the name of the Job for the loss that was noticed at this time. It has at most 63 characters."""
+    return f"{identity.name[:49]}-loss-{compute_digest([identity.uid, since.timestamp()])[:8]}"
+
+
+def _build_backup_job(
+    resource: Resource, backup: BackupSpec, arguments: Sequence[str], *, default_image: str
+) -> Manifest:
+    identity = resource.identity
     login = _build_admin_login(identity.name)
     container = _build_container(resource, BACKUP, arguments, login, backup.destination, default_image=default_image)
     labels = _build_job_labels(identity, BACKUP)
@@ -67,14 +111,7 @@ def build_cron_job(resource: Resource, backup: BackupSpec, *, default_image: str
             "template": _build_pod(resource, labels, backup.destination, restartPolicy="Never", containers=[container]),
         },
     }
-    spec = {
-        "schedule": backup.schedule,
-        "timeZone": backup.time_zone,
-        "suspend": is_suspended,
-        "concurrencyPolicy": "Forbid",
-        "jobTemplate": inherit(job, resource.spec.inherited_metadata),
-    }
-    return build_object(identity, api_version="batch/v1", kind="CronJob", name=identity.name, content={"spec": spec})
+    return inherit(job, resource.spec.inherited_metadata)
 
 
 def build_restore_job(resource: Resource, bootstrap: BootstrapSpec, *, default_image: str) -> Manifest:

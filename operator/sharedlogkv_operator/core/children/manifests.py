@@ -378,7 +378,7 @@ def _build_container(resource: Resource, *, topic_id: str, owner: str, image: st
         ports.append({"name": "peer", "containerPort": constants.PEER_PORT, "protocol": "TCP"})
         if spec.start_from is not None:
             environment.append({"name": constants.ENV_START_FROM, "value": spec.start_from.value.lower()})
-        if spec.bootstrap is not None:
+        if spec.bootstrap is not None or (resource.binding is not None and resource.binding.rescued):
             environment.append({"name": constants.ENV_AWAIT_RESTORE, "value": "true"})
         # The replicas are ReadOnly while the write mode changes, and can't serve etcd's API then.
         if (etcd_endpoint := build_etcd_endpoint(resource)) is not None:

@@ -24,10 +24,11 @@ from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Resource, ServiceSpec, Spec
 from sharedlogkv_operator.core.reasons import Reason, ScalingReason
+from sharedlogkv_operator.core.topic.last_copy import CAUSES
 
 SCALING_CONDITIONS: Final = ("ScalingActive", "ScalingLimited", "ScalingEffective")
 HALTS: Final = frozenset(
-    {Reason.SUSPENDED.value, Reason.PAUSED.value, Reason.PLANNING.value, Reason.BEGINNING_LOST.value}
+    reason.value for reason in (Reason.SUSPENDED, Reason.PAUSED, Reason.PLANNING, Reason.RESCUING, *CAUSES)
 )
 """The reasons of ScalingActive while the whole store is suspended or paused, or its replicas must stay."""
 

@@ -34,6 +34,7 @@ CONDITION_TYPES: Final = {
     ),
     "Reconciling": "A change is in progress. Wait until it has ended.",
     "Stalled": "A person must act. The operator checks regularly, and continues once the problem is solved.",
+    "LastCopy": "Pods may have data that the topic lacks. The message has the next command. Absent otherwise.",
     "Paused": "An annotation pauses the operator for this resource. Absent otherwise.",
     "Open": "Every client may read and write all keys (`access.mode: Open`). Absent otherwise.",
     "Deprecated": "The spec has a deprecated field or value. Absent otherwise.",

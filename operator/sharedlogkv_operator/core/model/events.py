@@ -30,7 +30,7 @@ class EventReason(Enum):
     TOPIC_DELETED = "TopicDeleted"
     """The operator has deleted the topic with its resource, because of `reclaimPolicy: Delete`."""
     TOPIC_LOSS_ACCEPTED = "TopicLossAccepted"
-    """Warning: a person has accepted the loss of the topic, or of its oldest records."""
+    """Warning: a person has accepted the loss of the topic, or of some of its records."""
     FIRST_OFFSET_RECORDED = "FirstOffsetRecorded"
     """Warning: a topic that an earlier release has adopted does not begin at offset 0. The operator takes its first
     offset as its beginning."""
@@ -49,6 +49,10 @@ class EventReason(Enum):
     """The take-over in `sharedlog.dev/take-over` has ended, and the topic belongs to this resource."""
     TAKE_OVER_FAILED = "TakeOverFailed"
     """Warning: the topic has another store, the resource still uses its own topic, or the take-over has timed out."""
+    RESCUED = "Rescued"
+    """`kubectl slkv rescue` has restored the data into the new topic."""
+    RESCUE_FAILED = "RescueFailed"
+    """Warning: the target of a rescue was the store's own topic."""
     MIGRATED = "Migrated"
     """The operator has replaced the replicas of the release b693092 (CHANGELOG.md#upgrade-from-b693092)."""
     STARTED_EMPTY = "StartedEmpty"
@@ -74,6 +78,7 @@ NORMAL_REASONS: Final = frozenset(
         Reason.CHILD_TERMINATING,
         Reason.DELETING,
         Reason.RESTORING,
+        Reason.RESCUING,
         Reason.BACKUP_SUCCEEDED,
     )
 )

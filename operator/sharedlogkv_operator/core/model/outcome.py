@@ -9,7 +9,8 @@ from sharedlogkv_operator.core.model.conditions import Finding
 from sharedlogkv_operator.core.model.leader import Leadership
 from sharedlogkv_operator.core.model.log_progress import LogReport, Progress
 from sharedlogkv_operator.core.model.pods import DeploymentView, PodView
-from sharedlogkv_operator.core.model.replica_warnings import ReplicaWarning
+from sharedlogkv_operator.core.model.replica_warnings import MapReport, ReplicaWarning
+from sharedlogkv_operator.core.model.rescue import RescueStatus
 from sharedlogkv_operator.core.model.resource import TopicBinding, WriteMode
 from sharedlogkv_operator.core.model.starts import Start
 from sharedlogkv_operator.core.model.topic_owner import TopicOwner
@@ -49,6 +50,9 @@ class Replicas:
         lacks_restore_api: True if a ready replica is too old to wait for a restore.
         logs: the place of each replica in its log, by pod.
         starts: the latest start of each replica that has reported it, by pod.
+        maps: the report of each replica that has answered, by pod.
+        are_writes_stopped: True if a ready replica refuses writes for a rescue.
+        deployment_version: the resource version of the observed Deployment.
     """
 
     wanted: int
@@ -71,6 +75,9 @@ class Replicas:
     lacks_restore_api: bool = False
     logs: Mapping[str, LogReport] = field(default_factory=dict)
     starts: Mapping[str, Start] = field(default_factory=dict)
+    maps: Mapping[str, MapReport] = field(default_factory=dict)
+    are_writes_stopped: bool = False
+    deployment_version: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +106,10 @@ class Outcome:
         progress: a point that the log has reached; None if it was not observed.
         pending_skip: set while the replicas have not skipped revisions that the operator knows to be lost.
         client_trust: the CAs that clients must trust; None if they were not observed.
+        are_pods_held: True if the pods must stay, and neither a rollout nor an eviction can end one.
+        move_problem: the reason why a rescue has not moved the store to its new topic.
+        rescue: the new state of a rescue; None if it stays or has ended.
+        is_rescue_over: True if the pass has found that no rescue runs.
     """
 
     topic: Finding | None
@@ -122,6 +133,10 @@ class Outcome:
     pending_skip: Finding | None = None
     client_trust: ClientTrust | None = None
     topic_notices: Mapping[str, Finding] | None = None
+    are_pods_held: bool = False
+    move_problem: str | None = None
+    rescue: RescueStatus | None = None
+    is_rescue_over: bool = False
 
     @property
     def is_beginning_lost(self) -> bool:

@@ -19,7 +19,14 @@ LOG_WARNINGS: Final = (
 )
 """Problems of the log, the gravest first."""
 
-WARNING_REASONS: Final = (Reason.BEGINNING_LOST, Reason.WRITES_REFUSED, *LOG_WARNINGS, Reason.LEADER_UNREACHABLE)
+WARNING_REASONS: Final = (
+    Reason.TOPIC_LOST,
+    Reason.BEGINNING_LOST,
+    Reason.LOG_DAMAGED,
+    Reason.WRITES_REFUSED,
+    *LOG_WARNINGS,
+    Reason.LEADER_UNREACHABLE,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +39,15 @@ class ReplicaWarning:
 
     def __str__(self) -> str:
         return f"pod {self.pod} reports {self.reason.value}: {self.message}"
+
+
+@dataclass(frozen=True, slots=True)
+class MapReport:
+    """A replica's report about its map. `is_last_copy` is True if it may have data that the log can't give back."""
+
+    has_map: bool
+    is_last_copy: bool
+    warnings: frozenset[Reason]
 
 
 def select_warnings(

@@ -391,6 +391,15 @@ class TopicOrigin(Enum):
     ADOPTED = "Adopted"
 
 
+class LastCopy(ApiStruct, frozen=True):
+    """`status.topic.lastCopy`; see `core.topic.last_copy`. After a lost status, it has only a reason."""
+
+    reason: str
+    since: datetime | None = None
+    pods: Sequence[str] = []  # A tuple would never equal the stored status.
+    backup_job: str | None = None
+
+
 class TopicBinding(ApiStruct, frozen=True):
     """`status.topic`: the topic that the resource is bound to."""
 
@@ -404,6 +413,8 @@ class TopicBinding(ApiStruct, frozen=True):
     skips_after_rollout: bool = False  # For these three fields, see `core.topic.lost_revisions`.
     pending_skip: int | None = None
     lost_revision: int | None = None
+    last_copy: LastCopy | None = None
+    rescued: bool = False  # True if a rescue fills or has filled the topic
 
     @property
     def is_created(self) -> bool:
@@ -495,12 +506,15 @@ class Resource(PartialResource):
         binding: the topic that the resource is bound to; None if it is not bound yet.
         deprecations: advice for each deprecated field or value in the stored spec.
         ignored: the fields that have no effect.
+        next_topic_name: the stored `topic.name` if it is not the bound topic, as during a rescue. `spec` always names
+            the bound topic, so no step acts on the other one by mistake.
     """
 
     spec: Spec
     binding: TopicBinding | None
     deprecations: tuple[str, ...] = ()
     ignored: IgnoredFields = IgnoredFields()
+    next_topic_name: str | None = None
 
     @property
     def access_secret_names(self) -> list[str]:
@@ -546,11 +560,12 @@ def parse_resource(raw: JsonObject) -> Resource:
     """
     partial = parse_partial_resource(raw)
     identity, spec = partial.identity, _convert(normalize_spec(raw.get("spec")), Spec, path="spec")
-    topic = structs.replace(spec.topic, name=spec.topic.name or f"{identity.namespace}.{identity.name}")
+    binding, name = _parse_binding(partial), spec.topic.name or f"{identity.namespace}.{identity.name}"
+    topic = structs.replace(spec.topic, name=name if binding is None else binding.name)
     if (seconds := spec.history.retention_seconds) is not None:
         topic = structs.replace(topic, config={**topic.config, MIN_COMPACTION_LAG: str(round(seconds * 1000))})
     spec = structs.replace(spec, topic=topic, replicas=0 if spec.suspend else spec.replicas)
-    return Resource(raw, identity, spec, _parse_binding(partial))
+    return Resource(raw, identity, spec, binding, next_topic_name=None if name == topic.name else name)
 
 
 def _parse_binding(resource: PartialResource) -> TopicBinding | None:

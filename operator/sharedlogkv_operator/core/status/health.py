@@ -39,6 +39,8 @@ from sharedlogkv_operator.core.model.resource import AccessMode, PartialResource
 from sharedlogkv_operator.core.reasons import STALLED, Reason
 from sharedlogkv_operator.core.status.ignored_fields import describe_ignored_fields
 from sharedlogkv_operator.core.topic.first_offset import describe_lost_beginning
+from sharedlogkv_operator.core.topic.last_copy import describe_damage, describe_last_copy
+from sharedlogkv_operator.core.topic.rescue import describe_rescue
 from sharedlogkv_operator.core.topic.topic_check import ROLLOUT_HELD
 
 TRUE: Final = ConditionStatus.TRUE
@@ -113,8 +115,9 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
     previous = _Previous(parse_conditions(resource.raw), resource.identity.generation, now)
     if _is_unconfirmed_loss(outcome.topic, previous):
         outcome = replace(outcome, topic=Finding(Reason.KAFKA_UNAVAILABLE, "a broker does not show the topic"))
-    topic = _add_lost_beginning(outcome, _describe_topic(outcome))
-    ready = _ready(outcome, topic, previous)
+    topic = _add_lost_records(outcome, _describe_topic(outcome))
+    last_copy = _last_copy(resource, outcome, previous)
+    ready = _add_next_step(resource, outcome, _ready(outcome, topic, previous), last_copy)
     observed = [ready, _available(outcome, topic, previous)]
     if outcome.wants_leader:
         observed.append(_leader_elected(outcome.replicas))
@@ -127,10 +130,37 @@ def derive_conditions(resource: PartialResource, outcome: Outcome, *, now: datet
         *_backed_up(resource, outcome, previous),
         _reconciling(outcome, ready),
         _stalled(ready),
+        *filter(None, [last_copy]),
         *paused,
         *_notices(resource, outcome.replicas),
         *_topic_notices(outcome, previous),
     )
+
+
+def _last_copy(resource: PartialResource, outcome: Outcome, previous: _Previous) -> Condition | None:
+    if not isinstance(resource, Resource) or outcome.binding is None:
+        return previous.valid("LastCopy")
+    if (last_copy := outcome.binding.last_copy) is None:
+        return None
+    return describe_last_copy(resource, last_copy, is_paused=outcome.pause is not None).to_condition("LastCopy", TRUE)
+
+
+def _add_next_step(
+    resource: PartialResource, outcome: Outcome, ready: Condition, last_copy: Condition | None
+) -> Condition:
+    """Return `Ready` of a store that is being rescued, or has held pods. Such a store does not follow its spec."""
+    if isinstance(resource, Resource) and (rescue := describe_rescue(resource, outcome)) is not None:
+        troubles = describe_troubles(outcome.replicas) if outcome.replicas else ""
+        problem = f". Also: {outcome.problem.message}" if outcome.problem else ""
+        return Condition("Ready", FALSE, rescue.reason.value, rescue.message + troubles + problem)
+    if last_copy is None:
+        return ready
+    if ready.reason in (Reason.TOPIC_LOST.value, Reason.TOPIC_REPLACED.value):
+        return replace(ready, message=f"{last_copy.message}. The cause: {ready.message}")
+    # A stalled rollout advises to resume the Deployment, which would end the pods.
+    if ready.status is TRUE or ready.reason in (Reason.ROLLOUT_STALLED.value, Reason.ROLLING_OUT.value):
+        return replace(last_copy, type="Ready", status=FALSE)
+    return ready
 
 
 def _topic_notices(outcome: Outcome, previous: _Previous) -> list[Condition]:
@@ -195,7 +225,7 @@ def _ready(outcome: Outcome, topic: Finding, previous: _Previous) -> Condition:
 
 def _judge_readiness(outcome: Outcome, topic: Finding, previous: _Previous) -> Condition:
     replicas = outcome.replicas
-    if topic.reason is Reason.BEGINNING_LOST:
+    if topic.reason in (Reason.BEGINNING_LOST, Reason.LOG_DAMAGED):
         problems = [finding.message for finding in (outcome.problem, outcome.access) if finding is not None]
         return Finding(topic.reason, ". Also: ".join([topic.message, *problems])).to_condition("Ready", FALSE)
     for finding in (outcome.problem, topic, outcome.access):
@@ -257,8 +287,11 @@ def _find_write_outage(type_: str, replicas: Replicas, previous: _Previous) -> C
     if replicas.write_mode is WriteMode.READ_ONLY:
         return None
     for warning in replicas.warnings:
-        if warning.reason is Reason.WRITES_REFUSED:
+        if warning.reason in (Reason.TOPIC_LOST, Reason.WRITES_REFUSED):
             return Condition(type_, FALSE, warning.reason.value, str(warning))
+    if replicas.are_writes_stopped:
+        message = "a rescue has stopped the writes; finish or cancel it with `kubectl slkv rescue`"
+        return Condition(type_, FALSE, Reason.WRITES_STOPPED.value, message)
     leader = _leader_elected(replicas) if replicas.leadership else None
     if leader is not None and leader.status is TRUE:
         is_unreachable = leader.reason == Reason.LEADER_UNREACHABLE.value
@@ -344,12 +377,16 @@ def _describe_topic(outcome: Outcome) -> Finding:
     return Finding(reason, "; ".join([*(messages[each] for each in warnings), topic.message]))
 
 
-def _add_lost_beginning(outcome: Outcome, topic: Finding) -> Finding:
-    """Put a lost beginning before all other problems of the topic, unless the whole topic is lost."""
-    is_gone = topic.reason in (Reason.TOPIC_LOST, Reason.TOPIC_REPLACED)
-    if outcome.binding is None or not outcome.is_beginning_lost or is_gone:
+def _add_lost_records(outcome: Outcome, topic: Finding) -> Finding:
+    """Put a lost beginning or middle before all other problems of the topic, unless the whole topic is lost."""
+    binding = outcome.binding
+    if binding is None or topic.reason in (Reason.TOPIC_LOST, Reason.TOPIC_REPLACED):
         return topic
-    loss = describe_lost_beginning(outcome.binding, outcome.first_offset)
+    loss = (
+        describe_lost_beginning(binding, outcome.first_offset) if binding.beginning_lost else describe_damage(binding)
+    )
+    if loss is None:
+        return topic
     return (
         loss if topic.reason is Reason.TOPIC_BOUND else Finding(loss.reason, f"{loss.message}. Also: {topic.message}")
     )

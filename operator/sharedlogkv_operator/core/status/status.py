@@ -23,6 +23,7 @@ from sharedlogkv_operator.core.model.resource import PartialResource, Resource, 
 from sharedlogkv_operator.core.model.starts import build_starts
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.text import shorten
+from sharedlogkv_operator.core.topic.rescue import choose_rescue_status
 
 # The CRD refuses a status that exceeds these limits.
 MAX_MESSAGE_LENGTH: Final = 32768
@@ -43,6 +44,7 @@ KEPT_FIELDS: Final = (
     "starts",
     "backup",
     "restore",
+    "rescue",
     "tls",
 )
 """These fields keep their value if a pass could not observe them."""
@@ -91,6 +93,9 @@ def build_status(
         if resource.spec.tls.mode is TlsMode.DISABLED:
             status.pop("tls", None)
         _update_backup_fields(status, resource, outcome)
+        status.pop("rescue", None)
+        if (rescue := choose_rescue_status(resource, outcome)) is not None:
+            status["rescue"] = rescue.to_json()
     if outcome.binding is not None:
         status["topic"] = outcome.binding.to_json()
     if outcome.progress is not None:

@@ -17,6 +17,7 @@ from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.model.resource import Resource, TopicBinding, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.rescue import is_hold_requested
 
 
 def check_first_offset(
@@ -30,7 +31,8 @@ def check_first_offset(
     if first_offset <= (binding.first_offset or 0) and not binding.beginning_lost:
         return structs.replace(binding, first_offset=binding.first_offset or 0), ()
     accepted = resource.annotations.get(constants.ACCEPT_LOSS_ANNOTATION)
-    if resource.spec.topic.allow_data_loss and accepted == _name_loss(binding, first_offset):
+    may_accept = resource.spec.topic.allow_data_loss and not is_hold_requested(resource)
+    if may_accept and accepted == _name_loss(binding, first_offset):
         text = f"the loss of the records before offset {first_offset} of topic {binding.name} was accepted"
         recorded = structs.replace(recorded, skips_after_rollout=resource.spec.write_mode is not WriteMode.READ_ONLY)
         return recorded, (Event(True, EventReason.TOPIC_LOSS_ACCEPTED.value, text),)
@@ -48,14 +50,14 @@ def describe_lost_beginning(binding: TopicBinding, first_offset: int | None) -> 
     if first_offset is not None:
         lost = f"the records before offset {first_offset}"
         acceptance = (
-            "Then set topic.allowDataLoss to true and annotate this SharedLogKV with "
+            "To give them up, set topic.allowDataLoss to true and annotate this SharedLogKV with "
             f"{constants.ACCEPT_LOSS_ANNOTATION}={_name_loss(binding, first_offset)}"
         )
     return Finding(
         Reason.BEGINNING_LOST,
         f"topic {binding.name} has lost {lost}, so the running replicas may have the only copy of some keys. Do not "
-        f"restart them; the operator holds back rollouts, scaling and evictions. Save the keys and write them again, "
-        f"as the runbook says. {acceptance}",
+        f"restart them; the operator holds back rollouts, scaling and evictions. See the condition LastCopy for saving "
+        f"the keys. {acceptance}",
     )
 
 

@@ -43,6 +43,7 @@ from sharedlogkv_operator.core.model.pods import read_first_offset, read_number,
 from sharedlogkv_operator.core.model.resource import (
     AdoptionPolicy,
     DriftPolicy,
+    LastCopy,
     Resource,
     Spec,
     TopicBinding,
@@ -51,6 +52,7 @@ from sharedlogkv_operator.core.model.resource import (
     WriteMode,
 )
 from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.rescue import is_hold_requested, is_rescue_target
 
 MAX_COMPACTION_LAG: Final = "max.compaction.lag.ms"
 NO_TOPIC_ID: Final = "A" * 22
@@ -151,19 +153,23 @@ def recover_binding(resource: Resource, deployment: JsonObject) -> TopicBinding 
     if has_owner and not is_owned_or_adoptable(deployment, resource):
         return None
     template = get_object(deployment, "spec", "template")
+    pause = get_object(deployment, "metadata", "labels").get(constants.PAUSE_LABEL)
+    awaits_restore = constants.ENV_AWAIT_RESTORE in read_template_variables(deployment)
     return TopicBinding(
         name,
         topic_id,
         TopicOrigin.ADOPTED,
         first_offset=read_first_offset(template),
-        beginning_lost=constants.PAUSE_LABEL in get_object(deployment, "metadata", "labels"),
+        beginning_lost=pause == constants.PAUSED_FOR_BEGINNING,
+        last_copy=LastCopy(Reason.LOSS_SUSPECTED.value) if pause == constants.PAUSED_FOR_LAST_COPY else None,
+        rescued=awaits_restore and (resource.spec.bootstrap is None or is_rescue_target(resource)),
         lost_revision=read_number(template, constants.ENV_LOST_REVISION),
     )
 
 
 def may_bind(resource: Resource) -> bool:
     """Return True if a pass might give the resource its first binding, or another binding."""
-    requests = {constants.ACCEPT_LOSS_ANNOTATION, constants.TAKE_OVER_ANNOTATION}
+    requests = {constants.ACCEPT_LOSS_ANNOTATION, constants.TAKE_OVER_ANNOTATION, constants.RESCUE_ANNOTATION}
     return resource.binding is None or not requests.isdisjoint(resource.annotations)
 
 
@@ -175,11 +181,11 @@ def find_bound_id(resource: Resource, observed: ObservedTopic | None) -> str | N
     - `accept-topic-loss` with the id of the bound topic.
     - `take-over` with the id of the store, if another topic (usually a copy) has the name now.
 
-    Both need `allowDataLoss`, because the operator does not check that a topic is a copy.
+    Both need `allowDataLoss`, because the operator does not check that a topic is a copy. Neither acts during a rescue.
     """
     if resource.binding is None:
         return None
-    if not resource.spec.topic.allow_data_loss:
+    if not resource.spec.topic.allow_data_loss or is_hold_requested(resource):
         return resource.binding.id
     is_lost = observed is None or observed.id != resource.binding.id
     accepted_id = resource.annotations.get(constants.ACCEPT_LOSS_ANNOTATION)
@@ -285,7 +291,7 @@ def _decide_absent(spec: Spec, *, bound_id: str | None, broker_count: int) -> To
     if bound_id is not None:
         return RefuseTopic(
             Reason.TOPIC_LOST,
-            f"topic {topic.name} with the id {bound_id} is gone, and the data with it. It is not created again by "
+            f"topic {topic.name} with the id {bound_id} is gone. It is not created again by "
             f"itself. {_describe_recovery(spec)}, {_format_acceptance(bound_id)}.",
         )
     if spec.write_mode is WriteMode.READ_ONLY:

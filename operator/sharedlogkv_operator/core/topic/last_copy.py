@@ -1,0 +1,122 @@
+"""Decides which pods may have data that the topic can't give back. No step may end these pods (ADR 42).
+
+| a running pod of the bound topic | may have the last copy if |
+|---|---|
+| answers | it says so, or it has a map and Kafka has lost the topic or its beginning |
+| does not answer | it had the last copy before, or Kafka has lost the topic or its beginning |
+
+The result is part of the binding. So it outlives a restart of the operator, and ends with a new binding.
+"""
+
+from dataclasses import replace
+from datetime import datetime
+from typing import Final
+
+from msgspec import structs
+
+from sharedlogkv_operator.core import constants
+from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
+from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
+from sharedlogkv_operator.core.model.pods import PodView
+from sharedlogkv_operator.core.model.resource import LastCopy, Resource, TopicBinding, WriteMode
+from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
+from sharedlogkv_operator.core.topic.rescue import format_rescue_command, is_hold_requested, is_move_requested
+
+CAUSES: Final = (
+    Reason.TOPIC_LOST,
+    Reason.BEGINNING_LOST,
+    Reason.LOG_DAMAGED,
+    Reason.RECORD_LOST,
+    Reason.MAP_DIFFERS,
+    Reason.LOSS_SUSPECTED,
+)
+"""The gravest first. A change to a graver cause counts as another loss."""
+
+
+def find_hold(resource: Resource) -> Reason | None:
+    """Return the reason why the store's pods must stay; None if they may end."""
+    binding = resource.binding
+    if binding is not None and binding.last_copy is not None:
+        return parse_cause(binding.last_copy)
+    if binding is not None and binding.beginning_lost:
+        return Reason.BEGINNING_LOST
+    return Reason.RESCUING if is_hold_requested(resource) else None
+
+
+def parse_cause(last_copy: LastCopy) -> Reason:
+    """Return the recorded cause. A later release may have written an unknown one."""
+    return next((cause for cause in CAUSES if cause.value == last_copy.reason), Reason.LOSS_SUSPECTED)
+
+
+def update_last_copy(resource: Resource, outcome: Outcome, *, now: datetime) -> Outcome:
+    """Return the outcome with the present `lastCopy` in its binding."""
+    binding, replicas = outcome.binding, outcome.replicas
+    if binding is None or (replicas is None and outcome.problem is not None):
+        return outcome
+    causes = {} if replicas is None else _find_causes(resource, outcome, binding, replicas)
+    last_copy = binding.last_copy if causes else None
+    if causes:
+        cause = min(causes.values(), key=CAUSES.index)
+        if last_copy is None or last_copy.since is None or CAUSES.index(cause) < CAUSES.index(parse_cause(last_copy)):
+            last_copy = LastCopy(cause.value, since=now.replace(microsecond=0))
+        last_copy = structs.replace(last_copy, reason=cause.value, pods=sorted(causes))
+    return replace(outcome, binding=structs.replace(binding, last_copy=last_copy))
+
+
+def name_damage(binding: TopicBinding) -> str | None:
+    """Return the annotation's value that accepts `LogDamaged`. It has the time, so it can't accept a later loss."""
+    last_copy = binding.last_copy
+    if last_copy is None or last_copy.since is None or parse_cause(last_copy) is not Reason.LOG_DAMAGED:
+        return None
+    return f"{binding.id}@{last_copy.since:%Y%m%dT%H%M%SZ}"
+
+
+def describe_damage(binding: TopicBinding) -> Finding | None:
+    """Return the problem of a topic that contradicts the replicas; None if it does not."""
+    if (name := name_damage(binding)) is None:
+        return None
+    return Finding(
+        Reason.LOG_DAMAGED,
+        f"topic {binding.name} lacks records, at least on one broker. See the condition LastCopy for saving them. To "
+        f"give them up, set topic.allowDataLoss to true and annotate this SharedLogKV with "
+        f"{constants.ACCEPT_LOSS_ANNOTATION}={name}",
+    )
+
+
+def describe_last_copy(resource: Resource, last_copy: LastCopy, *, is_paused: bool) -> Finding:
+    """Return the condition `LastCopy`, which ends with the next command."""
+    guard = "is paused, and does not guard them" if is_paused else "holds back rollouts, scaling and evictions"
+    backup = "" if last_copy.backup_job is None else f" It has started the backup Job {last_copy.backup_job}."
+    command = format_rescue_command(resource.identity)
+    if resource.spec.write_mode is WriteMode.READ_ONLY:
+        command = "slkv backup FILE --consistency eventual"
+    return Finding(
+        parse_cause(last_copy),
+        f"{', '.join(last_copy.pods) or 'the pods'} may have the only copy of some data. Do not restart the pods. The "
+        f"operator {guard}.{backup} To save the data, run: {command}",
+    )
+
+
+def _find_causes(resource: Resource, outcome: Outcome, binding: TopicBinding, replicas: Replicas) -> dict[str, Reason]:
+    """Return the cause for each pod that may have the last copy."""
+    topic, known = None if outcome.topic is None else outcome.topic.reason, binding.last_copy
+    was_gone = known is not None and parse_cause(known) is Reason.TOPIC_LOST
+    if was_gone and (topic in TOPIC_USABLE or outcome.first_offset is not None):
+        known, was_gone = None, False  # The spec had the wrong brokers, or a broker had outdated metadata.
+    # During a move, the spec may name a Kafka that has never had the topic.
+    is_gone = was_gone or (topic in (Reason.TOPIC_LOST, Reason.TOPIC_REPLACED) and not is_move_requested(resource))
+    loss = Reason.TOPIC_LOST if is_gone else Reason.BEGINNING_LOST if binding.beginning_lost else None
+    pods = [pod for pod in replicas.pods if pod.ip is not None and pod.topic_id == binding.id]
+    if loss is None and not all(has_current_first_offset(pod, binding) for pod in pods):
+        return {}  # A person has accepted a lost beginning, and the pods differ until the rollout has ended.
+    return {pod.name: cause for pod in pods if (cause := _judge_pod(pod, replicas, loss, known)) is not None}
+
+
+def _judge_pod(pod: PodView, replicas: Replicas, loss: Reason | None, known: LastCopy | None) -> Reason | None:
+    report = replicas.maps.get(pod.name)
+    if report is None:
+        return loss or (parse_cause(known) if known and (not known.pods or pod.name in known.pods) else None)
+    if report.is_last_copy or Reason.LOG_DAMAGED in report.warnings or (loss is not None and report.has_map):
+        return next(cause for cause in CAUSES if cause in (loss, *report.warnings, Reason.LOSS_SUSPECTED))
+    return None
