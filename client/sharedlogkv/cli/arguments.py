@@ -10,7 +10,7 @@ from typing import Any, Final
 from sharedlogkv import __version__
 from sharedlogkv.cli import argument_types as types
 from sharedlogkv.cli import completion, serve
-from sharedlogkv.cli.options import backups, changes, export, keys, plans, programs, scopes
+from sharedlogkv.cli.options import backups, changes, export, keys, plans, programs, rescue, scopes
 from sharedlogkv.cli.options.command import Command, Parser, UsageError
 from sharedlogkv.cli.options.local import add_local_commands
 from sharedlogkv.commit import add_version_option
@@ -104,7 +104,7 @@ def _list_commands(*, is_plugin: bool) -> list[Command]:
     if not is_plugin:
         return [*COMMANDS.values(), Command("status", "show whether each URL serves")]
     console = Command("console", "serve the store's web console on this machine until Ctrl-C", add_options=_add_console)
-    return [*COMMANDS.values(), Command("status", "show the store's state, and what to do"), console]
+    return [*COMMANDS.values(), Command("status", "show the store's state, and what to do"), console, rescue.COMMAND]
 
 
 def _select_commands(words: Sequence[str], *, is_plugin: bool) -> list[Command]:

@@ -56,18 +56,25 @@ def _read_input(arguments: argparse.Namespace) -> None:
         )
 
 
+def _find_plugin_function(arguments: argparse.Namespace) -> str | None:
+    """Return the function of a command that needs more of the cluster than one ready replica."""
+    if arguments.command == "backup" and arguments.location is None:
+        return "plugin.backup:request_backup"
+    if arguments.command == "backup" and arguments.consistency == "eventual":
+        return "plugin.eventual_backup:save_best_pod"
+    return {
+        "console": "plugin.console:serve_console",
+        "rescue": "plugin.rescue.command:rescue_store",
+        "status": "plugin.status:show_store",
+    }.get(arguments.command)
+
+
 async def _run(arguments: argparse.Namespace, environ: Mapping[str, str], *, is_plugin: bool) -> None:
-    if arguments.command == "status" and is_plugin:
-        await load("plugin.status:show_store")(arguments)
+    if is_plugin and (function := _find_plugin_function(arguments)):
+        await load(function)(arguments)
         return
     if arguments.command == "status":
         await load("endpoint_status:show_endpoints")(parse_connection(arguments, environ), arguments)
-        return
-    if arguments.command == "console":
-        await load("plugin.console:serve_console")(arguments)
-        return
-    if arguments.command == "backup" and arguments.location is None:
-        await load("plugin.backup:request_backup")(arguments)
         return
     connecting = (
         load("plugin.discovery:connect")(arguments)

@@ -33,10 +33,14 @@ class Connector(aiohttp.TCPConnector):
     event loop ends before the server has confirmed the shutdown, the socket stays open.
 
     This class uses `ResponseHandler.closed`, a future that aiohttp does not document.
+
+    Attributes:
+        opened_connections: the number of all its connections so far.
     """
 
     def __init__(self, **settings: Any) -> None:
         super().__init__(**settings)
+        self.opened_connections = 0
         self._open_transports: dict[asyncio.Transport, asyncio.Future[None]] = {}
 
     async def connect(self, *arguments: Any, **settings: Any) -> Connection:
@@ -45,6 +49,7 @@ class Connector(aiohttp.TCPConnector):
         transport, protocol = connection.transport, connection.protocol
         closed = None if protocol is None else protocol.closed
         if transport is not None and closed is not None and transport not in self._open_transports:
+            self.opened_connections += 1
             self._open_transports[transport] = closed
             closed.add_done_callback(functools.partial(self._forget, transport))
         return connection

@@ -31,6 +31,11 @@ class Channel:
         self.endpoint = 0
         self.answered_at = -math.inf
 
+    @property
+    def has_reconnected(self) -> bool:
+        """True if it has had more than one connection."""
+        return self._connector.opened_connections > 1
+
     def disconnect(self) -> None:
         """Close the connection without waiting for the replica, which may hang."""
         self._connector.abort()

@@ -7,7 +7,7 @@ import io
 import json
 import re
 import ssl
-from collections.abc import Callable, Sequence
+from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -18,7 +18,7 @@ from sharedlogkv.client.connector import complete_tls
 from sharedlogkv.client.errors import OutcomeUnknown, Refused, StoreError, Unavailable, build_error
 from sharedlogkv.client.messages import Answer, OpenBody, Request
 from sharedlogkv.client.model import parse_token
-from sharedlogkv.client.pool import Pool
+from sharedlogkv.client.pool import Channel, Pool
 from sharedlogkv.client.retries import (
     ATTEMPTS_PER_TIMEOUT,
     PARALLEL_ATTEMPTS,
@@ -96,7 +96,7 @@ class Transport:
             except UnicodeError as error:
                 raise ValueError(f"{host!r} is not a host name: a part between dots is empty or too long") from error
         self._urls = [str(url).rstrip("/") for url in parsed]
-        tls = complete_tls(tls, self._urls)
+        self._tls = tls = complete_tls(tls, self._urls)
         self._bearer_token = bearer_token
         self._server_name = server_name
         self._is_open = False
@@ -116,6 +116,21 @@ class Transport:
         """Close all connections."""
         self._is_open = False
         await asyncio.gather(self._requests.pool.close(), self._keepalives.pool.close(), self._stream_pool.close())
+
+    @contextlib.asynccontextmanager
+    async def pin(self, endpoint: int) -> AsyncIterator["Transport"]:
+        """Yield a transport whose calls all use one new connection to this URL. It takes one read at a time."""
+        pinned = _PinnedTransport(
+            [self._urls[endpoint]],
+            bearer_token=self._bearer_token,
+            tls=self._tls,
+            timeout_seconds=self.timeout_seconds,
+            server_name=self._server_name,
+        )
+        try:
+            yield pinned
+        finally:
+            await pinned.close()
 
     def observe(self, token: str) -> None:
         """Keep `token` unless the current token is a newer one of the same log."""
@@ -262,6 +277,31 @@ class Transport:
         if secret:
             headers["Authorization"] = f"Bearer {to_utf8(secret.encode()).decode().strip()}"
         return headers
+
+
+class _PinnedTransport(Transport):
+    """Stays with one process of one replica, also behind a Service. It fails if its connection ends."""
+
+    _channel: Channel | None = None
+
+    async def call(self, request: Request, timeout_seconds: float | None = None) -> Answer:
+        """Send a read. It is repeated only if the replica asks for that."""
+        clock, pauses = asyncio.get_running_loop().time, backoff_seconds()
+        deadline = clock() + (timeout_seconds or self.timeout_seconds)
+        self._channel = channel = self._channel or self._requests.pool.take(0)
+        while True:
+            attempt, headers = Attempt(0, clock(), deadline - clock()), self._build_headers(request)
+            try:
+                response, body = await self._exchange(channel.session, request, headers, attempt, is_stream=False)
+                break
+            except (Unavailable, OutcomeUnknown) as error:
+                pause_seconds = error.retry_after_seconds + next(pauses)
+                if not error.retry_after_seconds or error.code == "not-ready" or clock() + pause_seconds >= deadline:
+                    raise Unavailable(str(error), error.problem) from error
+            await asyncio.sleep(pause_seconds)
+        if channel.has_reconnected:
+            raise Unavailable(f"the connection to {self._urls[0]} has ended, and a new one may reach another replica")
+        return Answer(response.headers, body, 0, attempt.started_at)
 
 
 async def _prevent_aiohttp_retry(

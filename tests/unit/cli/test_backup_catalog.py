@@ -8,7 +8,7 @@ import pytest
 
 from sharedlogkv.cli.argument_types import parse_keep_for
 from sharedlogkv.cli.backup.catalog import Backup, NameParts, build_name, choose_backup, find_store_id
-from sharedlogkv.cli.backup.header import Header, Origin
+from sharedlogkv.cli.backup.header import EventualSource, Header, Origin
 from sharedlogkv.cli.backup.retention import select_expired
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.points import format_moment
@@ -181,3 +181,27 @@ def test_a_bare_number_and_a_lone_m_are_ambiguous(text):
 def test_other_retentions_are_refused(text):
     with pytest.raises(argparse.ArgumentTypeError, match="30d"):
         parse_keep_for(text)
+
+
+@pytest.mark.parametrize(
+    ("revision", "is_complete", "is_chosen"), [(4, True, False), (5, True, False), (6, True, True), (6, False, False)]
+)
+def test_an_eventual_backup_is_the_newest_only_if_it_is_complete_and_has_later_writes(revision, is_complete, is_chosen):
+    usual, eventual = backup("a", 5), backup("a", revision, on=1, eventual=EventualSource("pod", is_complete))
+    assert choose_backup([usual, eventual]) == (eventual if is_chosen else usual)
+    assert choose_backup([eventual]) == eventual
+    assert NameParts.parse(eventual.name)[:2] == (revision, "a")
+
+
+def test_an_eventual_backup_neither_expires_nor_counts_for_the_retention():
+    backups = [backup("a", 1), backup("a", 2, eventual=EventualSource("pod", is_complete=True)), backup("a", 3)]
+    assert expired(backups, count=2).expired == []
+    assert expired(backups, count=1).expired == backups[:1]
+
+
+def test_a_rescued_store_continues_the_original_although_its_file_is_not_in_the_folder():
+    scheduled, file = backup("a", 5, name="shop"), backup("a", 9, on=1, name="shop")
+    rescued = backup("b", RESTORED, on=2, name="shop", origin=file)
+    assert choose_backup([scheduled, rescued]) == rescued
+    assert choose_backup([scheduled, rescued], before=day(1)) == scheduled
+    assert "several stores" in str(refusal([backup("a", 10, on=1, name="shop"), rescued]))

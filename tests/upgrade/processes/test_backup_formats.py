@@ -39,6 +39,8 @@ def test_the_release_saves_the_keys_of_any_store_and_restores_no_backup_with_use
         fill(new, 3)
         slkv(today, new, "backup", without_users)
         slkv(earlier, new, "backup", "--verify", without_users)
+        slkv(today, new, "backup", str(tmp_path / "eventual"), "--consistency=eventual")
+        assert "verified 3 keys" in slkv(earlier, new, "backup", "--verify", str(tmp_path / "eventual"))
 
         with ReplicaClient("127.0.0.1", etcd_port) as client:
             assert client.request("POST", "/v3/auth/role/add", body=b'{"name":"shop"}').status == 200
@@ -56,3 +58,4 @@ def test_the_release_saves_the_keys_of_any_store_and_restores_no_backup_with_use
         assert "keys have lost their times and users" in restored
         assert read_values(old) == read_values(new)
         assert "saved 3 keys" in slkv(today, old, "backup", str(tmp_path / "old"))
+        assert "saved 3 keys" in slkv(today, old, "backup", str(tmp_path / "memory"), "--consistency=eventual")

@@ -1,12 +1,13 @@
 """The backups of one folder: their names, their order, and the choice of one to restore (ADR 22).
 
 A folder may have the backups of several stores. A store *continues* another one if it has the same name, and was
-restored from that store's newest backup or has taken it over. A restore takes the newest backup of:
+restored from that store's newest backup or a later state, or has taken it over. A restore takes the newest backup of:
 
 1. the only store that no other one continues, or else
 2. the only such store with the name of the restore's target.
 
-Otherwise the user must choose.
+Otherwise the user must choose. A backup with `--consistency eventual` is a store's newest one only if it has a higher
+revision than the others, and is complete.
 """
 
 import re
@@ -25,7 +26,8 @@ UNKNOWN_STORE: Final = "unknown"
 
 _SHOWN_CHOICES: Final = 5
 _NAME: Final = re.compile(
-    r"(?P<time>[0-9]{8}T[0-9]{6}Z)-(?P<revision>[0-9]+)(?:-(?P<store>[0-9a-f.]+))?(?:-[0-9a-f]{8})?\.slkv\.gz"
+    r"(?P<time>[0-9]{8}T[0-9]{6}Z)-(?P<revision>[0-9]+)(?:-(?P<store>[0-9a-f.]+))?(?:-[0-9a-f]{8})?"
+    r"(?:-eventual)?\.slkv\.gz"
 )
 
 
@@ -52,9 +54,13 @@ def _compact(time: str) -> str:
 
 
 def build_name(header: Header) -> str:
-    """Return the name of a backup in a folder. No two backups get the same name."""
+    """Return the name of a backup in a folder. No two backups get the same name.
+
+    Earlier releases take a name with `-eventual` for a renamed backup. So their retention ignores it too.
+    """
+    ending = ".slkv.gz" if header.eventual is None else "-eventual.slkv.gz"
     parts = [_compact(header.time), str(header.revision)]
-    return "-".join(parts if header.store == NO_STORE else [*parts, header.store, header.id[:8]]) + ".slkv.gz"
+    return "-".join(parts if header.store == NO_STORE else [*parts, header.store, header.id[:8]]) + ending
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,9 +73,9 @@ class Backup:
     modified: datetime | None = None
 
     @property
-    def order(self) -> tuple[int, int, str, str]:
+    def order(self) -> tuple[int, bool, int, str, str]:
         """Sorts the backups of one store, the oldest first. The last two members only break ties."""
-        return self.header.revision, self.header.sequence, self.header.time, self.name
+        return self.header.revision, self.header.eventual is None, self.header.sequence, self.header.time, self.name
 
     def is_before(self, point: Point) -> bool:
         """Return whether the backup is below a revision, or began before a moment by both clocks."""
@@ -118,7 +124,7 @@ def choose_backup(
     Raises:
         CommandFailed: no backup fits, or several do. The message has one line, because a condition may show it.
     """
-    groups = group_by_store(backups)
+    groups = {name: _prefer_complete(group) for name, group in group_by_store(backups).items()}
     newest = [group[-1].header for group in groups.values()]
     named = [each for each in newest if store is None or _matches_store(each, store)]
     if not named:
@@ -137,13 +143,17 @@ def choose_backup(
     return found
 
 
+def _prefer_complete(backups: list[Backup]) -> list[Backup]:
+    return [each for each in backups if each.header.is_complete] or backups
+
+
 def _matches_store(header: Header, text: str) -> bool:
     is_name = bool(header.store_name) and f"/{header.store_name}".endswith(f"/{text}")
     return is_name or text.lower() == (header.store or UNKNOWN_STORE)
 
 
 def _descends(child: Header, parent: Header) -> bool:
-    """Return whether the store of `child` began with the backup `parent`, or has taken its store over."""
+    """Return whether the store of `child` began with the backup `parent` or a later state, or has taken it over."""
     origin = child.restored_from
     if child.store == parent.store:
         return False
@@ -152,6 +162,8 @@ def _descends(child: Header, parent: Header) -> bool:
         return child.taken_over_from == parent.store and parent.store_time <= child.store_time
     if origin is None:
         return False
+    if origin.store and origin.store == parent.store and origin.id != parent.id:  # the file of a rescue is elsewhere
+        return parent.revision <= origin.revision and parent.store_time <= child.store_time
     return origin.id == parent.id if origin.id else origin.revision == parent.revision
 
 

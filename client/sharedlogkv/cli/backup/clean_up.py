@@ -58,6 +58,8 @@ def _find_doubt(summary: Summary, arguments: Namespace, problem: str) -> str:
     """Return the reason to delete nothing; empty if there is none."""
     if arguments.keep_for is not None and arguments.keep_for.ambiguity:
         return f"--keep-for {arguments.keep_for.ambiguity}"
+    if summary.header.eventual is not None:
+        return "a backup with --consistency eventual displaces no other"
     if summary.header.store == NO_STORE:
         return "the replica is too old to name its store; upgrade it"
     if problem:

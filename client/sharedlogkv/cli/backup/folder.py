@@ -47,6 +47,9 @@ class Folder:
                 advice = f"it may be the wanted backup; the best readable one is {self.location.text}{chosen.name}"
                 raise CommandFailed(f"{error} ({advice})", error.status)
             streams.note(f"left out: {error}")
+        for each in self.backups:
+            if each.header.store == chosen.header.store and each.order > chosen.order and not each.header.is_complete:
+                streams.note(f"left out {each.name}, which is of an incomplete replica")
         others = "; the folder has those of several stores" if len(group_by_store(self.backups)) > 1 else ""
         streams.note(f"taking a backup of {chosen.header.describe_store()}{others}")
         return self.location.text + chosen.name

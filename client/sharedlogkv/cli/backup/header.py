@@ -54,6 +54,38 @@ class AccountSummary(NamedTuple):
         return {**document, "missingBecause": self.missing_because} if self.missing_because else document
 
 
+class EventualSource(NamedTuple):
+    """The replica whose memory a backup has, if the log has not confirmed that it was current.
+
+    Attributes:
+        replica: its name; empty if it is of an earlier release.
+        is_complete: False if it was known to lack data, or to be wrong.
+        problem: the reason of its warning, such as `TopicLost`; empty if it had none.
+    """
+
+    replica: str
+    is_complete: bool
+    problem: str = ""
+
+    @classmethod
+    def parse(cls, document: Json) -> Self | None:
+        """Parse the members of a first line. Return None for a backup that was taken in the usual way."""
+        if document.get("consistency") != "eventual":
+            return None
+        return cls(str(document["replica"]), bool(document["complete"]), str(document["problem"]))
+
+    def build_json(self) -> Json:
+        """Return the members for a first line, a list or a result."""
+        members = {"replica": self.replica, "complete": self.is_complete, "problem": self.problem}
+        return {"consistency": "eventual", **members}
+
+    def describe(self) -> str:
+        """Return how the backup was taken, and what it may lack."""
+        source = (self.replica or "one replica") + (f", which reported {self.problem}" if self.problem else "")
+        gap = "it may lack the last writes" if self.is_complete else "it is incomplete: keys may be missing or wrong"
+        return f"the backup was taken with --consistency eventual from {source}; {gap}"
+
+
 @dataclass(frozen=True, slots=True)
 class Header:
     """The members of the first line. Backups that name no store have only the first three.
@@ -71,6 +103,7 @@ class Header:
         taken_over_from: id of the store before its last take-over.
         adopted_revision: the folder's backups without a store, up to this revision, are of this store too.
         accounts: None if the store had no users and roles from etcd's API.
+        eventual: None unless the backup was taken with `--consistency eventual`.
     """
 
     revision: int
@@ -85,6 +118,7 @@ class Header:
     taken_over_from: str = ""
     adopted_revision: int = 0
     accounts: AccountSummary | None = None
+    eventual: EventualSource | None = None
 
     @classmethod
     def parse(cls, document: Json) -> Self:
@@ -102,6 +136,7 @@ class Header:
             taken_over_from=str(document.get("takenOverFrom", "")),
             adopted_revision=int(document.get("adoptedRevision", 0)),
             accounts=AccountSummary.parse(document["accounts"]) if document["version"] == ACCOUNTS_VERSION else None,
+            eventual=EventualSource.parse(document),
         )
 
     def build_json(self) -> dict[str, Any]:
@@ -119,7 +154,17 @@ class Header:
             "accounts": self.accounts and self.accounts.build_json(),
         }
         version = FIRST_VERSION if self.accounts is None else ACCOUNTS_VERSION
-        return {"format": FORMAT, "version": version, **required, **{k: v for k, v in optional.items() if v}}
+        given = {name: value for name, value in optional.items() if value}
+        return {"format": FORMAT, "version": version, **required, **given, **self.build_consistency_json()}
+
+    def build_consistency_json(self) -> Json:
+        """Return the members that say how the backup was taken. A usual backup has none."""
+        return {} if self.eventual is None else self.eventual.build_json()
+
+    @property
+    def is_complete(self) -> bool:
+        """False if the backup is of a replica that was known to lack data."""
+        return self.eventual is None or self.eventual.is_complete
 
     @property
     def page_kinds(self) -> tuple[str, ...]:

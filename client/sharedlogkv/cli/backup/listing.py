@@ -22,6 +22,9 @@ def list_backups(arguments: Namespace) -> None:
     elif backups:
         titles = ("STORE", "NAME", "TIME", "REVISION", "KEYS", "SIZE", "RESTORED FROM", "FILE")
         streams.write_lines(format_table([titles, *(_format_row(store, each) for store, each in backups)]))
+        for _, backup in backups:
+            if backup.header.eventual is not None:
+                streams.note(f"{backup.name}: {backup.header.eventual.describe()}")
     elif folder.is_empty:
         streams.note(f"the folder {location.text} has no backup")
     for error in folder.unreadable.values():
@@ -48,4 +51,5 @@ def _build_json(store: str, backup: Backup, folder: str) -> dict[str, Any]:
         "keys": header.expected_keys,
         "sizeBytes": backup.size_bytes,
         "restoredFrom": header.restored_from and header.restored_from._asdict(),
+        **header.build_consistency_json(),
     }

@@ -60,9 +60,13 @@ def verify_backup(arguments: Namespace) -> None:
         if source.is_folder
         else source.text
     )
-    with source.storage.open(location) as file:
-        summary = _verify(file, location).summary
-    summary.show("verified", arguments)
+    verify_file(Location(source.storage, location)).show("verified", arguments)
+
+
+def verify_file(backup: Location) -> Summary:
+    """Read one backup to its end. Raises `CommandFailed` if it is missing or damaged."""
+    with backup.storage.open(backup.text) as file:
+        return _verify(file, backup.text).summary
 
 
 async def restore_backup(store: Store, arguments: Namespace) -> None:
@@ -80,12 +84,23 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
             await _start_empty(store.transport, target, location, arguments)
             return
         location = folder.choose(store=arguments.of_store, target_name=target.name, before=arguments.before)
-    with source.storage.open(location) as file:
+    backup = Location(source.storage, location)
+    advice = "repeat the command, or use --cancel"
+    summary = await restore_file(store.transport, target, backup, with_users=not arguments.no_users, advice=advice)
+    summary.show("restored", arguments)
+
+
+async def restore_file(
+    transport: Transport, target: Target, backup: Location, *, with_users: bool = True, advice: str
+) -> Summary:
+    """Verify one backup, and load it. `advice` says how to go on after an interruption."""
+    location = backup.text
+    with backup.storage.open(location) as file:
         verified = _verify(file, location, item_limit_bytes=target.item_limit_bytes)
-        if arguments.no_users and verified.summary.header.accounts is not None:
+        if not with_users and verified.summary.header.accounts is not None:
             verified = verified.leave_out_accounts()
         summary, checksum, has_root = verified
-        run = _Run(store.transport, summary.header)
+        run = _Run(transport, summary.header)
         await run.begin(checksum, names_origin=target.records_origin, has_root=has_root)
         if target.leases or (target.keys and target.restore_state == "Running"):
             streams.note(f"the restore replaces {target.describe_content()}")
@@ -99,9 +114,9 @@ async def restore_backup(store: Store, arguments: Namespace) -> None:
         except _ClosedByLogin:
             raise
         except BaseException:
-            streams.note("the store serves nobody until a restore has finished; repeat the command, or use --cancel")
+            streams.note(f"the store serves nobody until a restore has finished; {advice}")
             raise
-    replace(summary, warnings=run.list_warnings()).show("restored", arguments)
+    return replace(summary, warnings=run.list_warnings())
 
 
 def _parse_source(arguments: Namespace) -> Location:

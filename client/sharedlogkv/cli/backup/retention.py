@@ -4,6 +4,7 @@ A backup expires only if all of this holds:
 
 - Its first line names the store of the new backup, or this store has adopted it.
 - It has the name that its first line implies. So a copy or a renamed backup stays.
+- It was not taken with `--consistency eventual`. Such a backup may be the last copy of keys, and never counts.
 - It is older than the new backup by `Backup.order`. So the newest of several overlapping runs deletes the others.
 - Neither `--keep` nor `--keep-for` keeps it. For its age, the clock that shows the least counts.
 - The next backup has more than half as many keys. So the last backup before a large loss stays while keys are missing.
@@ -58,6 +59,8 @@ def select_expired(
 
 
 def _is_own(header: Header, new: Header) -> bool:
+    if header.eventual is not None:
+        return False
     if header.store != NO_STORE:
         return header.store == new.store
     return new.adopted_revision > 0 and 0 <= new.adopted_revision - header.revision < SKIP_REVISIONS

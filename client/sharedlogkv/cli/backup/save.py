@@ -1,9 +1,10 @@
 """The command `backup`: streams one revision of a store to its location."""
 
 import contextlib
+import re
 import secrets
 from argparse import Namespace
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
@@ -13,8 +14,10 @@ from sharedlogkv.cli.backup.catalog import build_name, find_store_id
 from sharedlogkv.cli.backup.clean_up import clean_up
 from sharedlogkv.cli.backup.file_format import HEAD_BYTES, BackupWriter, NotABackup, parse_head
 from sharedlogkv.cli.backup.folder import Folder, read_folder_if_allowed
-from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, Header, Origin
+from sharedlogkv.cli.backup.header import NO_STORE, AccountSummary, EventualSource, Header, Origin
 from sharedlogkv.cli.backup.locations import Location, parse_location
+from sharedlogkv.cli.backup.memory_state import MemoryState
+from sharedlogkv.cli.backup.replicas import Connect, list_connections, open_best_replica, read_summary
 from sharedlogkv.cli.backup.summary import Summary, check_result_file
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.migration.target import MARKER_KEY
@@ -25,12 +28,15 @@ from sharedlogkv.cli.scope import ALL_KEYS
 from sharedlogkv.cli.terminal import streams
 from sharedlogkv.cli.terminal.progress_bar import show_phase
 from sharedlogkv.cli.terminal.text import format_count, shorten
-from sharedlogkv.client import HistoryGone, Refused, Store, StoreError
+from sharedlogkv.client import HistoryGone, Refused, Store, StoreError, Unavailable
+from sharedlogkv.client.messages import Request, percent_encode
 from sharedlogkv.client.model import PAGE_ITEMS, Json
 from sharedlogkv.client.transport import Transport
 
 _NAME_CHARACTERS: Final = 300  # so that the first line stays within its limit
 _KEYS_PATH: Final = "/v1/backup/keys"
+_OUTAGE_CODES: Final = ("log-unavailable", "no-leader", "read-timeout")
+_READ_ADVICE: Final = re.compile(r"; [^;]*consistency=eventual[^;]*")
 
 
 class _Content(NamedTuple):
@@ -43,23 +49,53 @@ class _Content(NamedTuple):
 
 async def save_backup(store: Store, arguments: Namespace) -> None:
     """Run `slkv backup`."""
+    if arguments.consistency == "eventual":
+        await save_best_replica(list_connections(store.transport), arguments)
+        return
     target = _parse_target(arguments)
     # The folder comes first. So a backup in it that is above the present revision proves a loss.
     folder = read_folder_if_allowed(target) if target.is_folder else None
     transport = store.transport
     present = await _ask_summary(transport, with_accounts=arguments.at is None)
     present.require_reached(arguments.at)
-    await _note_unfinished_copy(store)
+    await _note_unfinished_copy(transport)
     accounts = present.document.get("accounts", {})
     header = _build_header(present, now=datetime.now(UTC), is_past=arguments.at is not None)
     if folder is not None and header.store != NO_STORE:
         header = await _place_in_folder(transport, folder, header, is_latest=present.consistency is not None)
     async with _open_content(transport, present, arguments.at) as content:
         header = replace(header, revision=content.state.revision, expected_keys=content.keys)
-        summary = await _write(target, header, content, accounts, arguments)
+        summary = await _write(target, header, content, accounts, replaces=arguments.replace)
     if target.is_folder:
         summary = clean_up(folder, summary, arguments, problem=present.document.get("problem", ""))
     summary.show("saved", arguments, is_output_taken=target.is_standard_output)
+
+
+async def save_best_replica(connections: Sequence[Connect], arguments: Namespace) -> None:
+    """Run `slkv backup --consistency eventual` with the replicas that these connections reach."""
+    target = _parse_target(arguments)
+    folder = read_folder_if_allowed(target) if target.is_folder else None
+    async with open_best_replica(connections, timeout_seconds=arguments.timeout_seconds) as transport:
+        summary = await save_replica(transport, target, folder=folder, replaces=arguments.replace)
+    if target.is_folder:
+        summary = clean_up(folder, summary, arguments, problem="")
+    summary.show("saved", arguments, is_output_taken=target.is_standard_output)
+
+
+async def save_replica(
+    transport: Transport, target: Location, *, folder: Folder | None = None, replaces: bool = False
+) -> Summary:
+    """Save the memory of the replica to which `transport` is pinned. Nothing comes from the log."""
+    document, state = await read_summary(transport, accounts="all")
+    await _note_unfinished_copy(transport)
+    name = shorten(document.get("replica", ""), _NAME_CHARACTERS)
+    header = _build_header(Present(document, "eventual"), now=datetime.now(UTC), is_past=False)
+    header = replace(header, eventual=EventualSource(name, state.is_complete, document.get("problem", "")))
+    if folder is not None and header.store != NO_STORE:
+        header = replace(header, store=find_store_id(folder.backups, header.store, None))
+    memory = MemoryState(transport, document)
+    content = _Content(memory, header.expected_keys, memory.read_leases())
+    return await _write(target, header, content, document.get("accounts", {}), replaces=replaces)
 
 
 @contextlib.asynccontextmanager
@@ -102,10 +138,10 @@ def _list_content(transport: Transport, present: Present, revision: int, keys: i
     return _Content(ListedState(transport, _KEYS_PATH, ALL_KEYS, revision), keys, leases)
 
 
-async def _note_unfinished_copy(store: Store) -> None:
-    with contextlib.suppress(StoreError):  # the backup does not depend on it
-        if await store.get(MARKER_KEY, consistency="eventual"):
-            streams.note("warning: `import-etcd` has not finished in this store, so the backup lacks keys of that etcd")
+async def _note_unfinished_copy(transport: Transport) -> None:
+    with contextlib.suppress(StoreError):  # usually the key is missing
+        await transport.call(Request("GET", f"/v1/kv/{percent_encode(MARKER_KEY)}", {"consistency": "eventual"}))
+        streams.note("warning: `import-etcd` has not finished in this store, so the backup lacks keys of that etcd")
 
 
 def _parse_target(arguments: Namespace) -> Location:
@@ -125,6 +161,12 @@ async def _ask_summary(transport: Transport, *, with_accounts: bool) -> Present:
     except Refused as error:
         if error.code != "bad-request":
             raise
+    except Unavailable as error:
+        if error.code not in _OUTAGE_CODES:
+            raise
+        cause = _READ_ADVICE.sub("", str(error))
+        option = "add --consistency eventual" if with_accounts else "replace --at by --consistency eventual"
+        raise Unavailable(f"{cause}; to save a replica's memory without Kafka, {option}", error.problem) from error
     return await Present.ask(transport, "/v1/backup", {})  # a replica of an earlier release, which has no accounts
 
 
@@ -160,10 +202,10 @@ async def _place_in_folder(transport: Transport, folder: Folder, header: Header,
     return replace(header, store=store_id, sequence=sequence, adopted_revision=adopted)
 
 
-async def _write(target: Location, header: Header, content: _Content, accounts: Json, arguments: Namespace) -> Summary:
+async def _write(target: Location, header: Header, content: _Content, accounts: Json, *, replaces: bool) -> Summary:
     location = target.text + build_name(header) if target.is_folder else target.text
     replaced = None if target.is_folder else _find_replaced(target)
-    if replaced is not None and not arguments.replace and (doubt := _doubt_replacement(replaced, header)):
+    if replaced is not None and not replaces and (doubt := _doubt_replacement(replaced, header)):
         raise CommandFailed(f"{location} {doubt}; name another file, or add --replace", ExitStatus.CONDITION_FAILED)
     with target.storage.create(location) as write, show_phase("saving", header.expected_keys) as advance:
         writer = BackupWriter(write, header)
@@ -199,6 +241,10 @@ def _find_replaced(target: Location) -> Header | None:
 
 def _doubt_replacement(old: Header, new: Header) -> str:
     """Return why a new backup should not replace an old one; empty if there is no reason."""
+    if new.eventual is not None:
+        return "is a backup, and one with --consistency eventual displaces no other"
+    if old.eventual is not None and old.eventual.problem:
+        return f"was taken during {old.eventual.problem}, and may be the last copy of keys"
     if old.expected_keys > 10 * new.expected_keys:
         return f"has {format_count(old.expected_keys, 'key')}, and the new backup would have {new.expected_keys:,}"
     if old.store not in (NO_STORE, new.store):

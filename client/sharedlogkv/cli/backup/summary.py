@@ -43,7 +43,12 @@ class Summary:
         header, keys, leases = self.header, self.totals["items"], self.totals["leases"]
         document: dict[str, Any] = {"location": self.location, "revision": header.revision, "time": header.time}
         document |= {"keys": keys, "leases": leases, "sizeBytes": self.size_bytes, "store": header.store or None}
+        document |= header.build_consistency_json()
         warnings = [*self._warn_of_missing_accounts(), *self.warnings]
+        if header.eventual is not None and header.is_complete:
+            streams.note(header.eventual.describe())
+        elif header.eventual is not None:
+            warnings.insert(0, header.eventual.describe())
         shortened = [shorten(each, _WARNING_CHARACTERS) for each in warnings[:_WARNINGS]]
         document |= {"deleted": self.deleted, "warnings": shortened}
         content = f"{format_count(keys, 'key')} and {format_count(leases, 'lease')} of revision {header.revision}"

@@ -14,6 +14,7 @@ MIGRATION_COMMANDS: Final = ("import-etcd", "export-etcd")
 _LOCATIONS: Final = "a file, `-` for a pipe, s3://BUCKET/KEY, or a folder that ends with /"
 _LOCATION_OPTIONS: Final = {
     "--at": "at",
+    "--consistency": "consistency",
     "--keep": "keep_count",
     "--keep-for": "keep_for",
     "--replace": "replace",
@@ -30,10 +31,12 @@ def _add_backup(command: Parser) -> None:
     summary = _LOCATIONS + (" (default: let the operator take a backup as in spec.backup)" if command.is_plugin else "")
     add("location", metavar="TARGET", nargs="?" if command.is_plugin else None, type=types.parse_location, help=summary)
     add("--at", **POINT, help=f"save a past state: {POINT_FORMS}")
+    summary = "`eventual` needs no Kafka: it saves the memory of the best reachable replica (default: linearizable)"
+    add("--consistency", **types.one_of("eventual", "linearizable"), help=summary)
     add("--keep", dest="keep_count", metavar="N", type=types.parse_positive, help="keep the store's N newest backups")
     summary = "keep the backups of this time, such as 30d; with --keep, those that either option keeps"
     add("--keep-for", metavar="DURATION", type=types.parse_keep_for, help=summary)
-    add("--replace", action="store_true", help="replace a backup of another store, or one with far more keys")
+    add("--replace", action="store_true", help="replace a backup that may have data which the new one lacks")
     command.set_defaults(allow_empty=False)
     _add_backup_results(command)
 
@@ -62,6 +65,8 @@ def _check_backup(arguments: argparse.Namespace, _words: Sequence[str]) -> None:
         for option, name in _LOCATION_OPTIONS.items():
             if getattr(arguments, name, None) not in (None, False):
                 raise UsageError(f"{option} needs the location of a backup")
+    if arguments.command == "backup" and arguments.consistency == "eventual" and arguments.at is not None:
+        raise UsageError("--consistency eventual saves a replica's present state; leave it out, or --at")
     chooses_backup = arguments.of_store is not None or arguments.before is not None
     if arguments.command == "backup" and chooses_backup and not arguments.verify:
         raise UsageError("--store and --before choose an existing backup; use them with `restore` or --verify")

@@ -15,7 +15,8 @@ from sharedlogkv.cli.connection import Connection, build_token_reader
 from sharedlogkv.cli.errors import CommandFailed, ExitStatus
 from sharedlogkv.cli.options.backups import MIGRATION_COMMANDS
 from sharedlogkv.cli.plugin.kubectl import LOOPBACK, Kubectl, Manifest
-from sharedlogkv.cli.plugin.report import is_ready
+from sharedlogkv.cli.plugin.report import is_ready, is_running
+from sharedlogkv.client.transport import Transport
 from sharedlogkv.inputs.saved import to_utf8
 
 RESOURCE: Final = "sharedlogkvs.sharedlog.dev"
@@ -53,6 +54,10 @@ class StoreResource:
         """Return the pods of the replicas."""
         selector = f"app.kubernetes.io/component=replica,sharedlog.dev/store={self.name}"
         return list((await self.kubectl.get("pods", f"--selector={selector}"))["items"])
+
+    async def list_running_pods(self) -> list[str]:
+        """Return the names of the pods whose replica runs."""
+        return [pod["metadata"]["name"] for pod in await self.list_pods() if is_running(pod)]
 
     async def list_events(self) -> list[Manifest]:
         """Return the events of the resource. The uid excludes former resources of this name."""
@@ -125,18 +130,40 @@ async def find_store(arguments: Namespace) -> StoreResource:
 async def connect(arguments: Namespace) -> AsyncIterator[Connection]:
     """Yield a connection to a ready replica, at the port that the command needs."""
     store = await find_store(arguments)
+    async with connect_to_store(store, arguments) as connection:
+        yield connection
+
+
+@contextlib.asynccontextmanager
+async def connect_to_store(store: StoreResource, arguments: Namespace) -> AsyncIterator[Connection]:
+    """Like `connect`, for a store that was found before."""
+    pod_port = ETCD_PORT if arguments.command in MIGRATION_COMMANDS else DATA_PORT
+    if pod_port == ETCD_PORT and not store.manifest["spec"].get("etcd", {}).get("enabled"):
+        raise CommandFailed(f"the store {store.name} has no etcd port; set spec.etcd.enabled to true")
+    pod = await _choose_pod(store)
+    async with _prepare_connection(store, arguments) as build, _keep_forwarding(store, pod, pod_port) as port:
+        yield build(port)
+
+
+@contextlib.asynccontextmanager
+async def connect_to_pod(store: StoreResource, arguments: Namespace, pod: str) -> AsyncIterator[Transport]:
+    """Yield a transport for reads that stays with the present process of one pod, which need not be Ready."""
+    async with (
+        _prepare_connection(store, arguments) as build,
+        store.kubectl.forward(pod, DATA_PORT) as forward,
+        build(forward.port).build_store().transport.pin(0) as transport,
+    ):
+        yield transport
+
+
+@contextlib.asynccontextmanager
+async def _prepare_connection(store: StoreResource, arguments: Namespace) -> AsyncIterator[Callable[[int], Connection]]:
+    """Yield a function that returns the connection through a forwarded port."""
     spec = store.manifest["spec"]
     has_tls = spec.get("tls", {}).get("mode", "").lower() != "disabled"
     needs_token = spec.get("access", {}).get("mode", "").lower() != "open" and arguments.cert_file is None
-    pod_port = ETCD_PORT if arguments.command in MIGRATION_COMMANDS else DATA_PORT
-    if pod_port == ETCD_PORT and not spec.get("etcd", {}).get("enabled"):
-        raise CommandFailed(f"the store {store.name} has no etcd port; set spec.etcd.enabled to true")
-    pod = await _choose_pod(store)
-    async with (
-        store.load_credentials(arguments, needs_token=needs_token, needs_ca=has_tls) as credentials,
-        _keep_forwarding(store, pod, pod_port) as port,
-    ):
-        yield Connection(
+    async with store.load_credentials(arguments, needs_token=needs_token, needs_ca=has_tls) as credentials:
+        yield lambda port: Connection(
             urls=[f"{'https' if has_tls else 'http'}://{LOOPBACK}:{port}"],
             bearer_token=credentials.read_token,
             ca_file=credentials.ca_file,

@@ -62,6 +62,17 @@ class Kubectl:
         if process.returncode:
             raise _build_failure(errors)
 
+    async def patch(self, name: str, patch: Manifest, *, is_dry_run: bool = False) -> bool:
+        """Apply a merge patch to `KIND/NAME`. Return False if its `resourceVersion` is outdated."""
+        words = "--type=merge", f"--patch={json.dumps(patch)}", f"--dry-run={'server' if is_dry_run else 'none'}"
+        async with self._start("patch", name, *words) as process, self._limit_time("patch"):
+            _, errors = await process.communicate()
+        if b" is invalid" in errors or (is_dry_run and b"unknown field" in errors):
+            raise CommandFailed(" ".join(errors.decode(errors="replace").split()), ExitStatus.USAGE)
+        if process.returncode and b"(Conflict)" not in errors:
+            raise _build_failure(errors)
+        return not process.returncode
+
     @contextlib.asynccontextmanager
     async def forward(self, pod: str, pod_port: int, *, local_port: int | None = None) -> AsyncIterator[Forward]:
         """Forward a port on `LOOPBACK`, by default a free one, to a port of a pod."""

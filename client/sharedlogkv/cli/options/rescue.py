@@ -1,0 +1,60 @@
+"""The command `kubectl slkv rescue`."""
+
+import argparse
+import json
+import re
+from typing import Any, Final
+
+from sharedlogkv.cli import argument_types as types
+from sharedlogkv.cli.options.command import Command, Parser
+
+_PATCH_EXAMPLE: Final = '{"topic":{"replicationFactor":5}}'
+
+
+def _parse_file(text: str) -> str:
+    if text == "-" or "://" in text:
+        raise argparse.ArgumentTypeError("a rescue reads its file again, so name a path on this machine")
+    return types.parse_location(text)
+
+
+def _parse_topic(text: str) -> str:
+    if not re.fullmatch(r"[A-Za-z0-9._-]{1,249}", text):
+        raise argparse.ArgumentTypeError(f"{text!r} must have 1 to 249 letters, digits, dots, dashes or underscores")
+    return text
+
+
+def _parse_servers(text: str) -> str:
+    if not re.fullmatch(r"[^\s,]+:\d+(, ?[^\s,]+:\d+)*", text):
+        raise argparse.ArgumentTypeError(f"{text!r} must be HOST:PORT, or several with commas")
+    return text
+
+
+def _parse_patch(text: str) -> dict[str, Any]:
+    try:
+        patch = json.loads(text)
+    except ValueError:
+        patch = None
+    if not isinstance(patch, dict) or not all(k in ("kafka", "topic") and isinstance(patch[k], dict) for k in patch):
+        raise argparse.ArgumentTypeError(f"it must be JSON with `kafka`, `topic` or both, such as {_PATCH_EXAMPLE}")
+    return patch
+
+
+def _add_options(command: Parser) -> None:
+    add = command.add_argument
+    add("--file", type=_parse_file, help="the new file for the data, or its folder (default: the current folder)")
+    summary = "the new topic (default: the same name if it is free, or else with -rescued-N)"
+    add("--topic", metavar="NAME", type=_parse_topic, help=summary)
+    add("--bootstrap-servers", metavar="HOST:PORT", type=_parse_servers, help="move the store to this Kafka")
+    summary = f"further changes of spec.kafka and spec.topic, as a merge patch such as {_PATCH_EXAMPLE}"
+    add("--patch", metavar="JSON", type=_parse_patch, help=summary)
+    summary = "go on although the best replica is incomplete, or a replica or the log does not answer"
+    add("--allow-data-loss", action="store_true", help=summary)
+    summary = "longest wait for the operator, and for the new pods (default: 5m)"
+    add("--wait", dest="wait_seconds", metavar="DURATION", type=types.parse_timeout, default=300.0, help=summary)
+    add("-y", "--yes", action="store_true", help="carry out the plan without asking")
+    add = command.add_mutually_exclusive_group().add_argument
+    add("--dry-run", action="store_true", help="only show the plan")
+    add("--cancel", action="store_true", help="end a rescue that has not replaced the pods yet, and resume the writes")
+
+
+COMMAND: Final = Command("rescue", "save the replicas' data, and restore it into a new topic", add_options=_add_options)

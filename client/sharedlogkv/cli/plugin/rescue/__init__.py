@@ -1,0 +1,18 @@
+"""`kubectl slkv rescue`: moves the data in the replicas' memory to a new topic.
+
+| step | done by | after an interruption, the next command |
+|---|---|---|
+| hold: no rollout, scaling or eviction | the operator | begins here |
+| stop the writes | each replica | begins with the hold |
+| save the best replica, and verify the file | this command | the same; it keeps the file if no replica is as good |
+| switch: create the topic, replace the pods | the operator | goes on with the restore |
+| restore the file | this command | restores it again, unless that has finished |
+
+Invariants:
+
+1. The switch is requested only while a verified file on the disk has all that the replicas have.
+2. The writes resume only after the request for the switch is withdrawn.
+3. One command owns a rescue. A later command takes it over, and the earlier one can then request nothing.
+
+`plan` and `survey` decide, without IO. `command`, `switch` and `saving` take the steps, through `cluster` and `files`.
+"""

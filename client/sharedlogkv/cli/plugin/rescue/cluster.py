@@ -1,0 +1,110 @@
+"""The resource and the pods of a store, as a rescue reads and changes them."""
+
+import asyncio
+import time
+from collections.abc import AsyncIterator, Callable
+from contextlib import AbstractAsyncContextManager
+from dataclasses import dataclass
+from typing import Final
+
+from sharedlogkv.cli.connection import Connection
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.plugin.admin_port import fetch_statuses
+from sharedlogkv.cli.plugin.discovery import RESOURCE, Credentials, StoreResource
+from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.report import is_ready
+from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest
+from sharedlogkv.cli.plugin.rescue.survey import Survey
+from sharedlogkv.client.transport import Transport
+
+POLL_SECONDS: Final = 0.5
+TOPIC_ID_VARIABLE: Final = "SLKV_REPLICA_TOPIC_ID"
+
+
+@dataclass(frozen=True, slots=True)
+class RescuedStore:
+    """A store on a cluster. All methods raise `CommandFailed`.
+
+    Attributes:
+        resource: the store when the command began.
+        credentials: for the admin ports.
+        connect: connects to any ready replica.
+        connect_to_pod: connects to one replica.
+    """
+
+    resource: StoreResource
+    credentials: Credentials
+    connect: Callable[[], AbstractAsyncContextManager[Connection]]
+    connect_to_pod: Callable[[str], AbstractAsyncContextManager[Transport]]
+
+    @property
+    def timeout_seconds(self) -> float:
+        """The time that a passing problem may last."""
+        return self.resource.kubectl.timeout_seconds
+
+    async def read(self) -> Progress:
+        """Return the present resource."""
+        manifest = await self.resource.kubectl.get(f"{RESOURCE}/{self.resource.name}")
+        if manifest["metadata"]["uid"] != self.resource.manifest["metadata"]["uid"]:
+            raise CommandFailed("the store was deleted and created again", ExitStatus.CONDITION_FAILED)
+        return Progress(manifest)
+
+    async def poll(self, seconds: float, *, awaited: str) -> AsyncIterator[Progress]:
+        """Yield the present resource again and again, and fail after `seconds`."""
+        deadline = time.monotonic() + seconds
+        while True:
+            yield (progress := await self.read())
+            if time.monotonic() > deadline:
+                advice = f"`kubectl slkv status {self.resource.name}` may say why"
+                cause = progress.rescue.get("problem") or advice
+                raise CommandFailed(f"waited {seconds:g} s for {awaited}; {cause}", ExitStatus.UNAVAILABLE)
+            await asyncio.sleep(POLL_SECONDS)
+
+    def read_for_update(self) -> AsyncIterator[Progress]:
+        """Yield the present resource for each attempt to `write`."""
+        return self.poll(self.timeout_seconds, awaited="a pause in the changes of the resource")
+
+    async def write(
+        self, seen: Progress, request: RescueRequest | None, changes: Manifest, *, is_dry_run: bool = False
+    ) -> bool:
+        """Set or remove the annotation, and patch the spec. Return False if the resource is no longer as `seen`."""
+        version = seen.manifest["metadata"]["resourceVersion"]
+        metadata = {"resourceVersion": version, "annotations": {ANNOTATION: request and request.encode()}}
+        name, patch = f"{RESOURCE}/{self.resource.name}", {"metadata": metadata, "spec": changes}
+        return await self.resource.kubectl.patch(name, patch, is_dry_run=is_dry_run)
+
+    async def survey(self) -> Survey:
+        """Return the state of the running replicas."""
+        return await self._survey(None, lambda _: True)
+
+    async def stop_writes(self) -> Survey:
+        """Return once each replica that answers has stopped its writes."""
+        return await self._set_writes("/writes/stop", "Stopped")
+
+    async def resume_writes(self) -> Survey:
+        """Return once each replica that answers accepts writes."""
+        return await self._set_writes("/writes/resume", "Accepted")
+
+    async def has_ready_pod(self, topic_id: str) -> bool:
+        """Return whether pods are Ready, and all of them read this topic."""
+        ready = [pod["spec"]["containers"] for pod in await self.resource.list_pods() if is_ready(pod)]
+        variable = {"name": TOPIC_ID_VARIABLE, "value": topic_id}
+        return bool(ready) and all(any(variable in each.get("env", ()) for each in pod) for pod in ready)
+
+    async def _set_writes(self, path: str, state: str) -> Survey:
+        survey = await self._survey(path, lambda found: not found.list_pods_without(writes=state))
+        if pods := survey.list_pods_without(writes=state):
+            problem = f"the writes of {pods[0]} are not {state.lower()} after {self.timeout_seconds:g} s"
+            raise CommandFailed(f"{problem}; check Kafka, or raise --timeout", ExitStatus.UNAVAILABLE)
+        return survey
+
+    async def _survey(self, path: str | None, is_done: Callable[[Survey], bool]) -> Survey:
+        """Ask until all pods answer as wanted, or the timeout has passed. A pod may be starting or ending."""
+        deadline = time.monotonic() + self.timeout_seconds
+        while True:
+            pods = await self.resource.list_running_pods()
+            statuses, errors = await fetch_statuses(self.resource, pods, self.credentials, after_post=path)
+            survey = Survey(statuses, {pod: str(error) for pod, error in errors.items()})
+            if (not errors and is_done(survey)) or time.monotonic() > deadline:
+                return survey
+            await asyncio.sleep(POLL_SECONDS)

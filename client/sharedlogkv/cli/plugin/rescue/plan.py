@@ -1,0 +1,163 @@
+"""Decides whether a store can be rescued, from which copy, and into which topic."""
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Final, NamedTuple
+
+from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.rescue.patches import apply_patch, build_patch
+from sharedlogkv.cli.plugin.rescue.progress import Progress, describe_content
+from sharedlogkv.cli.plugin.rescue.survey import ReplicaCopy, Survey
+
+_TOPIC_CHARACTERS: Final = 249
+_BACKUP_ADVICE: Final = "`kubectl slkv backup NAME FILE --consistency eventual` saves the data"
+
+
+class RescueFile(NamedTuple):
+    """The absolute path of the file, and its first line if it exists and is verified."""
+
+    path: str
+    header: Header | None = None
+
+
+class Destination(NamedTuple):
+    """A topic in a Kafka."""
+
+    servers: str
+    topic: str
+
+
+@dataclass(frozen=True, slots=True)
+class RescuePlan:
+    """The remaining steps of a rescue.
+
+    Attributes:
+        file: the file.
+        source: the replica to save, or the first line of the file if it has the data already.
+        destination: the new topic.
+        switches: False if only the restore is left.
+        changes: the patch of the spec.
+        undo: the patch that takes it back.
+        risks: the reasons why data may be lost.
+    """
+
+    file: RescueFile
+    source: ReplicaCopy | Header
+    destination: Destination
+    switches: bool
+    changes: Manifest = field(default_factory=dict)
+    undo: Manifest = field(default_factory=dict)
+    risks: Sequence[str] = ()
+
+
+def needs_rescue(progress: Progress, survey: Survey, changes: Manifest) -> bool:
+    """Return False for a healthy store that is where `changes` want it. So a finished rescue can be repeated.
+
+    Raises:
+        CommandFailed: the store can't be rescued.
+    """
+    if not progress.topic.get("id"):
+        raise _refuse("the store has never had a topic, so it has no data to rescue")
+    spec = progress.bound_spec
+    if spec.get("writeMode", "").lower() == "readonly":
+        raise _refuse(f"another program fills the topic of a ReadOnly store, so it must refill it; {_BACKUP_ADVICE}")
+    if old := [pod for pod, status in survey.statuses.items() if "rescue" not in status.get("features", ())]:
+        raise _refuse(f"{min(old)} is of an earlier release, which can't stop its writes; {_BACKUP_ADVICE}")
+    is_healthy = any(each.follows_log for each in survey.copies) and not _has_loss(progress, survey)
+    return bool(progress.request) or progress.has_switched or not is_healthy or apply_patch(spec, changes) != spec
+
+
+def build_plan(progress: Progress, survey: Survey, changes: Manifest, file: RescueFile) -> RescuePlan:
+    """Return the plan for a store that `needs_rescue`. Without `changes`, those of an interrupted rescue apply.
+
+    Raises:
+        CommandFailed: there is no plan.
+    """
+    request, spec = progress.request, progress.bound_spec
+    if request is not None and request.is_cancelling:
+        raise _refuse("a cancellation has not finished; repeat it with --cancel first")
+    _check_file(progress, file)
+    if progress.has_switched and _locate(apply_patch(spec, changes)) == _locate(spec) and not _is_topic_gone(progress):
+        assert file.header is not None
+        return RescuePlan(file, file.header, _locate(spec), switches=False, changes=request.changes if request else {})
+    source = survey.choose_source(file.header)
+    if not changes and request is not None and not progress.has_switched:
+        changes = request.changes
+    wanted = _choose_spec(progress, changes, has_loss=_has_loss(progress, survey))
+    return RescuePlan(
+        file,
+        source,
+        _locate(wanted),
+        switches=True,
+        changes=build_patch(spec, wanted),
+        undo=build_patch(wanted, spec),
+        risks=survey.list_risks(source),
+    )
+
+
+def _check_file(progress: Progress, file: RescueFile) -> None:
+    """Refuse a file that is not of this rescue. After the switch, the file must exist."""
+    request, header = progress.request, file.header
+    if header is None:
+        if progress.has_switched:
+            where = f", which was saved as {request.file}" if request else ""
+            raise _refuse(
+                f"the old pods are replaced, and the data is in the rescue's file{where}; name it with --file"
+            )
+        return
+    metadata = progress.manifest["metadata"]
+    is_own = header.store_name.split("/")[-2:] == [metadata["namespace"], metadata["name"]]
+    if request is None:
+        is_own = is_own and progress.has_switched
+    else:
+        is_unrecorded = is_own and request.file == file.path and not progress.has_switched
+        is_own = is_unrecorded or request.content == describe_content(header)
+    if not is_own:
+        wanted = f"the one of {request.content}" if request and progress.has_switched else "a new one"
+        raise _refuse(f"{file.path} exists, and is not the file of this rescue; name {wanted} with --file")
+
+
+def _choose_spec(progress: Progress, changes: Manifest, *, has_loss: bool) -> Manifest:
+    spec = progress.bound_spec
+    wanted = apply_patch(spec, changes)
+    if spec.get("writeMode", "Leader").lower() != "leader":
+        wanted["writeMode"] = "Leader"
+    if _locate(wanted) != _locate(spec) or _is_topic_gone(progress):
+        return wanted
+    topic = spec["topic"]["name"]
+    if "name" in changes.get("topic", {}):
+        raise _refuse(f"a topic {topic} exists, and a rescue deletes none; name another one with --topic")
+    if not has_loss:
+        advice = "to move the store, name its new place with --topic or --bootstrap-servers"
+        raise _refuse(f"the topic {topic} is not known to have lost data, and an outage needs no rescue; {advice}")
+    return apply_patch(wanted, {"topic": {"name": _name_next_topic(topic)}})
+
+
+def _name_next_topic(topic: str) -> str:
+    """Return a name with the same prefix, so that ACLs and the operator's rules for tenants still fit."""
+    earlier = re.fullmatch(r"(.+)-rescued-([0-9]+)", topic)
+    stem, suffix = (earlier[1], f"-rescued-{int(earlier[2]) + 1}") if earlier else (topic, "-rescued-1")
+    return stem[: _TOPIC_CHARACTERS - len(suffix)] + suffix
+
+
+def _has_loss(progress: Progress, survey: Survey) -> bool:
+    is_recorded = progress.topic.get("lastCopy") or progress.topic.get("beginningLost") or _is_topic_gone(progress)
+    return bool(is_recorded) or any(each.is_last_copy or not each.is_complete for each in survey.copies)
+
+
+def _is_topic_gone(progress: Progress) -> bool:
+    return progress.find_condition("TopicReady").get("reason") == "TopicLost"
+
+
+def _locate(spec: Manifest) -> Destination:
+    servers, topic = spec["kafka"].get("bootstrapServers"), spec["topic"].get("name")
+    if not servers or not topic:
+        raise CommandFailed("--patch must not remove kafka.bootstrapServers or topic.name", ExitStatus.USAGE)
+    return Destination(servers, topic)
+
+
+def _refuse(message: str) -> CommandFailed:
+    return CommandFailed(message, ExitStatus.CONDITION_FAILED)

@@ -1,0 +1,110 @@
+"""The progress of a rescue, as the resource has it: the command's annotation, and the operator's `status.rescue`."""
+
+import json
+from dataclasses import dataclass, field
+from typing import Final, Self
+
+from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.plugin.kubectl import Manifest
+from sharedlogkv.cli.plugin.rescue.patches import apply_patch
+
+ANNOTATION: Final = "sharedlog.dev/rescue"
+_MEMBERS: Final = {
+    "topicId": ("topic_id", str),
+    "run": ("run", str),
+    "file": ("file", str),
+    "content": ("content", str),
+    "changes": ("changes", dict),
+    "to": ("to", str),
+    "undo": ("undo", dict),
+    "cancelling": ("is_cancelling", bool),
+}
+
+
+def describe_content(header: Header) -> str:
+    """Return the words by which a rescue recognizes its file, also under another name."""
+    return f"store {header.store} at revision {header.revision} with {header.expected_keys} keys"
+
+
+@dataclass(frozen=True, slots=True)
+class RescueRequest:
+    """The annotation. The operator reads only `topic_id` and `to`.
+
+    Attributes:
+        topic_id: the topic that the store leaves.
+        run: random id of the command that owns the rescue.
+        file: the absolute path of the file.
+        content: `describe_content` of the file, once it is verified.
+        changes: the planned patch of the spec.
+        to: `SERVERS/TOPIC`. It requests the switch, and comes together with the changes.
+        undo: the patch that takes the changes back, while the spec has them.
+        is_cancelling: the writes may have resumed.
+    """
+
+    topic_id: str
+    run: str = ""
+    file: str = ""
+    content: str = ""
+    changes: Manifest = field(default_factory=dict)
+    to: str = ""
+    undo: Manifest = field(default_factory=dict)
+    is_cancelling: bool = False
+
+    @classmethod
+    def parse(cls, text: str) -> Self | None:
+        """Return None if the text is no request."""
+        try:
+            found = json.loads(text)
+            return cls(**{name: kind(found[member]) for member, (name, kind) in _MEMBERS.items() if member in found})
+        except (TypeError, ValueError):
+            return None
+
+    def encode(self) -> str:
+        """Return the value of the annotation."""
+        return json.dumps({member: value for member, (name, _) in _MEMBERS.items() if (value := getattr(self, name))})
+
+
+@dataclass(frozen=True, slots=True)
+class Progress:
+    """One version of the resource."""
+
+    manifest: Manifest
+
+    @property
+    def topic(self) -> Manifest:
+        """`status.topic`; empty if the store never had a topic."""
+        return dict(self.manifest.get("status", {}).get("topic", {}))
+
+    @property
+    def rescue(self) -> Manifest:
+        """`status.rescue`; empty if the operator knows of no rescue."""
+        return dict(self.manifest.get("status", {}).get("rescue", {}))
+
+    @property
+    def has_switched(self) -> bool:
+        """True if the store has its new topic, and no command has asked to leave this one too."""
+        request = self.request
+        is_leaving = request is not None and request.topic_id == self.topic["id"]
+        return self.rescue.get("state") == "Restoring" and not is_leaving
+
+    @property
+    def request(self) -> RescueRequest | None:
+        """The annotation, unless it is left over from a finished rescue."""
+        request = RescueRequest.parse(self.manifest["metadata"].get("annotations", {}).get(ANNOTATION, ""))
+        return request if request and request.topic_id in (self.topic.get("id"), self.rescue.get("topicId")) else None
+
+    @property
+    def undo(self) -> Manifest:
+        """The patch that makes the spec name the bound topic again."""
+        return self.request.undo if self.request and not self.has_switched else {}
+
+    @property
+    def bound_spec(self) -> Manifest:
+        """The spec of the bound topic, with its name."""
+        return apply_patch(apply_patch(self.manifest["spec"], self.undo), {"topic": {"name": self.topic["name"]}})
+
+    def find_condition(self, kind: str) -> Manifest:
+        """Return a condition; empty unless the operator has written it for the present spec."""
+        wanted = kind, self.manifest["metadata"]["generation"]
+        conditions = self.manifest.get("status", {}).get("conditions", ())
+        return next((each for each in conditions if (each["type"], each.get("observedGeneration")) == wanted), {})

@@ -1,0 +1,58 @@
+"""Stops the writes, and brings all data of the replicas into a verified file."""
+
+from sharedlogkv.cli.backup.header import Header
+from sharedlogkv.cli.backup.replicas import read_summary
+from sharedlogkv.cli.backup.restore import verify_file
+from sharedlogkv.cli.backup.save import save_replica
+from sharedlogkv.cli.errors import CommandFailed, ExitStatus
+from sharedlogkv.cli.plugin.rescue.cluster import RescuedStore
+from sharedlogkv.cli.plugin.rescue.files import locate
+from sharedlogkv.cli.plugin.rescue.plan import RescuePlan
+from sharedlogkv.cli.plugin.rescue.survey import ReplicaCopy, list_gaps, refuse_risks
+from sharedlogkv.cli.terminal import streams
+from sharedlogkv.cli.terminal.text import format_count
+from sharedlogkv.client import Unavailable
+from sharedlogkv.client.messages import Request
+from sharedlogkv.client.transport import Transport
+
+
+async def save_data(store: RescuedStore, plan: RescuePlan, *, allows_data_loss: bool) -> Header:
+    """Return the first line of the file. The replicas may have changed since the plan, so they are judged again."""
+
+    def accept(risks: list[str]) -> None:
+        refuse_risks(risks, allows_data_loss=allows_data_loss)
+        for risk in risks:
+            streams.note(f"warning: {risk}")
+
+    streams.note("stopping the writes")
+    survey = await store.stop_writes()
+    source, file = survey.choose_source(plan.file.header), locate(plan.file.path)
+    accept(survey.list_risks(source))
+    if isinstance(source, ReplicaCopy):
+        streams.note(f"saving {source.pod}")
+        async with store.connect_to_pod(source.pod) as transport:
+            await _require_same_map(transport, source)
+            if source.follows_log or (isinstance(plan.source, ReplicaCopy) and plan.source.follows_log):
+                accept(await _catch_up(transport))
+            await save_replica(transport, file, replaces=plan.file.header is not None)
+    header = verify_file(file).header
+    accept(list_gaps(header, planned=plan.source))
+    (await store.survey()).require_unchanged(header)
+    streams.note(f"verified {format_count(header.expected_keys, 'key')} of revision {header.revision} in {file.text}")
+    return header
+
+
+async def _require_same_map(transport: Transport, source: ReplicaCopy) -> None:
+    """Refuse a replica that has restarted with less data. It must not replace the file of an earlier attempt."""
+    _, state = await read_summary(transport, accounts="count")
+    if (state.is_complete, state.revision) < (source.is_complete, source.revision):
+        raise CommandFailed(f"{source.pod} has lost data a moment ago", ExitStatus.UNAVAILABLE)
+
+
+async def _catch_up(transport: Transport) -> list[str]:
+    """Let the replica apply every acknowledged write. Return the risk if the log does not confirm that."""
+    try:
+        await transport.call(Request("GET", "/v1/backup", {"consistency": "linearizable", "accounts": "count"}))
+    except Unavailable as error:
+        return [f"the log does not confirm that the replica has every write ({error.code or error})"]
+    return []

@@ -1,0 +1,172 @@
+"""The plan of a rescue, and its choice of a copy and of a file. tests/e2e/test_rescue.py carries plans out."""
+
+from dataclasses import replace
+
+import pytest
+
+from sharedlogkv.cli.arguments import parse_arguments
+from sharedlogkv.cli.backup.header import AccountSummary, Header
+from sharedlogkv.cli.backup.replicas import MapState
+from sharedlogkv.cli.errors import CommandFailed
+from sharedlogkv.cli.plugin.rescue.files import find_file
+from sharedlogkv.cli.plugin.rescue.options import RescueOptions
+from sharedlogkv.cli.plugin.rescue.patches import apply_patch
+from sharedlogkv.cli.plugin.rescue.plan import RescueFile, build_plan, needs_rescue
+from sharedlogkv.cli.plugin.rescue.progress import ANNOTATION, Progress, RescueRequest, describe_content
+from sharedlogkv.cli.plugin.rescue.screen import format_plan
+from sharedlogkv.cli.plugin.rescue.survey import Survey, list_gaps, refuse_risks
+
+NEW_FILE = RescueFile("/rescue.slkv.gz")
+HEADER = Header(7, "", 3, store="s", store_name="cluster/shop/orders")
+SAVED = NEW_FILE._replace(header=HEADER)
+MOVE = {"topic": {"name": "shop.next"}}
+REQUEST = RescueRequest("old", "run", SAVED.path, describe_content(HEADER), MOVE)
+
+
+def build_progress(request=None, *, name="shop.orders", reason="Verified", has_switched=False, **spec):
+    annotations = {ANNOTATION: request.encode()} if request else {}
+    metadata = {"name": "orders", "namespace": "shop", "generation": 1, "annotations": annotations}
+    status = {
+        "topic": {"id": "old", "name": name},
+        "conditions": [{"type": "TopicReady", "reason": reason, "observedGeneration": 1}],
+    }
+    if has_switched:
+        status |= {"topic": {"id": "new", "name": "shop.next"}, "rescue": {"topicId": "old", "state": "Restoring"}}
+    spec = {"kafka": {"bootstrapServers": "old:9092"}, "writeMode": "Leader", **spec}
+    return Progress({"metadata": metadata, "spec": spec, "status": status})
+
+
+def replica(revision=7, *, position=0, complete=True, lost=False, detached=False, **members):
+    return {
+        "features": ["rescue"],
+        "writeMode": "Leader",
+        "writes": "Stopped",
+        "map": {"complete": complete, "lastCopy": lost or detached, "detached": detached},
+        "store": {"id": "s", "revision": revision, "keys": 3},
+        "log": {"position": position, "unavailableSeconds": 0},
+        "restore": {"state": "None"},
+        "warnings": [],
+        **members,
+    }
+
+
+def survey(*statuses, **silent):
+    return Survey(dict(zip("abcd", statuses, strict=False)), silent)
+
+
+def plan(progress, found, changes=None, file=NEW_FILE):
+    assert needs_rescue(progress, found, changes or {})
+    return build_plan(progress, found, changes or {}, file)
+
+
+@pytest.mark.parametrize(
+    ("progress", "changes", "destination"),
+    [
+        (build_progress(reason="TopicLost"), {}, "old:9092/shop.orders"),
+        (build_progress(), {}, "old:9092/shop.orders-rescued-1"),
+        (build_progress(name="shop.orders-rescued-9"), {}, "old:9092/shop.orders-rescued-10"),
+        (build_progress(name="x" * 249), {}, f"old:9092/{'x' * 239}-rescued-1"),
+        (build_progress(), MOVE, "old:9092/shop.next"),
+        (build_progress(), {"kafka": {"bootstrapServers": "new:9092"}}, "new:9092/shop.orders"),
+    ],
+)
+def test_the_new_topic_keeps_the_name_if_it_is_free(progress, changes, destination):
+    assert "/".join(plan(progress, survey(replica(lost=True)), changes).destination) == destination
+
+
+@pytest.mark.parametrize("changes", [{}, MOVE])
+def test_the_repetition_of_a_finished_rescue_does_nothing(changes):
+    finished = build_progress(replace(REQUEST, topic_id="former"), name="shop.next")
+    assert not needs_rescue(finished, survey(replica()), changes)
+
+
+def test_the_source_is_complete_and_then_has_the_most_records():
+    found = survey(replica(9, complete=False), replica(6), replica(7, position=1), replica(7, position=2))
+    planned = plan(build_progress(), found)
+    assert (planned.source.pod, planned.risks) == ("d", [])
+
+
+def test_a_backup_prefers_a_complete_map_and_a_last_copy_to_a_higher_revision():
+    last = MapState("log", 7, is_complete=True, is_last_copy=True)
+    for other in (replace(last, revision=9, is_complete=False), MapState("new", 9, True, is_last_copy=False)):
+        assert (last.is_better_than(other), other.is_better_than(last)) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("found", "words"),
+    [
+        (survey(replica(complete=False)), "no complete copy"),
+        (survey(replica(lost=True), z="timeout"), "z does not answer"),
+        (survey(replica(detached=True), replica(9, complete=False)), "b is incomplete, but has later writes"),
+    ],
+)
+def test_a_possible_loss_is_shown_and_needs_its_own_option(found, words):
+    planned = plan(build_progress(), found)
+    assert words in format_plan(planned, found)[-1]
+    refuse_risks(planned.risks, allows_data_loss=True)
+    with pytest.raises(CommandFailed, match=f"{words}.*--allow-data-loss"):
+        refuse_risks(planned.risks, allows_data_loss=False)
+
+
+@pytest.mark.parametrize(
+    ("progress", "found", "file", "words"),
+    [
+        (build_progress(writeMode="ReadOnly"), survey(replica()), NEW_FILE, "ReadOnly"),
+        (build_progress(), survey(replica(features=[])), NEW_FILE, "earlier release"),
+        (build_progress(), survey(), NEW_FILE, "no running replica has data"),
+        (build_progress(), survey(replica(restore={"state": "Running"})), NEW_FILE, "no running replica has data"),
+        (build_progress(), survey(replica(log={"position": 0, "unavailableSeconds": 9})), NEW_FILE, "an outage"),
+        (build_progress(), survey(replica(lost=True)), SAVED, "not the file of this rescue"),
+        (build_progress(RescueRequest("old", is_cancelling=True)), survey(replica()), NEW_FILE, "--cancel first"),
+        (build_progress(REQUEST, has_switched=True), survey(), NEW_FILE, "saved as /rescue.slkv.gz"),
+        (build_progress(replace(REQUEST, content="other"), has_switched=True), survey(), SAVED, "the one of other"),
+    ],
+)
+def test_a_rescue_that_cannot_work_is_refused_before_any_change(progress, found, file, words):
+    with pytest.raises(CommandFailed, match=words):
+        plan(progress, found, file=file)
+
+
+def test_an_interrupted_rescue_keeps_its_changes_and_can_take_them_back():
+    before = build_progress(writeMode="Leaderless", kafka={"bootstrapServers": "old:9092", "sasl": {"user": "a"}})
+    words = ["rescue", "orders", "--bootstrap-servers=new:9092", '--patch={"kafka":{"sasl":null,"tls":{}}}']
+    first = plan(before, survey(replica()), RescueOptions.parse(parse_arguments(words, {}, is_plugin=True)).changes)
+    spec = apply_patch(before.manifest["spec"], first.changes)
+    assert spec == {"writeMode": "Leader", "kafka": {"bootstrapServers": "new:9092", "tls": {}}}
+    interrupted = build_progress(replace(REQUEST, changes=first.changes, undo=first.undo), **spec)
+    assert plan(interrupted, survey(replica())) == first
+    assert apply_patch(spec, interrupted.undo) == before.manifest["spec"]
+
+
+@pytest.mark.parametrize("found", [survey(), survey(replica(6)), survey(replica(complete=False))])
+def test_a_saved_file_is_not_replaced_by_a_worse_replica(found):
+    assert plan(build_progress(REQUEST), found, file=SAVED).source == HEADER
+
+
+def test_after_the_switch_the_same_file_goes_into_the_new_topic_or_into_another_one():
+    progress, awaiting = build_progress(REQUEST, has_switched=True), survey(replica(0, restore={"state": "Awaited"}))
+    renamed = SAVED._replace(path="/copy")
+    assert not plan(progress, awaiting, MOVE, renamed).switches
+    again = plan(progress, awaiting, {"topic": {"name": "shop.third"}}, renamed)
+    assert (again.switches, again.source) == (True, HEADER)
+
+
+@pytest.mark.parametrize("other", [replica(8), replica(writes="Accepted")])
+def test_a_write_after_the_file_prevents_the_switch(other):
+    survey(replica(), replica(6)).require_unchanged(HEADER)
+    with pytest.raises(CommandFailed, match="b may have writes"):
+        survey(replica(), other).require_unchanged(HEADER)
+
+
+def test_a_file_with_less_than_the_plan_or_without_the_users_is_a_risk():
+    without_users = replace(HEADER, accounts=AccountSummary(1, 1, is_auth_enabled=True, missing_because="no admin"))
+    files = [HEADER, replace(HEADER, revision=6), without_users]
+    assert [len(list_gaps(each, planned=HEADER)) for each in files] == [0, 1, 1]
+
+
+def test_the_file_must_be_a_new_regular_file(tmp_path):
+    (tmp_path / "notes").write_text("not a backup")
+    assert find_file(build_progress(), str(tmp_path)).path.startswith(f"{tmp_path}/shop.orders-rescue-")
+    for path, words in [("/dev/null", "no regular file"), ("notes", "not a backup"), ("notes/file", "can't write")]:
+        with pytest.raises(CommandFailed, match=words):
+            find_file(build_progress(), str(tmp_path / path))
