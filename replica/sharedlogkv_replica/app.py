@@ -21,6 +21,7 @@ import functools
 import logging
 import random
 import socket
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -57,12 +58,13 @@ from sharedlogkv_replica.ports.counters import PortCounters
 from sharedlogkv_replica.ports.limits import Limits
 from sharedlogkv_replica.ports.mover import ClientMover
 from sharedlogkv_replica.ports.transfers import Transfers
-from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import MapSummary, PeerReport
 from sharedlogkv_replica.replication.leadership.leader_mode import LeaderSettings
 from sharedlogkv_replica.replication.replica import COMPILED, VERSION, Replica
 from sharedlogkv_replica.replication.resources.load import READS, RECORDS
 from sharedlogkv_replica.replication.resources.meter import Meter, ProcessMeter
 from sharedlogkv_replica.replication.resources.shortage_limiter import ShortageLimiter
+from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.peer_start import SMALL_LOG_OFFSETS, PeerStartSettings
 from sharedlogkv_replica.replication.start.progress import Source
 from sharedlogkv_replica.service.audit import AuditLog
@@ -142,8 +144,10 @@ class App:
         )
         leader = _leader_settings(config, random.random() if jitter is None else jitter)
         self._peer_host = parse_address(leader.address)[0] if leader is not None and leader.address else None
-        self.replica = Replica(
-            self._log,
+        if leader is not None and self.peer_endpoint is not None:
+            connector = self.peer_endpoint.connector
+            leader = replace(leader, connect=connector.connect_to, ask_peer=connector.ask_about_map)
+        settings = ReplicaSettings(
             name=config.name,
             write_mode=config.write_mode,
             write_timeout_seconds=config.write_timeout_seconds,
@@ -152,15 +156,14 @@ class App:
             first_offset=Position(config.first_offset),
             lost_revision=config.lost_revision,
             leader=leader,
-            connect=None if self.peer_endpoint is None else self.peer_endpoint.connector.connect_to,
             peer_start=self._build_peer_start(leader, small_log_offsets),
             shed_at_lag_seconds=config.shed_at_lag_seconds,
             idempotency_seconds=config.idempotency_seconds,
             awaits_restore=config.await_restore,
             records_users=config.record_users,
-            meter=meter,
             plan=plan,
         )
+        self.replica = Replica(self._log, settings, meter)
         budget = self.replica.budget
         self.peers = self._build_peer_server(config)
         internal_files = config.internal_tls_certificate_file, config.internal_tls_key_file
@@ -287,7 +290,14 @@ class App:
         tls = None
         if config.internal_tls_ca_file is not None and config.internal_tls_name is not None:
             tls = TlsClient(self._reloader, ca_file=config.internal_tls_ca_file, server_name=config.internal_tls_name)
-        return PeerEndpoint(config.name, config.peer_secret_file, tls=tls, log_id=self._log_id, report=self._report)
+        return PeerEndpoint(
+            config.name,
+            config.peer_secret_file,
+            tls=tls,
+            log_id=self._log_id,
+            report=self._report,
+            summarize_map=self._summarize_map,
+        )
 
     def _build_peer_start(self, leader: LeaderSettings | None, small_log_offsets: int) -> PeerStartSettings | None:
         if leader is None or self.peer_endpoint is None or self._config.start_from is Source.LOG:
@@ -321,6 +331,10 @@ class App:
     def _report(self) -> PeerReport:
         assert self.replica.leader_mode is not None, "only the write mode Leader connects to peers"
         return self.replica.leader_mode.build_report()
+
+    def _summarize_map(self) -> MapSummary:
+        assert self.replica.leader_mode is not None, "only the write mode Leader connects to peers"
+        return self.replica.leader_mode.summarize_map()
 
     def _load_access(self, content: Content) -> None:
         policy = content.parse(parse_access_policy)

@@ -63,7 +63,7 @@ class NotReady(ReplicaError):
 
 
 class MapDiffers(NotReady):
-    """The replica has dropped its map because of a difference (`core/repair/turns.py`)."""
+    """The replica has dropped its map for a replay (`core/repair/rules.py`)."""
 
 
 class RecordTooLarge(ReplicaError):
@@ -245,7 +245,7 @@ class OutcomeUnknown(ReplicaError):
 
 
 class LogReplaced(ReplicaError):
-    """The topic was deleted and created again: its id differs from the followed one. The map is worthless."""
+    """The topic was deleted and created again: its id differs from the followed one."""
 
 
 class LogTruncated(ReplicaError):

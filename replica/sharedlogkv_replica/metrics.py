@@ -77,6 +77,7 @@ gauge log_token_unavailable_seconds: Seconds since the renewal of Kafka's access
 gauge open_transaction_seconds: Seconds for which another program's open transaction has held up the log; 0 without one.
 counter foreign_records: Records that another program has written while a leader counts the changes.
 gauge digest_differs: 1 while the map differs from the leader's digests, or is damaged.
+gauge last_copy: 1 while the map may have data that the log has lost.
 counter digest_differences{found_by}: Times that the map began to differ, by the check (`digest`, `recount`).
 counter follower_starts: Times that the replica began to follow the log. More than 1: it has dropped a map.
 counter apply_cpu_seconds: CPU time for fetching, decoding and applying records.
@@ -242,6 +243,7 @@ def _read_replica(replica: Replica, service: ServiceCounters, http: PortCounters
         "log_token_unavailable_seconds": 0 if token_outage is None else token_outage.seconds,
         "open_transaction_seconds": follower.open_transaction.seconds,
         "digest_differs": state.digest_check.difference is not None,
+        "last_copy": state.verdict.is_last_copy,
         "digest_differences": {check.value: count for check, count in replica.repairer.differences.items()},
         "follower_starts": follower.starts,
         **_select(state.load, "apply_cpu_seconds", "applied_bytes", "fetch_wait_seconds", "serve_cpu_seconds"),

@@ -1371,6 +1371,13 @@ components:
         keys: {type: integer, minimum: 0}
         time: {description: By the replica's clock., type: string, format: date-time}
         problem: {description: "The reason of a warning that the store may lack keys, or empty.", type: string}
+        replica: {description: "The replica that has answered. The pages name it too.", type: string}
+        map:
+          type: object
+          properties:
+            lastCopy: {description: The replica may have data that the log has lost., type: boolean}
+            complete: {description: "False if it lacks data, or its data is wrong.", type: boolean}
+            detached: {description: It no longer follows the log., type: boolean}
         store:
           type: object
           required: [id, name]

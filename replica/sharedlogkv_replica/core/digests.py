@@ -66,6 +66,7 @@ class Digest:
         sums: the sums at this position.
         donors: replicas that can send a snapshot, the best one first.
         request_sum: the request ids at this position.
+        first_offset: the leader's accepted beginning of the log. A map with another one rightly has other keys.
     """
 
     log_id: str
@@ -73,6 +74,11 @@ class Digest:
     sums: Sums
     donors: tuple[Donor, ...] = ()
     request_sum: RequestSum | None = None
+    first_offset: int = 0
+
+    def describes(self, log_id: str | None, offset: int) -> bool:
+        """Return whether the digest counts in a header at this offset of this log."""
+        return self.position == offset and self.log_id == log_id
 
 
 def encode_digest(digest: Digest) -> dict[str, object]:
@@ -83,6 +89,8 @@ def encode_digest(digest: Digest) -> dict[str, object]:
         "position": digest.position,
         "sums": list(digest.sums),
     }
+    if digest.first_offset:
+        fields["firstOffset"] = digest.first_offset
     if digest.donors:
         fields["donors"] = [list(donor) for donor in digest.donors]
     if digest.request_sum is not None:
@@ -108,6 +116,7 @@ def _decode_fields(fields: Mapping[str, object]) -> Digest:
         sums=Sums(_integer(keys), _integer(leases), _integer(records)),
         donors=tuple(_decode_donor(each) for each in _items(fields.get("donors", []))),
         request_sum=_decode_request_sum(fields["requests"]) if "requests" in fields else None,
+        first_offset=_integer(fields.get("firstOffset", 0)),
     )
 
 

@@ -11,6 +11,10 @@ Endpoints:
         valid for 30 seconds. `/status` shows the new owner when the take-over has ended.
     POST /revisions/lost?through=REVISION: Makes the store skip revisions that its log has lost. `store.skippedTo` in
         `/status` shows the result. A repetition changes nothing.
+    POST /loss/accept: Gives up the data that a damaged log lacks (`LogDamaged`). All replicas replay the log, and the
+        store skips revisions. Without this warning, nothing happens.
+    POST /writes/stop: Stops the writes and the expiry of leases: on this replica at once, and through the log on all.
+    POST /writes/resume: Ends the stop.
     POST /connections/move?share=SHARE: Moves clients (docs/production.md#moving-clients) with this share of the load,
         or with `by=count` of the connections. It chooses at most `limit` connections, and by load none above
         `maxShare`. It also ends up to `bounces` new ones. The body of the 202 is the number of chosen connections.
@@ -80,6 +84,9 @@ class AdminHandler:
             _build_command("/leader/transfer", _ADMIN, self._transfer, parameter="to"),
             _build_command("/take-over", _ADMIN, self._take_over, parameter="store"),
             _build_command("/revisions/lost", _ADMIN, self._skip_revisions, parameter="through"),
+            _build_request("/loss/accept", replica.repairer.accept_loss),
+            _build_request("/writes/stop", functools.partial(replica.write_path.request_stop, stops=True)),
+            _build_request("/writes/resume", functools.partial(replica.write_path.request_stop, stops=False)),
             Endpoint((b"POST",), "/connections/move", _ADMIN, self._route_move),
         ]
         self.router = Router(guard, endpoints)
@@ -152,6 +159,20 @@ class AdminHandler:
 def _build_page(path: str, permission: Permission | None, render: Callable[[], Response]) -> Endpoint:
     """Return an endpoint for GET and HEAD that ignores the query."""
     return Endpoint(READ_METHODS, path, permission, lambda *_: render)
+
+
+def _build_request(path: str, begin: Callable[[], None]) -> Endpoint:
+    """Return an endpoint for an admin's POST without parameters. `/status` shows the result of `begin`."""
+
+    def run() -> Response:
+        begin()
+        return Response(202, _TEXT, b"requested\n")
+
+    def route(_request: Request, query: bytes, _key: bytes) -> Callable[[], Answer]:
+        parse_query(query, frozenset())
+        return run
+
+    return Endpoint((b"POST",), path, _ADMIN, route)
 
 
 def _build_command(path: str, permission: Permission, run: Callable[[str], Answer], *, parameter: str) -> Endpoint:

@@ -55,7 +55,7 @@ class BackupEndpoints:
 
     def _render_summary(self, request: Request, wanted_accounts: str | None) -> Response:
         keys = self._service.backups.count_keys(request)
-        identity, restore, problem = self._service.backups.describe_source()
+        identity, restore, problem, map_state = self._service.backups.describe_source()
         store: JsonObject = {"id": identity.store_id, "name": identity.owner}
         if identity.previous_store_id:
             store["takenOverFrom"] = identity.previous_store_id
@@ -65,7 +65,9 @@ class BackupEndpoints:
         document: JsonObject = {"revision": self._service.state.revision, "keys": keys, "store": store}
         if (accounts := self._service.backups.get_accounts()) is not None:
             document["accounts"] = self._describe_accounts(request, accounts, wanted_accounts)
-        return self._render(document | {"time": datetime.fromtimestamp(clock.unix_seconds(), UTC), "problem": problem})
+        return self._render(
+            document | {"time": datetime.fromtimestamp(clock.unix_seconds(), UTC), "problem": problem, "map": map_state}
+        )
 
     def _describe_accounts(self, request: Request, accounts: Accounts, wanted: str | None) -> JsonObject:
         """Return the accounts in one piece, so that they belong to the summary's revision. Their size is limited."""
@@ -104,6 +106,7 @@ class BackupEndpoints:
         return self._render(document)
 
     def _render(self, document: JsonObject) -> Response:
+        document["replica"] = self._service.backups.replica_name
         return Response(200, NO_STORE + JSON_TYPE + state_headers(self._service.state), orjson.dumps(document))
 
 

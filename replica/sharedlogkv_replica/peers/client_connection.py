@@ -136,7 +136,9 @@ class PeerClientConnection(asyncio.Protocol):
         """Send a report, even if the connection is full. The peer answers it at once."""
         report = self._report()
         self.send(
-            ReportRequest(report.position, report.is_eligible, report.donor_address, report.awaits_digest),
+            ReportRequest(
+                report.position, report.is_eligible, report.donor_address, report.awaits_digest, report.confirmed_at
+            ),
             self._on_report_response,
             size_bytes=MESSAGE_OVERHEAD_BYTES + len(report.donor_address),
         )

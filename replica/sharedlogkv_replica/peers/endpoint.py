@@ -14,7 +14,7 @@ from sharedlogkv_replica.peers.messages import frame_limit_bytes
 from sharedlogkv_replica.peers.remote_leader import PeerConnector, connect_tcp
 from sharedlogkv_replica.peers.server import PeerServer
 from sharedlogkv_replica.peers.server_state import PeerServerState
-from sharedlogkv_replica.replication.leadership.leader import Leader, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import Leader, MapSummary, PeerReport
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 
 logger = logging.getLogger(__name__)
@@ -37,6 +37,7 @@ class PeerEndpoint:
         tls: TlsClient | None,
         log_id: Callable[[], str | None],
         report: Callable[[], PeerReport],
+        summarize_map: Callable[[], MapSummary],
     ) -> None:
         """Create the client side; connections are opened by `connector`.
 
@@ -46,6 +47,7 @@ class PeerEndpoint:
             tls: encrypts the connections to leaders; None means plain TCP.
             log_id: returns the id of the log that this replica follows; None before it follows one.
             report: returns the state that the client sends to the leader once a second.
+            summarize_map: returns the summary of this replica's map.
         """
         try:
             read_secret(secret_file)
@@ -58,6 +60,7 @@ class PeerEndpoint:
             report,
             counters=self.client_counters,
             connect=functools.partial(connect_tcp, tls=tls),
+            summarize_map=summarize_map,
         )
 
     def build_server(
@@ -73,6 +76,7 @@ class PeerEndpoint:
         state = PeerServerState(
             leader,
             donor=donor,
+            summarize_map=self.connector.summarize_map,
             on_report=on_report,
             on_peer_lost=on_peer_lost,
             identify=self._identity_provider,

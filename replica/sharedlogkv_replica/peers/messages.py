@@ -42,6 +42,7 @@ from sharedlogkv_replica.errors import (
     PeerFault,
     PeerRefused,
 )
+from sharedlogkv_replica.replication.leadership.leader import MapSummary
 from sharedlogkv_replica.replication.start.exchange import SnapshotOffer, SnapshotTerms
 
 PROTOCOL_VERSION: Final = 2
@@ -69,7 +70,9 @@ class WriteRequest(msgspec.Struct, frozen=True, array_like=True, tag=1, gc=False
 
 
 class ReadIndexRequest(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=False):
-    """Asks for the offset up to which a linearizable read must have applied the log."""
+    """Asks for the offset up to which a linearizable read must have applied the log. `map` is the client's."""
+
+    map: MapSummary | None = None
 
 
 class LeadershipRequest(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):
@@ -88,6 +91,7 @@ class ReportRequest(msgspec.Struct, frozen=True, array_like=True, tag=4, gc=Fals
     eligible: bool
     donor_address: str = ""
     awaits_digest: bool = False
+    confirmed_at: Offset | None = None
 
 
 class SnapshotRequest(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):
@@ -139,7 +143,7 @@ class ErrorResponse(msgspec.Struct, frozen=True, array_like=True, tag=2, gc=Fals
 
 
 class ReadIndexResponse(msgspec.Struct, frozen=True, array_like=True, tag=3, gc=False):
-    """The read index; None if the peer has no valid lease."""
+    """The read index; None if the peer has no valid lease, or its offsets may not be the client's."""
 
     number: int
     index: Offset | None
@@ -153,10 +157,11 @@ class LeadershipResponse(msgspec.Struct, frozen=True, array_like=True, tag=4, gc
 
 
 class ReportResponse(msgspec.Struct, frozen=True, array_like=True, tag=5, gc=False):
-    """Acknowledges a report. For `is_stalled` see `Leader`."""
+    """Acknowledges a report. For `is_stalled` see `Leader`. `map` is the server's."""
 
     number: int
     is_stalled: bool = False
+    map: MapSummary = MapSummary()
 
 
 class HandOverResponse(msgspec.Struct, frozen=True, array_like=True, tag=20, gc=False):

@@ -37,7 +37,7 @@ from sharedlogkv_replica.peers.messages import (
     ReportResponse,
 )
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
-from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.leader import MapSummary, PeerReport
 
 logger = logging.getLogger(__name__)
 
@@ -65,6 +65,7 @@ class PeerConnector:
         limits: limits of each connection.
         counters: counters of all connections together.
         connect: connects a protocol object to an address.
+        summarize_map: returns the summary of this replica's map.
     """
 
     identify: Callable[[], PeerIdentity]
@@ -72,6 +73,7 @@ class PeerConnector:
     limits: PeerLimits = field(default_factory=PeerLimits)
     counters: PeerCounters = field(default_factory=PeerCounters)
     connect: Connect = connect_tcp
+    summarize_map: Callable[[], MapSummary] = MapSummary
     _leaders: "dict[RemoteLeader, None]" = field(default_factory=dict)
 
     def connect_to(self, address: str, on_ready: Callable[[], None], on_hint: Callable[[Hint], None]) -> "RemoteLeader":
@@ -123,6 +125,28 @@ class PeerConnector:
             connection.abort()
             raise
         return connection
+
+    async def ask_about_map(self, address: str) -> MapSummary | None:
+        """See `AskPeer`. The answer to the first report of a connection has the summary."""
+        responses: asyncio.Queue[PeerResponse | None] = asyncio.Queue()
+
+        def add(response: PeerResponse | None, /, *, was_sent: bool) -> None:
+            del was_sent
+            responses.put_nowait(response)
+
+        try:
+            connection = await self.open(address, counters=PeerCounters(), on_report_response=add)
+        except PeerRefused as refused:
+            if _is_refusal(refused) or refused.fault is PeerFault.LOG:
+                return None
+            raise
+        try:
+            response = await responses.get()
+        finally:
+            connection.abort()
+        if not isinstance(response, ReportResponse):
+            raise PeerRefused(PeerFault.UNREACHABLE, "the peer has not answered")
+        return response.map
 
     async def close(self) -> None:
         """Close all connections at once, and return when every write on them has failed."""
@@ -180,7 +204,7 @@ class RemoteLeader:
     async def read_index(self) -> Offset | None:
         """See `Leader`."""
         self._connector.counters.read_indexes += 1
-        response = await self._ask(ReadIndexRequest())
+        response = await self._ask(ReadIndexRequest(self._connector.summarize_map()))
         index = response.index if isinstance(response, ReadIndexResponse) else None
         self._connector.counters.read_index_failures += index is None
         return index

@@ -210,9 +210,11 @@ class PeerServerConnection(asyncio.Protocol):
     def _handle_other(self, number: int, request: PeerRequest) -> None:
         assert not isinstance(request, WriteRequest)
         if isinstance(request, ReportRequest):
-            report = PeerReport(request.position, request.eligible, request.donor_address, request.awaits_digest)
+            report = PeerReport(
+                request.position, request.eligible, request.donor_address, request.awaits_digest, request.confirmed_at
+            )
             self._server.on_report(self.peer, report)
-            self._send(ReportResponse(number, self._server.leader.is_stalled))
+            self._send(ReportResponse(number, self._server.leader.is_stalled, self._server.summarize_map()))
         elif isinstance(request, (SnapshotRequest, PieceRequest)):
             self._open_requests += 1
             self._ask_donor(number, request)

@@ -17,7 +17,7 @@ from sharedlogkv_replica.peers.messages import (
     ReadIndexRequest,
     ReadIndexResponse,
 )
-from sharedlogkv_replica.replication.leadership.leader import Leader, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import Leader, MapSummary, PeerReport
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 
 
@@ -44,6 +44,7 @@ class PeerServerState:
     Attributes:
         leader: carries out the requests.
         donor: takes snapshots for new replicas; None if there is no state to copy.
+        summarize_map: returns the summary of this replica's map.
         on_report: called with the name of each peer that sends a report.
         on_peer_lost: called when an authenticated connection has ended.
         limits: limits of the connections.
@@ -64,9 +65,11 @@ class PeerServerState:
         counters: PeerCounters,
         on_peer_lost: Callable[[], None] = lambda: None,
         donor: SnapshotDonor | None = None,
+        summarize_map: Callable[[], MapSummary] = MapSummary,
     ) -> None:
         self.leader = leader
         self.donor = donor
+        self.summarize_map = summarize_map
         self.on_report = on_report
         self.on_peer_lost = on_peer_lost
         self.limits = limits
@@ -113,7 +116,9 @@ class PeerServerState:
 
         async def ask() -> None:
             if isinstance(request, ReadIndexRequest):
-                respond(ReadIndexResponse(number, await self.leader.read_index()))
+                index = await self.leader.read_index()
+                is_usable = request.map is None or request.map.shares_offsets_with(self.summarize_map())
+                respond(ReadIndexResponse(number, index if is_usable else None))
             elif isinstance(request, HandOverRequest):
                 respond(HandOverResponse(number, await self.leader.hand_over(request.term)))
             else:

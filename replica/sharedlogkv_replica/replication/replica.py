@@ -1,20 +1,18 @@
 """The replica as its servers see it: reads from the map, writes to the log, and waits until the map is current."""
 
 import asyncio
-import contextlib
 import math
 import secrets
 from dataclasses import replace
-from typing import Any, Final
+from typing import Final
 
 from sharedlogkv import __version__
-from sharedlogkv_replica.aio import clock, idle
-from sharedlogkv_replica.aio.completion import CompletionQueue, fail
+from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core import records
-from sharedlogkv_replica.core.control_records import QUOTAS_VERSION, Ownership
-from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
+from sharedlogkv_replica.core.control_records import Ownership
+from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
-from sharedlogkv_replica.core.leadership.leader_view import NO_LEADER, LeaderView
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS
 from sharedlogkv_replica.core.records import KEY_LIMIT_BYTES, RECORD_OVERHEAD_BYTES, START, Offset, Position, Revision
@@ -25,7 +23,6 @@ from sharedlogkv_replica.core.writes.idempotency import SEEDS, IdempotencyWindow
 from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import (
-    LogRefused,
     LogUnavailable,
     NoLeader,
     NotReady,
@@ -34,39 +31,27 @@ from sharedlogkv_replica.errors import (
     WaitTimeout,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
-from sharedlogkv_replica.replication.commit.committer import Committer
-from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
-from sharedlogkv_replica.replication.commit.loss_reporter import report_losses
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
-from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
-from sharedlogkv_replica.replication.commit.url_announcer import UrlAnnouncer
-from sharedlogkv_replica.replication.commit.write_queue import SINGLE_RECORD_OVERHEAD_BYTES, QueueLimits
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.load_shedding import LoadShedder
 from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
-from sharedlogkv_replica.replication.leadership.leader import ConnectLeader
-from sharedlogkv_replica.replication.leadership.leader_mode import LeaderMode, LeaderSettings
-from sharedlogkv_replica.replication.leadership.read_index import find_read_index
 from sharedlogkv_replica.replication.leadership.take_over import TakeOver
+from sharedlogkv_replica.replication.repair.auditor import Auditor
 from sharedlogkv_replica.replication.repair.recounter import recount_regularly
 from sharedlogkv_replica.replication.repair.repairer import Repairer
 from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.resources.meter import Meter
+from sharedlogkv_replica.replication.settings import ReplicaSettings
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.peer_start import PeerStart, PeerStartSettings
 from sharedlogkv_replica.replication.start.progress import Source, StartProgress
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 from sharedlogkv_replica.replication.state.quota_keeper import QuotaKeeper
+from sharedlogkv_replica.replication.write_path import VALUE_OVERHEAD_BYTES, build_write_path
 
 VERSION: Final = __version__
 COMPILED: Final = not records.__file__.endswith(".py")
 """True if the data path is compiled. Modules that are not compiled run from their source, and are slower."""
-
-_VALUE_OVERHEAD_BYTES: Final = SINGLE_RECORD_OVERHEAD_BYTES + RECORD_OVERHEAD_BYTES + REV_LIMIT_BYTES + KEY_LIMIT_BYTES
-"""Maximum size of a batch of one record, without the record's value."""
-
-READ_INDEX_TIMEOUT_SECONDS: Final = 0.5
-"""If the leader has not answered after this time, a barrier may be the faster way to a linearizable read."""
 
 HANG_TIMEOUT_SECONDS: Final = 60.0
 """Much longer than every timeout in the loops of follower and committer, so that only a hang takes this long."""
@@ -74,9 +59,6 @@ HANG_TIMEOUT_SECONDS: Final = 60.0
 MIN_WINDOW_SECONDS: Final = 600.0
 """Time for which requests with an idempotency key are remembered at least. The operator may raise the topic's
 `min.compaction.lag.ms` to this value only after the replica has opened the log."""
-
-OWNER_CHECK_SECONDS: Final = 1.0
-"""Interval at which a replica without a leader checks whether the log names its owner."""
 
 _STOPPING: Final = Readiness(True, Reason.STOPPING, "the replica was told to stop, and finishes what is in flight")
 
@@ -102,145 +84,79 @@ class Replica:
         follower: keeps the map up to date with the log.
         donor: takes snapshots for new replicas.
         log_monitor: notices deleted records, new partitions and new settings of the log.
-        repairer: reports and repairs a map that differs.
+        repairer: carries out the verdict about the map.
         load_shedder: refuses reads while the map is too far behind.
-        queue_limits: the limits of each queue of writes.
-        committer: appends all writes of this replica; None if it is read-only.
-        barrier_committer: appends barriers; None if it is read-only. In the write mode `Leader` it is a second
-            committer. Otherwise a claim would wait for a barrier whose answer was lost, and barriers for a claim.
-        leader_mode: the parts for the write mode `Leader`; None in the other modes.
+        write_path: the parts that depend on the write mode.
+        queue_limits, committer, barrier_committer, leader_mode: as in `write_path`.
         url_announcer: tells the peers where this replica serves etcd's API; None without the write mode `Leader`.
         window: requests with an idempotency key that were already carried out.
     """
 
-    def __init__(
-        self,
-        log: SharedLog,
-        *,
-        name: str,
-        write_mode: WriteMode,
-        write_timeout_seconds: float,
-        value_limit_bytes: int,
-        meter: Meter,
-        plan: MemoryPlan,
-        owner: str,
-        first_offset: Position,
-        lost_revision: int,
-        leader: LeaderSettings | None,
-        connect: ConnectLeader | None,
-        peer_start: PeerStartSettings | None,
-        shed_at_lag_seconds: float,
-        idempotency_seconds: float | None,
-        awaits_restore: bool,
-        records_users: bool = True,
-    ) -> None:
-        """Create the replica, which does nothing before `run`.
-
-        Args:
-            log: the log to follow.
-            name: name in `/status` and in the logs.
-            write_mode: how writes are handled.
-            write_timeout_seconds: longest time from the arrival of a write to its answer.
-            value_limit_bytes: size of the largest accepted value.
-            meter: measures the process.
-            plan: the shares of the memory.
-            owner: owner of the store; see `OwnershipTracker`.
-            first_offset: offset at which the log is known to begin.
-            lost_revision: clients may know the revisions up to this one from another log.
-            leader: settings for the election; required in the write mode `Leader`, and only there.
-            connect: connects to a leader on another replica; None if there are no peers.
-            peer_start: settings for a start from a peer; None if the replica replays the log.
-            shed_at_lag_seconds: largest lag that the map should have. Reads are refused before the lag gets larger;
-                0 disables this.
-            idempotency_seconds: limit of the time for which requests are remembered; None: the log's compaction lag.
-            awaits_restore: see `AppliedState.await_restore`. It needs the write mode `Leader`.
-            records_users: False if the records that this replica appends name no user.
-        """
-        assert (leader is not None) == (write_mode is WriteMode.LEADER), "an election is for the write mode Leader"
-        self.name = name
-        self.log = log
-        self.budget = MemoryBudget(plan.limit_bytes, max_transfer_bytes=plan.transfer_bytes)
-        self.write_mode = write_mode
-        self.value_limit_bytes = value_limit_bytes
+    def __init__(self, log: SharedLog, settings: ReplicaSettings, meter: Meter) -> None:
+        """Create the replica, which does nothing before `run`. `meter` measures the process."""
+        plan, is_read_only = settings.plan, settings.write_mode is WriteMode.READ_ONLY
+        self._settings = settings
         self._is_stopping = False
-        self.write_timeout_seconds = write_timeout_seconds
-        self._completions = CompletionQueue()
-        self._configured_value_limit_bytes = value_limit_bytes
-        self._idempotency_seconds = idempotency_seconds or math.inf
-        self.ownership = OwnershipTracker(owner, is_checked=write_mode is not WriteMode.READ_ONLY)
-        self.log_monitor = LogMonitor(log, first_offset=first_offset, on_settings=self._use_log_settings)
-        self.state = AppliedState(self.ownership, LoadMeter(meter), plan, self.budget)
+        self._copy_id = ""
+        self.name = settings.name
+        self.write_mode = settings.write_mode
+        self.write_timeout_seconds = settings.write_timeout_seconds
+        self.value_limit_bytes = settings.value_limit_bytes
+        self.log = log
+        self.log_monitor = LogMonitor(log, first_offset=settings.first_offset, on_settings=self._use_log_settings)
+        self.budget = MemoryBudget(plan.limit_bytes, max_transfer_bytes=plan.transfer_bytes)
+
+        self.ownership = OwnershipTracker(settings.owner, is_checked=not is_read_only)
+        self.state = AppliedState(self.ownership, LoadMeter(meter), plan, self.budget, settings.first_offset)
+        self.store: Store = self.state.store
+        self.history = self.state.recorder.history
+        self.past_views = self.state.recorder.past_views
+        self.watches = self.state.recorder.watches
+        self.quota_keeper = QuotaKeeper(self.state)
         self.window = IdempotencyWindow(max_requests=plan.requests, seed=secrets.randbelow(SEEDS))
-        start = StartProgress(Source.LOG if peer_start is None else Source.PEER, age_seconds=meter.read_age_seconds())
-        self.follower = Follower(
-            log,
+
+        self.follower = self._build_follower(meter, is_read_only=is_read_only)
+        self.donor = SnapshotDonor(
             self.state,
-            is_read_only=write_mode is WriteMode.READ_ONLY,
+            self.window,
+            self.budget,
+            owner=settings.owner,
+            find_beginning=lambda: self.log_monitor.replay_beginning,
+            lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
+        )
+        self.take_over = TakeOver(self.follower, self.ownership, self.write_mode, require_ready=self.require_ready)
+        self.load_shedder = LoadShedder(self.follower, limit_seconds=settings.shed_at_lag_seconds)
+
+        self.write_path = path = build_write_path(settings, log, self.follower, self.window, self.donor)
+        self.queue_limits, self.leader_mode = path.queue_limits, path.leader_mode
+        self.committer, self.barrier_committer = path.committer, path.barrier_committer
+        self.url_announcer = path.build_url_announcer(lambda: self.identity.store_id)
+        self.repairer = Repairer(
+            self.name, self.follower, self.log_monitor, committer=path.barrier_committer, leader_mode=path.leader_mode
+        )
+        self._auditor = Auditor(
+            self.name,
+            log,
+            self.follower,
+            log_monitor=self.log_monitor,
+            budget=self.budget,
+            committer=path.barrier_committer,
+        )
+
+    def _build_follower(self, meter: Meter, *, is_read_only: bool) -> Follower:
+        peer_start = self._settings.peer_start
+        start = StartProgress(Source.LOG if peer_start is None else Source.PEER, age_seconds=meter.read_age_seconds())
+        return Follower(
+            self.log,
+            self.state,
+            is_read_only=is_read_only,
             on_open=self._log_opened,
-            is_only_copy=self.log_monitor.has_lost_read_records,
+            log_monitor=self.log_monitor,
             meter=meter,
             budget=self.budget,
             start=start,
             peer_start=None if peer_start is None else self._build_peer_start(peer_start, start, meter),
         )
-        self.donor = SnapshotDonor(
-            self.state,
-            self.window,
-            self.budget,
-            owner=owner,
-            find_beginning=lambda: self.log_monitor.replay_beginning,
-            lag_seconds=lambda: self.follower.lag_seconds(clock.unix_ms()),
-        )
-        self.take_over = TakeOver(self.follower, self.ownership, write_mode, require_ready=self.require_ready)
-        self._copy_id = ""
-        if write_mode is not WriteMode.READ_ONLY:
-            self.follower.note_lost(lost_revision)
-        if awaits_restore and write_mode is WriteMode.LEADER:
-            self.state.await_restore()
-        self.repairer = Repairer(name, self.follower, self.log_monitor)
-        self.load_shedder = LoadShedder(self.follower, limit_seconds=shed_at_lag_seconds)
-        self.store: Store = self.state.store
-        self.quota_keeper = QuotaKeeper(self.state)
-        self.history = self.state.recorder.history
-        self.past_views = self.state.recorder.past_views
-        self.watches = self.state.recorder.watches
-        self.queue_limits = limits = QueueLimits(size_bytes=plan.write_queue_bytes)
-        self.committer: Committer | None = None
-        self.barrier_committer: PlainCommitter | None = None
-        self.leader_mode: LeaderMode | None = None
-        self.url_announcer: UrlAnnouncer | None = None
-        if write_mode is not WriteMode.READ_ONLY:
-            batch_limit_bytes = value_limit_bytes + _VALUE_OVERHEAD_BYTES
-            self.committer = self.barrier_committer = PlainCommitter(
-                log,
-                self.state,
-                self.window,
-                batch_limit_bytes=batch_limit_bytes,
-                limits=limits,
-                records_users=records_users,
-                is_writer=leader is None,
-            )
-            if leader is not None:
-                self.committer = LeaderCommitter(
-                    log,
-                    self.state,
-                    self.window,
-                    batch_limit_bytes=batch_limit_bytes,
-                    limits=limits,
-                    records_users=records_users,
-                )
-                self.leader_mode = LeaderMode(
-                    self.committer,
-                    self.follower,
-                    self.window,
-                    leader,
-                    barrier_committer=self.barrier_committer,
-                    connect=connect,
-                    donor=self.donor,
-                    value_limit_bytes=value_limit_bytes,
-                )
-                self.url_announcer = UrlAnnouncer(self.follower, self.barrier_committer, lambda: self.identity.store_id)
-            self.committer.queue.throttle = log.throttle
 
     def _build_peer_start(self, settings: PeerStartSettings, start: StartProgress, meter: Meter) -> PeerStart:
         return PeerStart(
@@ -261,9 +177,9 @@ class Replica:
 
     def _use_log_settings(self, description: LogDescription) -> None:
         """Use the log's own limits, so that this replica refuses a value that the broker would refuse."""
-        room = max(0, description.batch_limit_bytes - _VALUE_OVERHEAD_BYTES)
-        self.value_limit_bytes = min(self._configured_value_limit_bytes, room)
-        window_seconds = min(description.compaction_lag_seconds, self._idempotency_seconds)
+        room = max(0, description.batch_limit_bytes - VALUE_OVERHEAD_BYTES)
+        self.value_limit_bytes = min(self._settings.value_limit_bytes, room)
+        window_seconds = min(description.compaction_lag_seconds, self._settings.idempotency_seconds or math.inf)
         self.window.window_ms = max(window_seconds, MIN_WINDOW_SECONDS) * 1000
         self.window.compaction_lag_ms = description.compaction_lag_seconds * 1000
         if self.committer is not None:
@@ -273,11 +189,6 @@ class Replica:
             if self.state.completeness.gapless_from > START:  # the history may have merged revisions
                 self.state.recorder.restart(self.revision)
             self.history.has_every_change = True
-
-    @property
-    def _committers(self) -> list[Committer]:
-        committers = dict.fromkeys((self.committer, self.barrier_committer))
-        return [committer for committer in committers if committer is not None]
 
     @property
     def readiness(self) -> Readiness:
@@ -303,8 +214,7 @@ class Replica:
     def begin_stop(self) -> None:
         """Fail the readiness probe, and give up the leadership. Requests are answered until the servers stop."""
         self._is_stopping = self.donor.is_stopping = True
-        if self.leader_mode is not None:
-            self.leader_mode.election_driver.stop()
+        self.write_path.begin_stop()
 
     @property
     def position(self) -> Position:
@@ -342,61 +252,31 @@ class Replica:
             tasks.create_task(self.log_monitor.run(), name="log-monitor")
             tasks.create_task(self.load_shedder.run(), name="load-shedder")
             tasks.create_task(recount_regularly(self.state), name="recounter")
-            for committer in self._committers:
-                tasks.create_task(committer.run(), name="committer")
-            if self.barrier_committer is not None:
-                reports = report_losses(self.follower, self.barrier_committer, has_leader=self.leader_mode is not None)
-                tasks.create_task(reports, name="loss-reporter")
-                if self.leader_mode is not None:
-                    repairs = self.repairer.run(self.barrier_committer, self.leader_mode.election_driver)
-                    tasks.create_task(repairs, name="repairer")
-            if self.leader_mode is not None:
-                tasks.create_task(self.leader_mode.run(), name="leader-mode")
-            elif self.barrier_committer is not None:
-                tasks.create_task(self._prepare_writes(self.barrier_committer), name="write-preparation")
-
-    async def _prepare_writes(self, committer: PlainCommitter) -> None:
-        """Without a leader: name the log's owner after a test of the fence, and repeat a refused test.
-
-        Otherwise the test waits for the first write. Its barrier could take the offset of a record that the log has
-        lost while no replica ran, and a log that ends early is the only sign of such a loss.
-        """
-        while True:
-            is_due = self.ownership.missing_record() is not None or bool(committer.fence_gate.refusal)
-            if is_due and self.state.has_map and self.ownership.may_write:
-                with contextlib.suppress(ReplicaError):
-                    await committer.fence_gate.check(for_write=False)
-                    if self.ownership.missing_record() is not None:
-                        await committer.barrier()
-            await idle.sleep(OWNER_CHECK_SECONDS)
+            tasks.create_task(self._auditor.run(), name="auditor")
+            tasks.create_task(self.repairer.run(), name="repairer")
+            self.write_path.start(tasks)
 
     async def drain(self) -> None:
         """Wait until no write is queued or in flight. The caller sets the timeout."""
-        for committer in self._committers:
+        for committer in self.write_path.committers:
             await committer.drain()
 
     def liveness_problem(self) -> str | None:
         """Return why this process must be restarted; None if it works. An outage of the log is not a reason."""
-        silent_seconds = clock.monotonic() - self.follower.last_active_at
-        if silent_seconds > HANG_TIMEOUT_SECONDS:
-            return f"the follower has hung for {silent_seconds:.0f} s"
-        for committer in self._committers:
-            if committer.append_age_seconds > HANG_TIMEOUT_SECONDS:
-                return f"an append or claim has hung for {committer.append_age_seconds:.0f} s"
-        if self.leader_mode is not None:
-            silent_seconds = self.leader_mode.election_driver.seconds_since_check
+        follower = "the follower", clock.monotonic() - self.follower.last_active_at
+        for loop, silent_seconds in (follower, *self.write_path.list_silences()):
             if silent_seconds > HANG_TIMEOUT_SECONDS:
-                return f"the election has hung for {silent_seconds:.0f} s"
+                return f"{loop} has hung for {silent_seconds:.0f} s"
         return None
 
     @property
     def leader_view(self) -> LeaderView:
         """The current leader, as far as this replica knows."""
-        return NO_LEADER if self.leader_mode is None else self.leader_mode.view
+        return self.write_path.leader_view
 
     def has_leader(self) -> bool:
         """Return whether a leader was heard recently. Unlike `leader_view`, a normal failover does not change this."""
-        return self.leader_mode is not None and self.leader_mode.election_driver.has_leader()
+        return self.write_path.has_leader()
 
     def transfer(self, successor: str) -> "asyncio.Future[None]":
         """Transfer the leadership to `successor`; an empty name means the best standby.
@@ -405,9 +285,7 @@ class Replica:
             NoLeader: this replica does not lead.
             LogUnavailable, OutcomeUnknown, LogRefused: the resignation could not be written.
         """
-        if self.leader_mode is None:
-            return _failed(NoLeader(f"nobody leads with the write mode {self.write_mode.value}"))
-        return self.leader_mode.election_driver.transfer(successor)
+        return self.write_path.transfer(successor)
 
     def skip_revisions(self, lost_revision: int) -> None:
         """Let the store skip the revisions up to `lost_revision`, unless it has done so.
@@ -434,17 +312,7 @@ class Replica:
             OutcomeUnknown: the write was sent, and there was no answer in time.
             LogRefused: this replica has no permission to write to the log, is read-only, or the log has another owner.
         """
-        if self.leader_mode is not None and self.ownership.refusal is None:
-            return self.leader_mode.write_router.write(transaction, waited_seconds)
-        deadline = asyncio.get_running_loop().time() + self.write_timeout_seconds - waited_seconds
-        pending = PendingWrite(transaction, deadline, self._completions)
-        if self.ownership.refusal is not None:
-            pending.fail_attempt(LogRefused(self.ownership.refusal))
-        elif self.committer is None:
-            pending.fail_attempt(LogRefused("this replica is read-only"))
-        else:
-            self.committer.queue.submit(pending)
-        return pending
+        return self.write_path.write(transaction, waited_seconds)
 
     def wait_revision(self, revision: Revision, *, timeout_seconds: float) -> "asyncio.Future[None]":
         """Wait until the map has `revision`. For the future's errors see `Waiters.begin`."""
@@ -459,7 +327,7 @@ class Replica:
 
         Only a leader can know this. See `LocalLeader.is_latest`.
         """
-        return self.leader_mode is not None and self.leader_mode.local_leader.is_latest()
+        return self.write_path.is_latest()
 
     async def read_index(self, *, timeout_seconds: float) -> Offset:
         """Return the offset that the map must have applied for a linearizable read.
@@ -474,15 +342,9 @@ class Replica:
             OutcomeUnknown: the barrier may have been appended; ask again.
             LogRefused: this replica has no permission to write to the log, or is read-only.
         """
-        if self.barrier_committer is None:
-            raise LogRefused("this replica is read-only, and a linearizable read needs a barrier in the log")
-        leader_mode, append_barrier = self.leader_mode, self.barrier_committer.barrier
-        leader_seconds = 0.0 if leader_mode is None else min(timeout_seconds / 2, READ_INDEX_TIMEOUT_SECONDS)
+        self.state.require_attached()
         try:
-            async with asyncio.timeout(leader_seconds + timeout_seconds):
-                if leader_mode is None:
-                    return await append_barrier()
-                return await find_read_index(leader_mode.read_index, append_barrier, leader_seconds=leader_seconds)
+            return await self.write_path.read_index(timeout_seconds)
         except TimeoutError:
             raise WaitTimeout(f"the log did not acknowledge a barrier within {timeout_seconds:g} s; retry") from None
 
@@ -509,26 +371,9 @@ class Replica:
 
     def warnings(self) -> dict[str, str]:
         """Return the problems that need manual action: messages by reason, the gravest first."""
-        warnings = self.log_monitor.warnings()
-        for reason, message in self.follower.warnings().items():
-            warnings[reason] = f"{warnings[reason]}; {message}" if reason in warnings else message
-        if self.barrier_committer is not None and self.barrier_committer.fence_gate.refusal:
-            warnings["WritesRefused"] = self.barrier_committer.fence_gate.refusal
-        if self.repairer.warning:
-            warnings["MapDiffers"] = self.repairer.warning
-        if self.leader_mode is not None and self.leader_mode.unreachable_warning:
-            warnings["LeaderUnreachable"] = self.leader_mode.unreachable_warning
-        if self.committer is not None and self.committer.queue.throttle_warning:
-            warnings["WritesThrottled"] = self.committer.queue.throttle_warning
-        if self.store.quotas.all and self.state.leader_version < QUOTAS_VERSION and self.has_leader():
-            warnings["QuotasNotEnforced"] = (
-                "the leader runs an earlier release, which ignores quotas; complete the rollout, or transfer the "
-                "leadership to an upgraded replica"
-            )
+        warnings: dict[str, str] = {}
+        for part in (self.log_monitor, self.repairer, self.follower, self.write_path):
+            for reason, message in part.warnings().items():
+                if message:
+                    warnings[reason] = f"{warnings[reason]}; {message}" if reason in warnings else message
         return warnings
-
-
-def _failed(error: ReplicaError) -> "asyncio.Future[Any]":
-    future: asyncio.Future[Any] = asyncio.get_running_loop().create_future()
-    fail(future, error)
-    return future

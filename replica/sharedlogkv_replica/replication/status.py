@@ -24,6 +24,9 @@ Fields:
         `backupRevision` is 0 until a restore begins. The field is null until the whole log is read.
     digest.state: `matches` or `differs` from the leader's digest of the map, or `unchecked`. It also `differs` if a
         recount in the background finds damage.
+    map: `lastCopy` is true if the map may have data that the log has lost. `complete` is false if it lacks data or is
+        wrong. `detached` is true if it no longer follows the log. The field is null without a map.
+    writes: `Accepted`; or after `POST /writes/stop`, `Stopping` while a write is in flight, and then `Stopped`.
     foreignRecords: Number of records that no leader wrote (docs/topic-format.md#foreign-records).
     warnings: Problems that need action, each with `reason` and `message` (docs/operations.md#runbook).
     load.uptimeSeconds: Age of the process, with which the counters of `load` begin. The autoscaler reads them.
@@ -61,7 +64,7 @@ from sharedlogkv_replica.replication.leadership.leader_mode import describe_lead
 from sharedlogkv_replica.replication.quota_status import describe_quotas
 from sharedlogkv_replica.replication.replica import VERSION, Replica
 
-FEATURES: Final = ("maxTxnOps", "quotas", "readLimit", "startFrom", "userManagement", "writeLimit")
+FEATURES: Final = ("maxTxnOps", "quotas", "readLimit", "rescue", "startFrom", "userManagement", "writeLimit")
 """The settings that earlier releases ignore. The operator reports a store that needs one, if its image lacks it."""
 
 
@@ -107,6 +110,8 @@ def build_status(replica: Replica) -> dict[str, object]:
         "ownership": _describe_ownership(replica.ownership.current) if state.has_map else None,
         "restore": _describe_restore(state.restore, is_restoring=state.is_restoring) if state.has_map else None,
         "digest": {"state": state.digest_check.state.value},
+        "map": describe_map(replica) if state.has_map else None,
+        "writes": replica.write_path.status,
         "foreignRecords": state.foreign_records,
         "warnings": [{"reason": reason, "message": message} for reason, message in warnings.items()],
         "load": state.load.status(applied_records=state.records),
@@ -126,6 +131,16 @@ def build_status(replica: Replica) -> dict[str, object]:
             "leases": len(replica.store.leases.granted),
         },
         **describe_quotas(replica.store.quotas),
+    }
+
+
+def describe_map(replica: Replica) -> dict[str, bool]:
+    """Return the `map` object of the `/status` document."""
+    verdict = replica.state.verdict
+    return {
+        "lastCopy": verdict.is_last_copy,
+        "complete": verdict.is_complete,
+        "detached": not replica.state.follows_log,
     }
 
 

@@ -26,6 +26,7 @@ from sharedlogkv_replica.core.writes.restores import (
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.errors import LeaderTooOld, NeedsLeaderMode, RestoreRefused, TransactionTooLarge
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.status import describe_map
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.guard import Guard
 from sharedlogkv_replica.service.pages import LeasePageQuery
@@ -34,7 +35,7 @@ from sharedlogkv_replica.service.state import StoreState
 from sharedlogkv_replica.service.transaction_rights import build_command
 from sharedlogkv_replica.service.users import Users
 
-_MISSING_KEYS_WARNINGS: Final = ("BeginningLost", "RecordLost", "WritesLost")
+_MISSING_KEYS_WARNINGS: Final = ("TopicLost", "BeginningLost", "LogDamaged", "RecordLost", "MapDiffers", "WritesLost")
 _CANNOT_CLOSE: Final = (
     "AuthEnable had closed the backup's store, and here nobody could log in as an admin, because {}; restore into a "
     "store with spec.access or an access file, or add --no-users, which leaves the data open to all"
@@ -60,11 +61,13 @@ class BackupSource(NamedTuple):
         identity: its id, its name, and the store that it has taken over.
         restore: its last restore; None if it had none.
         problem: the reason why the map may lack keys; empty if there is none.
+        map: the field of this name in `/status`.
     """
 
     identity: Ownership
     restore: Restore | None
     problem: str
+    map: dict[str, bool]
 
 
 @final
@@ -78,6 +81,11 @@ class Backups:
         self._users = users
         self._accounts = replica.state.accounts
 
+    @property
+    def replica_name(self) -> str:
+        """The name by which a client checks that all pages of a backup come from one replica."""
+        return self._replica.name
+
     def count_keys(self, call: Call) -> int:
         """Return the number of keys. Raises `AccessDenied` unless the caller may read all of them."""
         self._guard.require_permission(call, READER_OF_ALL)
@@ -88,7 +96,7 @@ class Backups:
         """Return the store as a backup names it. The caller has passed `count_keys`."""
         warnings = self._replica.warnings()
         problem = next((reason for reason in _MISSING_KEYS_WARNINGS if reason in warnings), "")
-        return BackupSource(self._replica.identity, self._replica.state.restore, problem)
+        return BackupSource(self._replica.identity, self._replica.state.restore, problem, describe_map(self._replica))
 
     def get_accounts(self) -> Accounts | None:
         """Return the users and roles from etcd's API; None if a backup has nothing to say about them."""

@@ -65,7 +65,7 @@ def find_oldest_served(replica: Replica) -> Oldest:
 
 def require_true_history(replica: Replica, revision: Revision) -> None:
     """Raise `HistoryGone` if the history in memory may lack keys that the store had at a past revision."""
-    lacks_records = replica.state.has_skipped_records or replica.log_monitor.has_replay_missed_beginning
+    lacks_records = replica.state.has_skipped_records or replica.state.lacks_records
     oldest_revision = replica.revision if lacks_records else find_oldest_served(replica).revision
     if revision < oldest_revision:
         raise HistoryGone(revision, max(oldest_revision, replica.history.oldest_exact_revision))
@@ -137,6 +137,7 @@ class PastReads:
     ) -> AsyncGenerator[Batch, None]:
         """Yield the log in small parts, until one reaches `end`. The caller is checked again before each part."""
         position = START
+        self.replica.state.require_attached()
         async with contextlib.aclosing(self.replica.log.scan()) as batches:
             while position < end:
                 batch = await anext(batches, None)
@@ -217,6 +218,8 @@ class PastRead:
         if (beginning := await replica.log.beginning()) > replica.log_monitor.first_offset:
             cause = f"the log has lost its records before offset {beginning}, and with them keys (BeginningLost)"
             raise PastOutOfReach(self._format_target(), cause)
+        if replica.state.evidence.is_log_suspect:
+            raise PastOutOfReach(self._format_target(), "the log has lost records, and with them keys (LogDamaged)")
 
     async def _require_in_reach(self) -> None:
         replica, scan, target = self._reads.replica, self._scan, self._target
@@ -284,7 +287,8 @@ class ChangeRead:
         """Return `ChangeScan.hole`. A scan takes a lost beginning for compaction, so the log is asked about it."""
         replica, hole = self._reads.replica, self.scan.hole
         await replica.log.describe()  # it fails if the log was replaced
-        if hole is not None and await replica.log.beginning() > replica.log_monitor.first_offset:
+        is_damaged = replica.state.evidence.is_log_suspect
+        if hole is not None and (is_damaged or await replica.log.beginning() > replica.log_monitor.first_offset):
             return hole._replace(cause=HoleCause.LOST_RECORDS)
         return hole
 

@@ -12,8 +12,8 @@ class Reason(enum.Enum):
     REPLAYING = "Replaying"
     """Not ready: the replica fills its map from a peer or from the log."""
     SERVING = "Serving"
-    """Ready: the map follows the log. The message says if the log is unreachable, or held up by an open Kafka
-    transaction."""
+    """Ready: the map follows the log. The message says if the log is unreachable or lost, or held up by an open
+    Kafka transaction."""
     STOPPING = "Stopping"
     """The process was told to stop, and still answers requests. `/status` says ready, but `/readyz` answers 503, so
     that no new clients come."""
@@ -23,11 +23,14 @@ class Reason(enum.Enum):
     """Not ready: the log does not exist, has no topic id, has unsuitable or unreported settings, or denies access. The
     message has the log's own error. Correct the topic or its ACLs."""
     LOG_REPLACED = "LogReplaced"
-    """Not ready: another topic has this name, and the replica does not serve its data. This lasts until the original
-    topic is back, or a person accepts the loss."""
+    """Not ready: another topic has this name, and the replica has no map of its own topic. This lasts until the
+    original topic is back, or a person accepts the loss."""
     LOG_TRUNCATED = "LogTruncated"
     """Not ready: the log has lost records that the map had, or the map may have missed deletions. A new replay begins
     at once."""
+    MAP_INCOMPLETE = "MapIncomplete"
+    """Not ready: the map lacks data that the log has lost, and a replica with a complete map may run. The warnings name
+    the loss."""
     LOG_OWNED_ELSEWHERE = "LogOwnedElsewhere"
     """Not ready: the log belongs to another store, or is a copy (docs/moving.md#take-over-a-topic). A replica that was
     ready before continues to serve reads."""

@@ -1,4 +1,4 @@
-"""The reports of replicas whose maps differ, as the applied part of the log has them. `repair.py` uses them.
+"""The reports of replicas whose maps differ, as the applied part of the log has them. `turns.py` uses them.
 
 A replica repeats its report while it holds. So the report of a dead replica *expires*. The time counts from the moment
 at which this replica has applied the report. A replica that reads late therefore waits longer, and never too briefly.

@@ -62,7 +62,9 @@ class Store:
         own_records: the newest records of the other reserved keys.
         key_sum: the sum of the hashes of all keys with their headers and values.
         digests_at_headers: `digest` before each batch header with a digest in the last `apply`, by offset. Empty during
-            a load.
+            a load, unless `sums_load`.
+        sums_load: set it for the last records of a load. Then `key_sum` has the changes from there on.
+        load_base: once this load has ended, the part of the key sum that its `digests_at_headers` have lacked.
         quotas: the limits of ranges, and their use. The planner checks them too. `clear` keeps the limits.
         garbage: the containers of a cleared map. The follower frees them.
     """
@@ -77,11 +79,13 @@ class Store:
         "key_sum",
         "leases",
         "left_out",
+        "load_base",
         "max_bytes",
         "own_records",
         "quotas",
         "records_without_rev",
         "skipped_records",
+        "sums_load",
     )
 
     def __init__(self, max_bytes: int = NO_LIMIT) -> None:
@@ -98,10 +102,17 @@ class Store:
         self.own_records = OwnRecords()
         self.key_sum = RunningSum()
         self.digests_at_headers: dict[Offset, Sums] = {}
+        self.sums_load = False
+        self.load_base = 0
         self.quotas = Quotas()
 
     def __len__(self) -> int:
         return len(self._map) if self._loader is None else len(self._loader)
+
+    @property
+    def is_loading(self) -> bool:
+        """True from `begin_load` until all keys are sorted."""
+        return self._loader is not None
 
     @property
     def digest(self) -> Sums:
@@ -153,7 +164,7 @@ class Store:
         """
         data, loader, leases, key_sum = self._map, self._loader, self.leases, self.key_sum
         self.digests_at_headers.clear()
-        has_quotas = bool(self.quotas.all)
+        has_quotas, has_sums = bool(self.quotas.all), loader is None or self.sums_load
         grown = skipped = uncounted = 0
         origin, packed = NO_ORIGIN, NO_PACKED_ORIGIN
         reserved: list[LogRecord] = []
@@ -171,10 +182,11 @@ class Store:
                 packed = pack_origin(origin)
             if loader is None:
                 old = data.pop(key) if value is None else data.put(key, rev, value, packed)
-                added = 0 if value is None else hash_entry(key, rev, value)
-                key_sum.add(key, added if old is None else added - hash_entry(key, old[0], old[1]))
             else:  # the loader hashes only the entries that remain
                 old = loader.pop(key) if value is None else loader.put(key, rev, value, packed)
+            if has_sums:
+                added = 0 if value is None else hash_entry(key, rev, value)
+                key_sum.add(key, added if old is None else added - hash_entry(key, old[0], old[1]))
             if events is not None:
                 events.append((key, rev, value, old, packed))
             if has_quotas:
@@ -204,7 +216,8 @@ class Store:
         elif key.startswith(LEASE_KEY_PREFIX):
             self.leases.apply(key, value)
         else:
-            if key == BATCH_HEADER_KEY and self._loader is None and value is not None and b'"digest"' in value:
+            has_sums = self._loader is None or self.sums_load
+            if key == BATCH_HEADER_KEY and has_sums and value is not None and b'"digest"' in value:
                 self.digests_at_headers[offset] = self.digest
             self.own_records.apply(key, record)
             reserved.append(record)
@@ -214,7 +227,7 @@ class Store:
 
         Call `end_load_slice` before the first read. A read would do all the remaining work in one step.
         """
-        self._loader = BulkLoader(self._map)
+        self._loader, self.sums_load = BulkLoader(self._map), False
 
     def end_load_slice(self) -> bool:
         """Sort some thousand keys of a load, and return whether more remain. While they do, `apply` must wait.
@@ -222,7 +235,8 @@ class Store:
         The last slices count the keys of the quotas that have come during the load.
         """
         if self._loader is not None and not self._loader.move_slice():
-            self.key_sum.add(b"", self._loader.hash_sum)
+            self.load_base = self._loader.hash_sum - self.key_sum.total
+            self.key_sum.add(b"", self.load_base)
             self._loader = None
         return self._loader is not None or self.count_quotas_slice()
 

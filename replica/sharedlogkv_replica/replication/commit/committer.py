@@ -109,6 +109,11 @@ class Committer(abc.ABC):
         """Seconds since the current append or claim began; 0 if there is none."""
         return 0.0 if self._busy_since is None else clock.monotonic() - self._busy_since
 
+    @property
+    def has_open_writes(self) -> bool:
+        """True while an accepted write may still reach the log, or a leader's map."""
+        return bool(self.queue) or self.in_doubt.has_writes or (self._builder.is_map_behind and self._lease_holds())
+
     async def run(self) -> None:
         """Append until cancelled. Then sent writes fail with `OutcomeUnknown`, and the other writes are not sent."""
         try:

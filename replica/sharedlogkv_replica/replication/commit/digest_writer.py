@@ -42,7 +42,9 @@ class DigestWriter:
         if state.log_id is None or not state.has_map or state.digest_check.has_doubt():
             return header
         request_sum = self._window.summarize(state.lag.applied_ms)
-        digest = Digest(state.log_id, state.position, state.store.digest, self.list_donors(), request_sum)
+        digest = Digest(
+            state.log_id, state.position, state.store.digest, self.list_donors(), request_sum, state.first_offset
+        )
         extended = replace(header, digest=digest)
         batch = [encode_control_record(extended), *entries]
         if sum(entry_bound_bytes(entry) for entry in batch) <= room_bytes:

@@ -90,6 +90,11 @@ class InDoubtBatches:
     def __contains__(self, batch: SentBatch) -> bool:
         return batch.key in self._batches
 
+    @property
+    def has_writes(self) -> bool:
+        """True if any of the batches is more than a heartbeat or a barrier."""
+        return any(batch.writes for batch in self._batches.values())
+
     def add(self, batch: SentBatch) -> None:
         """Add a batch that is about to be sent."""
         self._batches[batch.key] = batch

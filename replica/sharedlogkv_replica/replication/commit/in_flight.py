@@ -95,7 +95,7 @@ class InFlightBatch:
             OutcomeUnknown: another log has taken the batch.
         """
         state, queue, header = self._state, self._queue, batch.header
-        if first < batch.position or not state.has_map:  # an offset below the map's position belongs to another log
+        if first < batch.position or not state.follows_log:  # an offset below the map's position belongs to another log
             self._in_doubt.fail_all("the log was replaced")
             raise OutcomeUnknown("the log was replaced while the batch was on its way")
         end = first + len(batch.entries)

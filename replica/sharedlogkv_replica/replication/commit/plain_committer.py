@@ -176,7 +176,7 @@ class PlainCommitter(Committer):
             LogRefused: the log has another owner.
         """
         state = self._state
-        if not state.has_map:
+        if not state.follows_log:
             raise LogUnavailable("the replica does not follow the log at the moment; nothing was written")
         if not state.ownership.may_write:
             raise LogRefused(f"{state.ownership.refusal}")

@@ -59,7 +59,7 @@ class UrlAnnouncer:
         state, next_round_at = self._state, -math.inf
         while True:
             # Before the first batch of a leader, each record would raise the revision at which the store begins.
-            if state.has_map and state.ownership.may_write and state.revisions.has_batch:
+            if state.follows_log and state.ownership.may_write and state.revisions.has_batch:
                 own = [UrlAnnouncement(url, self._find_store_id(), are_configured) for url in find_urls()]
                 is_new = not state.urls.has_all(own)
                 if is_new or (state.urls.list_others(own) and clock.monotonic() >= next_round_at):

@@ -15,20 +15,21 @@ A poll runs beside it. It asks the log for its end, and checks that the log was 
 
 Records become visible in steps, so that reads only see states that the log went through (`core/reads/completeness.py`).
 
-| event | map | next |
-|---|---|---|
-| the log is unreachable or refuses to be read, after the replay | kept; reads are served | the reader continues |
-| a snapshot turns out to be unusable | dropped | the next run begins at once, with another donor or a replay |
-| a replay fails with one of these errors | dropped | NotReady; the next run replays |
-| another log has the name (`LogReplaced`) | dropped | NotReady until the original log is back |
-| the next records were deleted with the log's beginning, after the replay | kept, as the only copy | reads on |
-| the log has lost the next position in another way (`LogTruncated`) | dropped | replay; see `core/lost_revisions.py` |
-| offsets are missing after an outage longer than the log keeps deletions | dropped, unless the only copy | replay |
-| too many records are held back (`held_batches.py`) | kept | NotReady; a replay continues from the map's position |
-| the map is about to exceed the memory limit | dropped | see `map_size_guard.py` |
-| the map differs, and it is this replica's turn (`core/repair/turns.py`) | dropped | replay |
-| the log ends among repeated records of a copy | kept, but not advanced | waits until the copy continues |
-| a replay took longer than the log keeps deletions | dropped | another replay; a second slow one is accepted |
+| event | next |
+|---|---|
+| the log is unreachable or refuses to be read, after the replay | reads are served, and the reader continues |
+| the next records were deleted with the log's beginning, after the replay | the reader continues behind them |
+| too many records are held back (`held_batches.py`) | NotReady; a replay continues from the map's position |
+| the log ends among repeated records of a copy | the map waits until the copy continues |
+| a replay fails, or a snapshot turns out to be unusable | the run ends |
+| a replay took longer than the log keeps deletions | the run ends; a second slow replay is accepted |
+| the log is gone, or another one has its name (`LogReplaced`) | the run ends |
+| the log has lost the next position (`LogTruncated`) | the run ends; see `core/lost_revisions.py` |
+| offsets are missing after an outage longer than the log keeps deletions | the run ends, except for a last copy |
+| the map is about to exceed the memory limit (`map_size_guard.py`) | the run ends |
+
+When a run ends, an unfinished map is dropped. A map that was complete is *detached*: it stays, and answers `eventual`
+reads. Only `core/repair/rules.py` decides whether it is dropped.
 
 Reason for the rules about deletions: compaction removes a deletion once it is older than `delete.retention.ms`. A
 reader that was behind for longer may never see the deletion, and would serve the deleted key forever (Kafka, "Log
@@ -40,7 +41,7 @@ import contextlib
 import functools
 import logging
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Final, Literal
 
 from sharedlogkv_replica.aio import clock, idle
@@ -48,6 +49,7 @@ from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Batch, Position
+from sharedlogkv_replica.core.repair.evidence import Detachment
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogReplaced,
@@ -57,6 +59,7 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
+from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.follow.map_size_guard import (
     RELEASE_SECONDS,
     MapNearLimit,
@@ -93,6 +96,12 @@ REASONS_OF_ERRORS: Final[dict[type[ReplicaError], Reason]] = {
     StartFailed: Reason.REPLAYING,
     MemoryTooLow: Reason.MEMORY_TOO_LOW,
 }
+DETACHMENTS: Final[dict[type[ReplicaError], Detachment]] = {
+    LogReplaced: Detachment.TOPIC,
+    LogRefused: Detachment.TOPIC,
+    MapNearLimit: Detachment.MEMORY,
+    MemoryTooLow: Detachment.MEMORY,
+}
 RUN_ERRORS: Final = tuple(REASONS_OF_ERRORS)
 """Errors that end a run of the follower. Any other exception is a bug, and ends the process."""
 
@@ -127,7 +136,7 @@ class Follower:
         budget: MemoryBudget,
         is_read_only: bool,
         on_open: Callable[[LogDescription], None],
-        is_only_copy: Callable[[], Awaitable[bool]],
+        log_monitor: LogMonitor,
         start: StartProgress,
         peer_start: PeerStart | None,
     ) -> None:
@@ -143,7 +152,7 @@ class Follower:
             budget: the memory of the replica.
             is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
             on_open: called with the log's description each time the log was opened.
-            is_only_copy: asks whether the log has lost records that the map has.
+            log_monitor: knows where the log begins.
             start: is kept up to date.
             peer_start: finds a snapshot; None if this replica always replays.
         """
@@ -151,7 +160,11 @@ class Follower:
         self._meter = meter
         self._budget = budget
         self._memory = MapSizeGuard(meter, budget)
-        self._gate = RecordGate(log, state, is_read_only=is_read_only, is_only_copy=is_only_copy)
+        self._gate = RecordGate(log, state, is_read_only=is_read_only, check_beginning=log_monitor.check_beginning)
+        self._log_monitor = log_monitor
+        log_monitor.on_beginning = self._note_beginning
+        self._detached_by: ReplicaError | None = None
+        self._dropped = asyncio.Event()
         self._replayer = Replayer(log, state, self._gate, self._memory, meter, start)
         self._peer_start = peer_start
         self._start_failure: Failure | None = None  # that has ended the last run
@@ -188,13 +201,21 @@ class Follower:
         return clock.monotonic() - self._gate.record_read_at
 
     @property
-    def may_lack_records(self) -> bool:
-        """True if the map has skipped records, or may have missed deletions."""
-        return self.state.has_skipped_records or bool(self._replayer.time_check.problem)
+    def may_lack_deletions(self) -> bool:
+        """True if the replay was so slow that it may have missed deletions."""
+        return bool(self._replayer.time_check.problem)
 
-    def drop_map(self, error: MapDiffers) -> None:
-        """End the current run within a few turns of the loop, so that the next one replays the log."""
-        self.state.on_failure(error)
+    def drop_map(self, reason: str) -> None:
+        """Drop the map within a few turns of the loop, and replay the log. Only the `Repairer` calls this."""
+        if self._detached_by is None:
+            self.state.on_failure(MapDiffers(f"{reason}, so the replica reads the log again"))
+        else:
+            self._reset(self._detached_by)
+
+    def check_scanned(self, batch: Batch) -> None:
+        """Look for a lost tail in a batch of an audit, so that the other replicas learn of it before the replay."""
+        self.state.lost.check_batch(batch)
+        self._gate.signal_loss()
 
     def warnings(self) -> dict[str, str]:
         """Return the problems of the log that need manual action: messages by reason, the gravest first."""
@@ -231,6 +252,7 @@ class Follower:
         while True:
             self._note_active()
             await self._run_once()
+            await self._keep_detached_map()
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self._replayer.replay = None
@@ -245,7 +267,7 @@ class Follower:
         self.last_active_at = clock.monotonic()
 
     async def _run_once(self) -> None:
-        """Follow the log until an error of the log, then drop the map."""
+        """Follow the log until an error of the log, then detach or drop the map."""
         is_counted, self._start_failure = self._start_failure is None, None
         try:
             description = await self._log.open()
@@ -267,7 +289,8 @@ class Follower:
             failures = [task.exception() for task in (poll, follow, failed) if task in done]
             for failure in failures:
                 if isinstance(failure, RUN_ERRORS):  # before the tasks are cancelled: closing a reader may take a while
-                    self._reset(failure)
+                    self._end_run(failure)
+                    break
         finally:
             for task in (poll, follow):
                 task.cancel()
@@ -278,6 +301,56 @@ class Follower:
             if failure is not None and not isinstance(failure, RUN_ERRORS):
                 raise failure
 
+    def _note_beginning(self) -> None:
+        evidence = self.state.evidence
+        if self.state.is_log_open:  # otherwise it may be the beginning of another log
+            evidence.has_lost_beginning = self._log_monitor.has_lost_read_records
+            evidence.has_missed_beginning = self._log_monitor.has_replay_missed_beginning
+            self.state.judge()
+
+    def _end_run(self, error: ReplicaError) -> None:
+        if self._gate.has_had_map and not isinstance(error, MapDiffers):
+            self._detach(error)
+        else:
+            self._reset(error)
+
+    def _detach(self, error: ReplicaError) -> None:
+        detachment = DETACHMENTS.get(type(error), Detachment.RECORDS)
+        if detachment is not self.state.evidence.detachment:
+            logger.warning("keeping the map, which no longer follows the log", extra={"detail": str(error)})
+        self._detached_by = error
+        self._outages.setdefault("read", clock.monotonic())
+        self._gate.held.clear()
+        self.state.detach(detachment, error, acknowledged_end=self._log.acknowledged_end)
+
+    async def _keep_detached_map(self) -> None:
+        """Watch the log for the audits, until a detached map is dropped."""
+        while self._detached_by is not None:
+            self._note_active()
+            self._dropped.clear()
+            try:
+                await self._reopen_log()
+            except LogUnavailable:
+                pass
+            except (LogRefused, LogReplaced, LogTruncated) as error:
+                if self.state.evidence.detachment is not None:
+                    self._detach(error)
+            await idle.sleep(POLL_SECONDS, wake=self._dropped)
+
+    async def _reopen_log(self) -> None:
+        """Check that the log has its id, and whether it ends before the detached map. Raises the errors of the log."""
+        state = self.state
+        if state.is_log_open:
+            self._check_id(await self._log.identify())
+            return
+        self._check_id((await self._log.open()).log_id)
+        state.lost.check_end(await self._log.end())
+        if state.evidence.detachment is Detachment.TOPIC:  # it is back, perhaps without some records
+            state.evidence.detachment = Detachment.RECORDS
+        state.is_log_open = True
+        state.judge()
+        self._gate.signal_loss()
+
     def _reset(self, error: ReplicaError) -> None:
         """Drop the map and become NotReady, because the map may no longer match the log."""
         error = self._fail_peer_start(error)
@@ -286,6 +359,10 @@ class Follower:
         is_repeated = readiness == self.state.readiness  # another attempt has failed in the same way
         if not is_repeated and not isinstance(error, StartFailed):
             logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
+        if self._detached_by is not None:
+            self._detached_by = None
+            self._outages.pop("read", None)
+            self._dropped.set()
         self._gate.end_run()
         self.start.map_dropped()
         self.state.drop_map(readiness, error, acknowledged_end=self._log.acknowledged_end)
@@ -312,7 +389,7 @@ class Follower:
             LogReplaced: the log is gone, or another log has its name.
         """
         if log_id is None:
-            raise LogReplaced(f"the log {self._pinned_id} is gone; the replica serves nothing until it is back")
+            raise LogReplaced(f"the log {self._pinned_id} is gone")
         if self._pinned_id is None:
             self._pinned_id = log_id
         elif self._pinned_id != log_id:
@@ -328,6 +405,7 @@ class Follower:
         """
         self._gate.begin_run(description)
         end = await self.ask_end()
+        await self._log_monitor.check_beginning()
         receiver = None if self._peer_start is None else await self._peer_start.find_snapshot(end)
         if receiver is None:
             await self._replayer.prepare()

@@ -20,6 +20,8 @@ logger = logging.getLogger(__name__)
 CHECK_SECONDS: Final = 3.0
 IDLE_CHECK_SECONDS: Final = 10.0
 
+RESCUE_ADVICE: Final = "run `kubectl slkv rescue`, or save the store with `slkv backup --consistency eventual`"
+
 
 class LogMonitor:
     """Examines the log at regular intervals, from the time at which it was first opened.
@@ -31,6 +33,7 @@ class LogMonitor:
 
     Attributes:
         beginning: the log's first offset at the last check.
+        on_beginning: called after each check of the beginning.
     """
 
     def __init__(
@@ -40,6 +43,7 @@ class LogMonitor:
         self._first_offset = first_offset
         self._on_settings = on_settings
         self.beginning = first_offset
+        self.on_beginning: Callable[[], None] = lambda: None
         self._replay_beginning: Position | None = None  # the first offset that the current map could read
         self._deleted_at_replay = 0  # the log's count of deleted offsets when the replay began
         self._other_partitions = 0  # that have records
@@ -78,10 +82,10 @@ class LogMonitor:
             await self.check_beginning()
         return self._replay_beginning
 
-    async def has_lost_read_records(self) -> bool:
-        """Ask whether the log has lost records that the current map could read. Raises the errors of the log."""
-        await self.check_beginning()
-        return self._replay_beginning is not None and self.beginning > self._replay_beginning
+    @property
+    def has_lost_read_records(self) -> bool:
+        """True if the log had lost records that the current map could read, at the last check."""
+        return self._replay_beginning is not None and self.beginning > max(self._replay_beginning, self._first_offset)
 
     def warnings(self) -> dict[str, str]:
         """Return the problems that need manual action: messages by reason, the gravest first."""
@@ -102,14 +106,14 @@ class LogMonitor:
         )
         if self._replay_beginning is None or self._replay_beginning > self._first_offset:
             return (
-                f"{loss}, and this replica lacks their keys; do not restart older replicas, export the store from "
-                "one of them, and keep the topic's cleanup.policy at compact"
+                f"{loss}, and this replica lacks their keys; do not restart older replicas, keep the topic's "
+                f"cleanup.policy at compact, and {RESCUE_ADVICE}"
             )
         unread = self._log.counters.deleted_unread_offsets - self._deleted_at_replay
         exception = f", except for {unread} records that it had not read yet" if unread else ""
         return (
-            f"{loss}; this replica still has their keys{exception}, but a new one will not; do not restart it, export "
-            "the store from it, and keep the topic's cleanup.policy at compact"
+            f"{loss}; this replica still has their keys{exception}, but a new one will not; do not restart it, keep "
+            f"the topic's cleanup.policy at compact, and {RESCUE_ADVICE}"
         )
 
     async def run(self) -> None:
@@ -127,6 +131,7 @@ class LogMonitor:
         before, self.beginning = self.beginning, await self._log.beginning()
         if self._replay_beginning is None:
             self._replay_beginning = self.beginning
+        self.on_beginning()
         if self.beginning > max(before, self._first_offset):
             logger.warning("the log has lost its beginning", extra={"detail": self._describe_lost_beginning()})
 

@@ -2,7 +2,7 @@
 
 | event | next |
 |---|---|
-| memory gets short in a replay, or while a large map grows | the map is dropped; later replays keep only live records |
+| memory gets short in a replay, or while a large map grows | the run ends; later replays keep only live records |
 | the live records do not fit either (`live_records.py`) | NotReady with `MemoryTooLow`; rare further attempts |
 """
 
@@ -120,8 +120,8 @@ class MapSizeGuard:
     def _report_shortage(self) -> MapNearLimit:
         self._needs_scan = True
         return MapNearLimit(
-            f"the map has nearly reached the memory limit of {self.limit_bytes // _MIB} MiB; the replica reads the log "
-            "again, and leaves out overwritten and deleted values"
+            f"the map has nearly reached the memory limit of {self.limit_bytes // _MIB} MiB; the next replay "
+            "leaves out overwritten and deleted values"
         )
 
     def _report_too_low(self, size_bytes: int) -> MemoryTooLow:

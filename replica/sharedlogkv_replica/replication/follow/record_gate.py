@@ -13,7 +13,7 @@ from sharedlogkv_replica.core.health.lag import LagMeter
 from sharedlogkv_replica.core.lost_revisions import contradicts
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness
 from sharedlogkv_replica.core.records import START, Batch, Position
-from sharedlogkv_replica.errors import LogTruncated
+from sharedlogkv_replica.errors import LogTruncated, LogUnavailable
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
@@ -26,7 +26,7 @@ class RecordGate:
         log: the log that is read.
         state: gets the records.
         is_read_only: True if only other programs write to the log. Their open transactions do not delay the start.
-        is_only_copy: asks whether the log has lost records that the map has.
+        check_beginning: asks the log for its beginning, and updates the verdict.
 
     Attributes:
         required_end: the log's end; for a read-only replica, the last stable offset.
@@ -38,12 +38,12 @@ class RecordGate:
     """
 
     def __init__(
-        self, log: SharedLog, state: AppliedState, *, is_read_only: bool, is_only_copy: Callable[[], Awaitable[bool]]
+        self, log: SharedLog, state: AppliedState, *, is_read_only: bool, check_beginning: Callable[[], Awaitable[None]]
     ) -> None:
         self._log = log
         self._state = state
         self._is_read_only = is_read_only
-        self._is_only_copy = is_only_copy
+        self._check_beginning = check_beginning
         self._skipped_at_start = 0  # the log's count of skipped records when the current run began
         self._deleted_at_start = 0  # the same for offsets that were deleted before they were read
         self._keeps_only_copy = False  # True once this run has decided to keep a map that may lack deletions
@@ -98,7 +98,11 @@ class RecordGate:
         now = read_moment()
         counters = self._log.counters
         is_damaged = counters.undecodable_records > self._skipped_at_start
-        self._state.has_skipped_records = is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
+        if batch.position <= self._state.position and not self._state.has_skipped_records:
+            self._deleted_at_start = counters.deleted_unread_offsets  # a leader has applied these records by itself
+        self._state.evidence.has_skipped_records = (
+            is_damaged or counters.deleted_unread_offsets > self._deleted_at_start
+        )
         self._state.completeness.add(batch, now, is_damaged=self._state.has_skipped_records)
         if batch.records:
             self.record_read_at = now.monotonic
@@ -111,17 +115,17 @@ class RecordGate:
         return self._state.completeness.may_lack_deletions and not self._keeps_only_copy
 
     async def require_only_copy(self) -> None:
-        """Raise to start a replay, unless the map is the only copy. Then a missed deletion is the smaller harm.
+        """Raise to end the run, unless the map is the last copy. Then a missed deletion is the smaller harm.
 
         Raises:
-            LogTruncated: the log has its beginning, so it is read again.
+            LogTruncated: no loss is known, so the log may rebuild the map.
             LogRefused, LogUnavailable: the log did not answer. The map is kept until it does.
         """
-        has_passed_beginning = self._log.counters.deleted_unread_offsets > self._deleted_at_start
-        if not (has_passed_beginning or await self._is_only_copy()):
+        await self._check_beginning()
+        if not self._state.evidence.decide().is_last_copy:
             raise LogTruncated(
                 "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
-                "missed a deletion; the replica reads the log again"
+                "missed a deletion"
             )
         self._keeps_only_copy = True
 
@@ -155,8 +159,12 @@ class RecordGate:
         """Ask the log for its end, and update `lag` and `freshness`. Raises the errors of `SharedLog.end`."""
         # Keep the objects of this run. If the run ends during the await, this end belongs to the old log.
         lag, freshness, completeness = self._state.lag, self._state.freshness, self._state.completeness
-        asked_at = read_moment()
+        asked_at, position = read_moment(), self._state.position if self._state.has_map else START
+        self._state.require_attached()
         end = await self._log.end()
+        self._state.require_attached()
+        if end < position:  # the broker is outdated, or the reader will find a lost tail
+            raise LogUnavailable(f"the log ends at offset {end}, but the map has reached {position}")
         lag.observe_end(end, asked_at_ms=asked_at.wall_ms)
         freshness.observe_end(end, position=lag.position, asked_at=asked_at)
         required_end = await self._log.stable_end() if self._is_read_only and completeness.position < end else end

@@ -21,6 +21,8 @@ logger = logging.getLogger(__name__)
 
 PROGRESS_SECONDS: Final = 5.0
 """Interval of the log messages about the progress of a replay."""
+SUMMED_OFFSETS: Final = 50_000
+"""A replay compares its map with the log's last digest, if this is among so many last offsets."""
 OUTAGE_PAUSE_SECONDS: Final = 2.0
 """Pause before the log is asked again for its end."""
 
@@ -150,6 +152,7 @@ class Replayer:
     def _apply(self, batch: Batch, replay: Replay) -> None:
         """Apply the records that the map lacks. Raises `MapNearLimit` or `MemoryTooLow`."""
         self._state.lost.check_batch(batch)
+        self._state.store.sums_load |= batch.position > replay.target - SUMMED_OFFSETS
         if batch.position > self._state.position:
             self._state.apply(batch.split(self._state.position)[1])
         replay.records += len(batch.records)

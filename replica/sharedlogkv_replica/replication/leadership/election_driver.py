@@ -13,7 +13,10 @@ The election decides as if it had seen each header at once, and a batch costs no
 **Owner of the log.** A replica is not eligible to lead while the log has another owner
 (`core/leadership/ownership.py`). This rule holds before a claim, and again when the map has applied the claim: the
 driver first checks the owner, and then passes the claim to the election. So a replica that learns of another owner too
-late resigns before it leads.
+late resigns before it leads. The same holds for the verdict about its map (`core/repair/rules.py`).
+
+**Lost revisions.** Before a claim, the driver asks the peers whether they have revisions that the log lacks
+(`peer_poll.py`). If the leader has just crashed while this replica followed it, the claim does not wait for them.
 """
 
 import asyncio
@@ -24,6 +27,7 @@ from typing import Final, assert_never
 
 from sharedlogkv_replica.aio import clock, idle
 from sharedlogkv_replica.aio.completion import fail
+from sharedlogkv_replica.aio.tasks import start_task
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
     Claim,
@@ -56,6 +60,7 @@ from sharedlogkv_replica.replication.commit.leader_committer import MAX_STANDBYS
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership import hand_over
 from sharedlogkv_replica.replication.leadership.leader import PeerReport
+from sharedlogkv_replica.replication.leadership.peer_poll import PeerPoll
 
 logger = logging.getLogger(__name__)
 
@@ -106,6 +111,7 @@ class ElectionDriver:
         *,
         name: str,
         lease_seconds: float,
+        peer_poll: PeerPoll,
         ask: Callable[[str, Term], Awaitable[bool]],
         request_hand_over: Callable[[Term], Awaitable[bool]],
         has_connection_failure: Callable[[], bool],
@@ -122,6 +128,7 @@ class ElectionDriver:
             name: name of this replica.
             lease_seconds: length of a leader's long lease. A candidate remains eligible for two of them without
                 contact to the log.
+            peer_poll: gets the addresses in the log, and finds lost revisions.
             ask: asks the replica at an address whether it holds its claim to a term. An error means that there was no
                 answer.
             request_hand_over: calls `Leader.hand_over` of the current leader.
@@ -136,6 +143,8 @@ class ElectionDriver:
         self._window = window
         self._name = name
         self._lease_seconds = lease_seconds
+        self._peer_poll = peer_poll
+        self._has_followed_leader = False  # True if a leader was heard since this replica became eligible
         self._ask = ask
         self._request_hand_over = request_hand_over
         self._has_connection_failure = has_connection_failure
@@ -266,15 +275,18 @@ class ElectionDriver:
             if isinstance(record, BatchHeader):
                 self._window.add(record, timestamp_ms=applied_ms, now=clock.monotonic(), offset=offset)
                 self._leader_heard_at = clock.monotonic()
-                self._is_refused = False
+                self._is_refused, self._has_followed_leader = False, self.is_eligible
+                if record.digest is not None and self.view.role is Role.FOLLOWER and record.term == self.view.term:
+                    self._state.digest_check.note_agreement(offset)
             elif isinstance(record, Claim):
                 self._leader_lease_seconds = record.lease_ms / 1000
             self._committer.record_applied(offset, record)
+            self._peer_poll.note_record(record)
         # A replay brings old requests, whose age only the log knows. A snapshot brings their ages.
         if not self._state.has_map and not self._state.is_unverified:
             self._window.forget_expired(applied_ms, now=math.inf)
-        if any(isinstance(record, Ownership) for _, record in control_records):
-            self._check_eligibility()
+        if self._state.verdict.facts or any(isinstance(record, Ownership) for _, record in control_records):
+            self.check_eligibility()
         for offset, record in _collapse_batch_headers(control_records):
             if isinstance(record, BatchHeader) and self._only_moves_deadlines(record):
                 self._kept_header = offset, record, clock.monotonic()
@@ -301,7 +313,7 @@ class ElectionDriver:
         """Forget everything that was learned from the log, because the map was dropped."""
         self._window.clear()
         self._committer.map_lost()
-        self.is_eligible = False
+        self.is_eligible = self._has_followed_leader = False
         self._dispatch(events.MapLost())
 
     # --- events of the committer ---
@@ -362,7 +374,7 @@ class ElectionDriver:
             self._cancel_leader_check()
 
     def _check(self) -> None:
-        self._check_eligibility()
+        self.check_eligibility()
         if not self.is_eligible or self.view.term is None:
             idle.note_activity()
         if self.long_lease_holds() or not self._state.has_map:
@@ -379,14 +391,16 @@ class ElectionDriver:
             logger.warning("most peers can't reach this leader, so it hands over", extra={"successor": successor})
             self._dispatch(events.TransferRequested(successor))
 
-    def _check_eligibility(self) -> None:
+    def check_eligibility(self) -> None:
+        """Update `is_eligible`. A leader that is no longer eligible resigns."""
         # A leader stays while it can't reach the log, because the other replicas may not reach it either. If they do,
         # one of them claims the leadership. And the leader steps down if no batch is acknowledged for two leases.
         is_current = self._committer.term is not None or self._staleness_seconds() <= self._max_staleness_seconds()
-        may_lead = self._state.has_map and self._state.ownership.may_write
+        is_fit = self._state.verdict.lead.allows(does_already=self._committer.term is not None)
+        may_lead = self._state.has_map and self._state.ownership.may_write and is_fit
         is_eligible = is_current and may_lead and not self._is_stopping
         if is_eligible != self.is_eligible:
-            self.is_eligible = is_eligible
+            self.is_eligible, self._has_followed_leader = is_eligible, False
             self._dispatch(events.EligibilityChanged(is_eligible))
 
     def _staleness_seconds(self) -> float:
@@ -498,10 +512,15 @@ class ElectionDriver:
             self._leader_check.cancel()
 
     async def _check_leader(self, term: Term, address: str) -> None:
-        self._dispatch(events.LeaderChecked(term, await self._is_leader_gone(term, address)))
+        poll = start_task(self._peer_poll.find_lost_revisions())
+        is_gone = await self._is_leader_gone(term, address)
+        if is_gone and (address or not self._has_followed_leader):
+            is_gone = await asyncio.shield(poll)
+        self._dispatch(events.LeaderChecked(term, is_gone))
 
     async def _check_stalled_leader(self, term: Term) -> None:
         is_gone = await self._catch_up(hand_over.STANDBY_SECONDS) and await self._request_hand_over(term)
+        is_gone = is_gone and await self._peer_poll.find_lost_revisions()
         self._dispatch(events.LeaderChecked(term, is_gone))
 
     async def _is_leader_gone(self, term: Term, address: str) -> bool:

@@ -4,6 +4,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Protocol, TypeAlias
 
+import msgspec
+
 from sharedlogkv_replica.core.control_records import Term
 from sharedlogkv_replica.core.leadership.election_events import Hint
 from sharedlogkv_replica.core.records import Offset, Position
@@ -90,12 +92,34 @@ class PeerReport:
         is_eligible: whether the follower may become the leader.
         donor_address: `host:port` at which new replicas may ask it for a snapshot; empty if it can't donate.
         awaits_digest: True while it needs a digest in the log to verify a snapshot.
+        confirmed_at: offset of the last digest that has matched its map; None if there was none.
     """
 
     position: Position
     is_eligible: bool
     donor_address: str = ""
     awaits_digest: bool = False
+    confirmed_at: Offset | None = None
+
+
+class MapSummary(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A replica's map, as its peers learn it. The defaults stand for an earlier release, which tells nothing.
+
+    Attributes:
+        term: the newest term in the map.
+        skipped_to: the revision of its last skip; 0 if there is none.
+        revision: the highest revision that the replica has shown, or knows to be lost.
+        is_complete: see `Verdict`. False without a map.
+    """
+
+    term: int = 0
+    skipped_to: int = 0
+    revision: int = 0
+    is_complete: bool = True
+
+    def shares_offsets_with(self, other: "MapSummary") -> bool:
+        """Return whether an offset means the same to both maps. After a lost tail, the log uses its offsets again."""
+        return (self.term, self.skipped_to) == (other.term, other.skipped_to)
 
 
 ConnectLeader: TypeAlias = Callable[[str, Callable[[], None], Callable[[Hint], None]], Leader]

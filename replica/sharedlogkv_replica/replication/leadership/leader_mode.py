@@ -26,9 +26,10 @@ from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitte
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.leadership.cut_off import CutOffDetector
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, PeerReport
+from sharedlogkv_replica.replication.leadership.leader import ConnectLeader, MapSummary, PeerReport
 from sharedlogkv_replica.replication.leadership.lease_expiry import expire_leases
 from sharedlogkv_replica.replication.leadership.local_leader import LocalLeader
+from sharedlogkv_replica.replication.leadership.peer_poll import AskPeer, PeerPoll
 from sharedlogkv_replica.replication.leadership.write_router import WriteRouter, WriteRouterLimits
 from sharedlogkv_replica.replication.start.donor import SnapshotDonor
 from sharedlogkv_replica.replication.start.donor_list import DonorList
@@ -53,6 +54,8 @@ class LeaderSettings:
         lease_seconds: length of a leader's long lease after each acknowledged batch.
         jitter: random number in [0, 1), drawn once, so that two replicas do not claim at the same time.
         write_timeout_seconds: longest time from the arrival of a write to its answer.
+        connect: connects to a leader on another replica; None if there are no peers.
+        ask_peer: asks another replica about its map; None if there are no peers.
     """
 
     name: str
@@ -60,6 +63,8 @@ class LeaderSettings:
     lease_seconds: float
     jitter: float
     write_timeout_seconds: float
+    connect: ConnectLeader | None = None
+    ask_peer: AskPeer | None = None
 
 
 class LeaderMode:
@@ -67,6 +72,8 @@ class LeaderMode:
 
     Attributes:
         committer: appends this replica's claims, and its batches as the leader.
+        address: see `LeaderSettings`.
+        peer_poll: asks the known peers about their maps.
         election_driver: runs the election.
         cut_off_detector: tells whether other replicas reach the log while this one does not.
         write_router: sends writes to the leader.
@@ -81,7 +88,6 @@ class LeaderMode:
         settings: LeaderSettings,
         *,
         barrier_committer: PlainCommitter,
-        connect: ConnectLeader | None,
         donor: SnapshotDonor,
         value_limit_bytes: int,
     ) -> None:
@@ -93,17 +99,17 @@ class LeaderMode:
             window: requests that were already carried out.
             settings: settings of this replica for the election.
             barrier_committer: appends the reports about an unreachable leader.
-            connect: connects to a leader on another replica; None if there are no peers.
             donor: tells whether this replica can donate.
             value_limit_bytes: size of the largest value that the HTTP API accepts.
         """
         self.committer = committer
         self._state = follower.state
-        self._address = settings.address
+        self.address = settings.address
         self._donor = donor
         self._donors = DonorList(settings.name, self._find_donor_address)
         committer.digest_writer.list_donors = self._donors.list
         self._value_limit_bytes = value_limit_bytes
+        self.peer_poll = PeerPoll(settings.address, follower, barrier_committer, settings.ask_peer)
         self.election_driver = ElectionDriver(
             Election(
                 ElectionConfig(settings.name, settings.address, settings.jitter, lease_seconds=settings.lease_seconds)
@@ -113,6 +119,7 @@ class LeaderMode:
             window,
             name=settings.name,
             lease_seconds=settings.lease_seconds,
+            peer_poll=self.peer_poll,
             ask=self._ask_leader,
             request_hand_over=self._request_hand_over,
             has_connection_failure=lambda: self._connection_failure is not None,
@@ -126,7 +133,7 @@ class LeaderMode:
         self.write_router = WriteRouter(
             self.local_leader,
             limits,
-            connect=connect,
+            connect=settings.connect,
             find_missing_feature=self._find_missing_feature,
             on_hint=self.election_driver.note_hint,
         )
@@ -144,17 +151,27 @@ class LeaderMode:
             is_eligible=self.election_driver.is_eligible,
             donor_address=self._find_donor_address(),
             awaits_digest=state.is_unverified and state.digest_check.matched_at is None,
+            confirmed_at=state.digest_check.confirmed_at,
         )
+
+    def summarize_map(self) -> MapSummary:
+        """Return the summary of this replica's map for a peer."""
+        state = self._state
+        revision = state.revisions.revision if state.has_map and state.revisions.is_numbered_by_leader else 0
+        is_complete = state.has_map and state.verdict.is_complete and state.ownership.may_write
+        return MapSummary(state.term, state.lost.skipped_to, max(revision, state.lost.pending), is_complete)
 
     def note_report(self, name: str, report: PeerReport) -> None:
         """Process the report of a peer. A new replica need not wait for the next regular heartbeat."""
         self.election_driver.note_peer(name, report)
         self._donors.note(name, report.donor_address)
+        self.peer_poll.note_address(report.donor_address)
+        self._state.digest_check.note_agreement(report.confirmed_at)
         if report.awaits_digest and self.committer.term is not None:
             self.committer.send_heartbeat(self.committer.term)
 
     def _find_donor_address(self) -> str:
-        return "" if self._donor.refusal else self._address
+        return "" if self._donor.refusal else self.address
 
     @property
     def _connection_failure(self) -> PeerRefused | None:

@@ -11,6 +11,7 @@ from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.commit.committer import APPEND_TIMEOUT_SECONDS
 from sharedlogkv_replica.replication.commit.leader_committer import LeaderCommitter
 from sharedlogkv_replica.replication.commit.pending_write import PendingWrite
+from sharedlogkv_replica.replication.commit.write_stopper import find_stop_error
 from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
 from sharedlogkv_replica.replication.resources.load import WRITES
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
@@ -36,7 +37,10 @@ class LocalLeader:
     def write(self, pending: PendingWrite) -> None:
         """See `Leader`."""
         self._state.load.book_to(WRITES)
-        self._committer.queue.submit(pending)
+        if self._state.are_writes_stopped and (error := find_stop_error(self._state, pending.transaction)):
+            pending.fail_attempt(error)
+        else:
+            self._committer.queue.submit(pending)
 
     async def read_index(self) -> Offset | None:
         """See `Leader`. If the read lease has ended, a heartbeat renews it first.

@@ -34,3 +34,4 @@ async def recount_once(state: AppliedState) -> None:
         await idle.sleep(SLICE_PAUSE_SECONDS, idle_seconds=IDLE_SLICE_PAUSE_SECONDS)
     if recount.damaged_part:
         state.digest_check.note_damage(recount.damaged_part)
+        state.judge()

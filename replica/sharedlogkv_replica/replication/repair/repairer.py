@@ -1,6 +1,7 @@
-"""Reports a difference of the map, and carries out the decisions of `core/repair/turns.py`.
+"""Carries out the verdict of `core/repair/rules.py`: reports it to the other replicas, and drops the map.
 
-A replica without the write mode `Leader` only reports. It can't know whether another replica would serve meanwhile.
+No other module drops a map that has served. A replica without the write mode `Leader` takes no turns, because it can't
+know whether another replica would serve meanwhile.
 """
 
 import asyncio
@@ -9,17 +10,26 @@ import logging
 from typing import Final
 
 from sharedlogkv_replica.aio import clock, idle
-from sharedlogkv_replica.core.control_records import BATCH_HEADER_KEY, DifferenceEnd, DifferenceReport
-from sharedlogkv_replica.core.leadership.leader_view import Role
+from sharedlogkv_replica.core.control_records import (
+    BATCH_HEADER_KEY,
+    DifferenceEnd,
+    DifferenceReport,
+    LossAcceptance,
+    LossReport,
+    RepairStage,
+)
+from sharedlogkv_replica.core.leadership.leader_view import LeaderView, Role
 from sharedlogkv_replica.core.records import Offset
 from sharedlogkv_replica.core.repair.digest_check import Difference, DigestState, FoundBy
-from sharedlogkv_replica.core.repair.turns import DropMap, HandOver, Repair, Situation
-from sharedlogkv_replica.errors import MapDiffers, NoLeader, NoStandby, ReplicaError
+from sharedlogkv_replica.core.repair.rules import Drop, Fact
+from sharedlogkv_replica.core.repair.turns import DropMap, Situation, Turns
+from sharedlogkv_replica.errors import ReplicaError
 from sharedlogkv_replica.replication.commit.plain_committer import PlainCommitter
 from sharedlogkv_replica.replication.follow.follower import Follower
 from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
-from sharedlogkv_replica.replication.leadership.election_driver import ElectionDriver
-from sharedlogkv_replica.replication.start.progress import Source
+from sharedlogkv_replica.replication.leadership.leader_mode import LeaderMode
+from sharedlogkv_replica.replication.repair.peer_search import PeerSearch
+from sharedlogkv_replica.replication.repair.warnings import describe_warnings
 
 logger = logging.getLogger(__name__)
 
@@ -27,119 +37,146 @@ STEP_SECONDS: Final = 0.5
 
 
 class Repairer:
-    """Watches the checks of one replica's map.
+    """Acts on the verdicts about one replica's maps.
 
     Args:
         name: name of this replica.
-        follower: has the map, and drops it.
+        follower: has the map.
         log_monitor: knows whether the log still has its beginning.
+        committer: appends the reports; None if this replica never appends.
+        leader_mode: None without the write mode `Leader`.
 
     Attributes:
         differences: number of the differences so far, by the check that has found them.
     """
 
-    def __init__(self, name: str, follower: Follower, log_monitor: LogMonitor) -> None:
+    def __init__(
+        self,
+        name: str,
+        follower: Follower,
+        log_monitor: LogMonitor,
+        *,
+        committer: PlainCommitter | None,
+        leader_mode: LeaderMode | None,
+    ) -> None:
         self._name = name
         self._follower = follower
         self._state = state = follower.state
         self._log_monitor = log_monitor
-        self._repair = Repair(name, state.difference_reports)
-        self._is_running = False
-        self._wake = asyncio.Event()
+        self._committer = committer
+        self._leader_mode = leader_mode
+        self._turns = Turns(name, state.difference_reports)
+        self._wake = state.watch_evidence()
+        self._is_loss_accepted = False  # until the log has the record
         self.differences = dict.fromkeys(FoundBy, 0)
+        state.has_peers = leader_mode is not None
         state.digest_check.has_doubt = self._has_doubt
-        state.digest_check.on_difference = self._report
-        state.difference_reports.on_change = self._wake.set
+        state.digest_check.on_difference = self._count
 
-    @property
-    def warning(self) -> str:
-        """The difference and its remedy; empty if there is none."""
-        difference = self._state.digest_check.difference
-        return "" if difference is None else f"{_describe(difference)}; {self._describe_remedy()}"
+    def warnings(self) -> dict[str, str]:
+        """Return the problems of the map and their remedies: messages by reason, the gravest first."""
+        return describe_warnings(self._state, has_given_up=self._turns.has_given_up)
 
-    def _describe_remedy(self) -> str:
-        if self._has_doubt():
-            return "it keeps its map, because the log may lack some keys; export the store before you restart it"
-        if not self._is_running:
-            return "restart it"
-        if self._repair.is_witness:
-            return "it has just read the log, so the leader is probably wrong; if this stays, report a bug"
-        if self._repair.has_given_up:
-            return "this has happened several times, so it no longer reads the log again; move it to another machine"
-        return "it reads the log again in its turn, while another replica leads; restart it if it is the only one"
-
-    def _has_doubt(self) -> bool:
-        """Return whether the map may be unlike a fresh replay of the log for a known reason."""
-        return self._follower.may_lack_records or self._log_monitor.has_lost_beginning
-
-    def _report(self, difference: Difference) -> None:
-        self.differences[difference.found_by] += 1
-        logger.warning("the map differs", extra={"found_by": difference.found_by.value, "parts": difference.parts})
+    def accept_loss(self) -> None:
+        """Give up the records that a damaged log lacks, on all replicas. Without such a log, nothing happens."""
+        self._is_loss_accepted = True
         self._wake.set()
 
-    async def run(self, committer: PlainCommitter, election: ElectionDriver) -> None:
-        """Repair differences until cancelled. `committer` appends the reports."""
-        self._is_running = True
+    def _has_doubt(self) -> bool:
+        """Return whether the map may be unlike those of other replicas for a known reason."""
+        is_unlike = not self._state.verdict.facts.isdisjoint((Fact.INCOMPLETE, Fact.LOSS_ACCEPTED))
+        return is_unlike or self._follower.may_lack_deletions or self._log_monitor.has_lost_beginning
+
+    def _count(self, difference: Difference) -> None:
+        self.differences[difference.found_by] += 1
+        logger.warning("the map differs", extra={"found_by": difference.found_by.value, "parts": difference.parts})
+
+    async def run(self) -> None:
+        """Act until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._drop_at_once(), name="map-drops")
+            if self._committer is not None and self._leader_mode is not None:
+                search = PeerSearch(self._name, self._state, self._leader_mode.peer_poll)
+                tasks.create_task(search.run(), name="peer-search")
+                tasks.create_task(self._take_turns(self._committer, self._leader_mode), name="turns")
+
+    async def _drop_at_once(self) -> None:
+        state = self._state
         while True:
-            if self._repair.is_at_rest and self._state.digest_check.difference is None:
-                self._wake.clear()
-                await self._wake.wait()
+            await self._wake.wait()
+            self._wake.clear()
+            if self._leader_mode is not None:
+                self._leader_mode.election_driver.check_eligibility()
+            if self._is_loss_accepted:
+                await self._record_acceptance()
+            if state.verdict.drop is Drop.ACCEPTED:
+                if self._committer is not None:
+                    self._follower.note_lost(state.revisions.revision)  # watchers must learn that keys vanish
+                self._follower.drop_map("a person has accepted the loss")
+            elif state.verdict.drop is Drop.AT_ONCE:
+                self._follower.drop_map("the log can rebuild the map")
+
+    async def _record_acceptance(self) -> None:
+        state, evidence = self._state, self._state.evidence
+        while Fact.LOG_DAMAGED in state.verdict.facts and state.evidence is evidence and not evidence.is_given_up:
+            if not state.is_log_open or state.log_id is None or evidence.has_lost_beginning:
+                break  # this is another loss than the accepted one
+            try:
+                if self._committer is not None and state.may_report_loss:
+                    records = LossAcceptance(state.log_id), LossReport(state.revisions.revision)
+                    await self._committer.append_records(records)
+            except ReplicaError:
+                await asyncio.sleep(STEP_SECONDS)
+            else:
+                evidence.is_given_up = True
+                state.judge()
+        self._is_loss_accepted = False
+
+    async def _take_turns(self, committer: PlainCommitter, leader_mode: LeaderMode) -> None:
+        wake = self._state.watch_evidence()
+        while True:
+            if self._turns.is_at_rest and not self._state.verdict.facts:
+                wake.clear()
+                await wake.wait()
             with contextlib.suppress(ReplicaError):  # the next step tries again
-                await self._step(committer, election)
+                await self._step(committer, leader_mode)
             await idle.sleep(STEP_SECONDS)
 
-    async def _step(self, committer: PlainCommitter, election: ElectionDriver) -> None:
-        match action := self._repair.plan(self._observe(election)):
+    async def _step(self, committer: PlainCommitter, leader_mode: LeaderMode) -> None:
+        match action := self._turns.plan(self._observe(leader_mode)):
             case DifferenceReport() | DifferenceEnd() if self._state.may_report_loss:
-                self._repair.note_sending(action, clock.monotonic())
-                self._repair.note_sent(action, await committer.append_records([action]))
-            case HandOver(successor):
-                await self._hand_over(election, successor)
+                self._turns.note_sending(action, clock.monotonic())
+                self._turns.note_sent(action, await committer.append_records([action]))
             case DropMap():
-                await self._log_monitor.check_beginning()  # the map may have become the only copy a moment ago
-                if self._repair.plan(self._observe(election)) == action:
-                    self._repair.note_drop(clock.monotonic())
-                    self._follower.drop_map(MapDiffers("the map has differed, so the replica reads the log again"))
+                await self._log_monitor.check_beginning()  # the map may have become the last copy a moment ago
+                if self._turns.plan(self._observe(leader_mode)) == action:
+                    self._turns.note_drop(clock.monotonic())
+                    self._follower.drop_map("the map has differed")
             case _:
                 pass
 
-    async def _hand_over(self, election: ElectionDriver, successor: str) -> None:
-        try:
-            await election.transfer(successor)
-        except (NoLeader, NoStandby):
-            return
-        except ReplicaError:
-            self._repair.note_hand_over(clock.monotonic())
-            raise
-        self._repair.note_hand_over(clock.monotonic())
-        logger.warning("handed over, because this leader's map may be wrong", extra={"witness": successor})
-
-    def _observe(self, election: ElectionDriver) -> Situation:
-        state, check, replay = self._state, self._state.digest_check, self._follower.replay
-        difference, replayed_at = check.difference, None
-        is_replayed = self._follower.start.source is Source.LOG  # a peer's map is no witness of the log
-        if is_replayed and replay is not None and replay.seconds is not None and not check.has_matched_complete_map:
-            replayed_at = replay.started + replay.seconds
+    def _observe(self, leader_mode: LeaderMode) -> Situation:
+        state, view = self._state, leader_mode.view
         return Situation(
             now=clock.monotonic(),
             map_number=self._follower.starts if state.has_map else None,
-            replayed_at=replayed_at,
-            found_by=None if difference is None else difference.found_by,
-            is_matching=check.state is DigestState.MATCHES,
-            has_doubt=self._has_doubt() or state.lost.pending > 0,
-            term=election.view.term,
-            is_leader=election.view.role is Role.LEADER,
-            leader_wrote_at=self._find_batch_of_other_leader(election),
+            report=self._build_report(leader_mode.address),
+            wants_replay=state.verdict.drop is Drop.IN_TURN and not state.lost.pending,
+            is_matching=state.digest_check.state is DigestState.MATCHES,
+            is_leader=view.role is Role.LEADER,
+            leader_wrote_at=self._find_batch_of_other_leader(view),
         )
 
-    def _find_batch_of_other_leader(self, election: ElectionDriver) -> Offset | None:
-        view, header = election.view, self._state.store.own_records.newest.get(BATCH_HEADER_KEY)
+    def _build_report(self, address: str) -> DifferenceReport | None:
+        state = self._state
+        lacking = state.difference_reports.list_valid(clock.monotonic(), except_of=self._name, stage=RepairStage.LACKS)
+        stage = state.verdict.find_stage(does_peer_lack=bool(lacking))
+        if stage is None or not state.has_map:
+            return None
+        return DifferenceReport(self._name, stage, state.term if stage is RepairStage.CONFIRMED else 0, address)
+
+    def _find_batch_of_other_leader(self, view: LeaderView) -> Offset | None:
+        header = self._state.store.own_records.newest.get(BATCH_HEADER_KEY)
         if view.role is not Role.FOLLOWER or view.term is None or view.name == self._name or header is None:
             return None
         return header[0] if header[0] > view.term else None
-
-
-def _describe(difference: Difference) -> str:
-    if difference.found_by is FoundBy.RECOUNT:
-        return f"the {difference.parts} in this replica's memory are damaged"
-    return f"this replica's {difference.parts} differ from the leader's"

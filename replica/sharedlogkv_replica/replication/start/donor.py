@@ -98,7 +98,7 @@ class Donation:
         return self.problem
 
     def _find_problem(self) -> str:
-        if not self._state.has_map or self._state.digest_check.difference is not None:
+        if not (self._state.has_map and self._state.verdict.donate):
             return "its map is no longer valid"
         if self._budget.shortage or self._writer.pinned_bytes > self._budget.spare_bytes:
             return "its memory is short"

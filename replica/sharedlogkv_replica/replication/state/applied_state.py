@@ -13,9 +13,10 @@ replicas at each start. For example, a forged batch header can lower the revisio
 applied needs a higher `LAYOUT_VERSION` (`core/snapshot/layout.py`), which makes the next rollout replay the log.
 """
 
+import asyncio
 import logging
 from collections.abc import Callable, Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.accounts import ACCOUNTS_PREFIX, AccountChanges, Accounts
@@ -26,8 +27,11 @@ from sharedlogkv_replica.core.control_records import (
     Claim,
     Compaction,
     ControlRecord,
+    DamageEnd,
     DifferenceEnd,
     DifferenceReport,
+    LogDamage,
+    LossAcceptance,
     LossReport,
     OffsetNumbering,
     Ownership,
@@ -37,8 +41,11 @@ from sharedlogkv_replica.core.control_records import (
     Term,
     UrlAnnouncement,
     UrlExpiry,
+    WriteStop,
+    WriteStopEnd,
     term_of,
 )
+from sharedlogkv_replica.core.digests import Digest, Sums
 from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
@@ -59,11 +66,15 @@ from sharedlogkv_replica.core.records import (
 )
 from sharedlogkv_replica.core.repair.difference_reports import DifferenceReports
 from sharedlogkv_replica.core.repair.digest_check import DigestCheck
+from sharedlogkv_replica.core.repair.evidence import Detachment, Evidence
+from sharedlogkv_replica.core.repair.rules import Fact, decide
 from sharedlogkv_replica.core.revisions import RevisionTracker
 from sharedlogkv_replica.core.snapshot.superseded_records import SupersededRecords
+from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign
 from sharedlogkv_replica.core.storage.store import Event, Store
 from sharedlogkv_replica.errors import (
+    LogUnavailable,
     NotReady,
     ReplicaError,
 )
@@ -72,6 +83,11 @@ from sharedlogkv_replica.replication.state.history_recorder import HistoryRecord
 from sharedlogkv_replica.replication.state.waiters import Waiters
 
 logger = logging.getLogger(__name__)
+
+_NO_FACTS: Final = decide((), can_rebuild=False, has_complete_peer=None)
+_INCOMPLETE: Final = Readiness(
+    False, Reason.MAP_INCOMPLETE, "the map may lack data, so it is served only if no complete replica runs"
+)
 
 
 def read_moment() -> Moment:
@@ -113,7 +129,13 @@ class AppliedState:
         checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
         ownership: owner of the log, and whether this replica may write to it.
         completeness: decides whether the records that were read may be shown.
-        has_skipped_records: True if the map lacks records that were damaged, or deleted before this replica read them.
+        first_offset: the offset at which the log is known to begin.
+        evidence: what speaks against the map, or against the log. Call `judge` after a change.
+        verdict: what the replica may do with its map (`core/repair/rules.py`).
+        detached_by: the error that has detached the map, for people.
+        is_log_open: False from the detachment until the log was opened again with its id.
+        has_peers: True if a search for complete replicas runs when the verdict needs it.
+        is_stop_requested: True if this replica was told to stop the writes, until the log says so.
         digest_check: compares this state with the leader's digests.
         superseded_records: the older control records that a snapshot needs.
         open_snapshots: the snapshots that this replica is sending.
@@ -134,7 +156,14 @@ class AppliedState:
         on_failure: ends the follower's run with an exception. One from applying a batch is a bug, and ends the replica.
     """
 
-    def __init__(self, ownership: OwnershipTracker, load: LoadMeter, plan: MemoryPlan, budget: MemoryBudget) -> None:
+    def __init__(
+        self,
+        ownership: OwnershipTracker,
+        load: LoadMeter,
+        plan: MemoryPlan,
+        budget: MemoryBudget,
+        first_offset: Position = START,
+    ) -> None:
         """Create the state of an empty log that is not open yet."""
         self._on_applied: Callable[[Sequence[tuple[Offset, ControlRecord]]], None] = lambda _: None
         self._on_lost: Callable[[], None] = lambda: None
@@ -156,9 +185,19 @@ class AppliedState:
         self.checkpoint_epoch = CheckpointEpoch()
         self.ownership = ownership
         self.completeness = Completeness(compaction_lag_seconds=0, tombstone_seconds=0)
-        self.has_skipped_records = False
-        self.digest_check = DigestCheck()
+        self.first_offset = first_offset
+        self.digest_check = DigestCheck(first_offset)
+        self.evidence = Evidence(self.digest_check, first_offset)
+        self.verdict = _NO_FACTS
+        self.detached_by = ""
+        self.is_log_open = True
+        self.has_peers = False
+        self._evidence_watchers: list[asyncio.Event] = []
+        self._is_judgement_due = False
+        self.loaded_digest: tuple[Offset, Digest, Sums] | None = None
+        self.is_stop_requested = self.is_stop_recorded = False
         self.difference_reports = DifferenceReports()
+        self.difference_reports.on_change = self._wake_watchers
         self.superseded_records = SupersededRecords()
         self.open_snapshots: list[OpenSnapshot] = []
         self.is_unverified = False
@@ -200,7 +239,17 @@ class AppliedState:
             self.is_restoring = self._awaits_restore and not self.revisions.has_batch and not len(self.store)
         else:
             self.is_restoring = not self.restore.is_finished
-        self.store.leases.is_paused = self.is_restoring
+        self.store.leases.is_paused = self.is_restoring or self.are_writes_stopped
+
+    @property
+    def are_writes_stopped(self) -> bool:
+        """True if the store takes no writes, and ends no leases (`commit/write_stopper.py`)."""
+        return self.is_stop_requested or self.is_stop_recorded
+
+    def request_stop(self, *, stops: bool) -> None:
+        """Set `is_stop_requested`."""
+        self.is_stop_requested = stops
+        self._update_is_restoring()
 
     @property
     def position(self) -> Position:
@@ -213,12 +262,27 @@ class AppliedState:
     @property
     def follows_log(self) -> bool:
         """True if there is a map, and it takes the log's new records."""
-        return self.has_map
+        return self.has_map and self.evidence.detachment is None
+
+    def require_attached(self) -> None:
+        """Raise `LogUnavailable` if the map is detached. Then no offset of the log says anything about it."""
+        if self.evidence.detachment is not None:
+            raise LogUnavailable(f"the replica answers only eventual reads: {self.detached_by}")
+
+    @property
+    def has_skipped_records(self) -> bool:
+        """See `Evidence`."""
+        return self.evidence.has_skipped_records
+
+    @property
+    def accepted_at(self) -> int:
+        """See `Evidence`."""
+        return self.evidence.accepted_at
 
     @property
     def lacks_records(self) -> bool:
         """True if the map is known to lack records that the store once had, and no person has accepted this."""
-        return self.has_skipped_records
+        return Fact.INCOMPLETE in self.verdict.facts
 
     def staleness_ms(self) -> int | None:
         """Return the maximum age in milliseconds of an acknowledged write that the map may lack. None if unknown."""
@@ -227,13 +291,17 @@ class AppliedState:
     @property
     def may_report_loss(self) -> bool:
         """True if the log belongs to this replica's store. During a replay, the dropped map tells this."""
-        return self.ownership.may_write if self.has_map else self._could_write_before_drop
+        return self.is_log_open and (self.ownership.may_write if self.has_map else self._could_write_before_drop)
 
-    def drop_map(self, readiness: Readiness, error: ReplicaError, *, acknowledged_end: Position = START) -> None:
-        """Forget all applied records, and take the given `readiness`. Waiting reads fail with `error`.
+    def detach(self, detachment: Detachment, error: ReplicaError, *, acknowledged_end: Position) -> None:
+        """Keep the map as it is, because `error` keeps it from following the log. See `drop_map` for the arguments."""
+        if self.evidence.detachment is None:
+            self._leave_log(error, acknowledged_end)
+        self.evidence.detachment, self.detached_by, self.is_log_open = detachment, str(error), False
+        self.judge()
 
-        `acknowledged_end` is the position after this replica's own last batch, which the map may not have yet.
-        """
+    def _leave_log(self, error: ReplicaError, acknowledged_end: Position) -> None:
+        """End everything that relies on the map's place in the log, and remember this place."""
         position = max(self.position, acknowledged_end)
         revision = self.revisions.revision if self.revisions.is_numbered_by_leader else Revision(position)
         mark = ReadMark(position, revision, self.last_record, self.has_map, self.lost.skipped_to)
@@ -241,10 +309,28 @@ class AppliedState:
             mark = ReadMark(START, Revision(0), None, False, Revision(0))
             self.term, self.leader_version, self.is_unverified = Term(0), LEADER_VERSION, False
         self.lost.map_dropped(mark)
+        self._could_write_before_drop = self.may_report_loss
         for snapshot in list(self.open_snapshots):
             snapshot.close()
-        self.last_record, self._could_write_before_drop = None, self.may_report_loss
-        self.has_map = self.has_skipped_records = False
+        self._on_lost()
+        self._fail_waiters(error)
+
+    def _fail_waiters(self, error: ReplicaError) -> None:
+        for waiters in self._all_waiters:
+            waiters.fail_all((NotReady if isinstance(error, NotReady) else type(error))(*error.args))
+
+    def drop_map(self, readiness: Readiness, error: ReplicaError, *, acknowledged_end: Position = START) -> None:
+        """Forget all applied records, and take the given `readiness`. Waiting reads fail with `error`.
+
+        `acknowledged_end` is the position after this replica's own last batch, which the map may not have yet.
+        """
+        if self.evidence.detachment is None:
+            self._leave_log(error, acknowledged_end)
+        self.last_record = None
+        self.loaded_digest = None
+        self.is_stop_recorded = False
+        self.has_map, self.is_log_open = False, True
+        self.evidence, self.verdict = Evidence(self.digest_check, self.first_offset), _NO_FACTS
         self.readiness = readiness
         self.store.clear()
         self.digest_check.clear()
@@ -260,14 +346,18 @@ class AppliedState:
         self.lag = LagMeter()
         self.freshness = Freshness()
         self._announce_accounts(self.accounts.clear())
-        self._on_lost()
-        for waiters in self._all_waiters:
-            waiters.fail_all((NotReady if isinstance(error, NotReady) else type(error))(*error.args))
+        self._fail_waiters(error)
 
     def complete_map(self) -> None:
-        """Note that a replay has ended, and become Ready unless the log has another owner."""
-        self.has_map, self.is_unverified = True, False
+        """Note that a replay has ended, and become Ready if the log's owner and the verdict allow it."""
+        self.has_map, self.is_unverified, self.evidence.is_replay = True, False, False
+        if self.loaded_digest is not None:
+            (offset, digest, sums), self.loaded_digest = self.loaded_digest, None
+            keys = (sums.keys + self.store.load_base) & HASH_MASK
+            if offset > self.accepted_at:
+                self.digest_check.mark(offset, digest, Sums(keys, sums.leases, sums.records))
         self.recorder.map_complete(self.completeness, has_skipped_records=self.has_skipped_records)
+        self.judge()
         self._announce_accounts(AccountChanges(set(), set()))
         self.check_owner()
 
@@ -275,15 +365,53 @@ class AppliedState:
         for listener in self.account_listeners:
             listener(changes)
 
+    def watch_evidence(self) -> asyncio.Event:
+        """Return a new event, which is set when a report has arrived, and while the verdict has any fact."""
+        self._evidence_watchers.append(asyncio.Event())
+        return self._evidence_watchers[-1]
+
+    def _wake_watchers(self) -> None:
+        for event in self._evidence_watchers:
+            event.set()
+
+    def judge(self) -> None:
+        """Decide the verdict from the evidence, and serve or stop serving. `repair/repairer.py` does the rest."""
+        evidence, before = self.evidence, self.verdict
+        if not self.has_map and evidence.detachment is None:
+            return
+        evidence.gapless_from = min(self.completeness.gapless_from, self.position)
+        evidence.intact_from = min(self.completeness.intact_from, self.position)
+        if not self.has_peers:
+            evidence.has_complete_peer = False
+        self.verdict = evidence.decide()
+        if not self.has_map and self.verdict.is_last_copy:  # detached while it caught up, and no better map comes
+            self.has_map = evidence.has_skipped_records = True
+            self.verdict = evidence.decide()
+        if self.verdict.facts or before.facts:
+            self._wake_watchers()
+        if self.verdict != before and self.has_map:
+            facts = [fact.value for fact in Fact if fact in self.verdict.facts]
+            logger.info("the verdict about the map has changed", extra={"facts": facts})
+            self._announce_accounts(AccountChanges(set(), set()))
+            self._update_readiness()
+
     def check_owner(self) -> None:
         """Become Ready, unless the log has another owner. A replica that is Ready already stays Ready."""
-        refusal = self.ownership.refusal
-        if refusal is None:
-            self.readiness = Readiness(True, Reason.SERVING, "serving")
-        elif not self.readiness.ready:
+        self._update_readiness()
+        if self.ownership.refusal is not None:
+            logger.warning("the log has another owner", extra={"detail": self.ownership.refusal})
+
+    def _update_readiness(self) -> None:
+        refusal, is_ready = self.ownership.refusal, self.readiness.ready
+        if refusal is not None and not is_ready:
             self.readiness = Readiness(False, Reason.LOG_OWNED_ELSEWHERE, refusal)
-        if refusal is not None:
-            logger.warning("the log has another owner", extra={"detail": refusal})
+        elif not self.verdict.serve.allows(does_already=is_ready):
+            self.readiness = _INCOMPLETE
+            self.recorder.watches.map_lost()
+        elif self.evidence.detachment is not None:
+            self.readiness = Readiness(True, Reason.SERVING, f"serving what the map has; {self.detached_by}")
+        else:
+            self.readiness = Readiness(True, Reason.SERVING, "serving")
 
     def load_reserved(self, records: Sequence[LogRecord], position: Position) -> None:
         """Apply some records with reserved keys from a snapshot at `position`. The history does not learn of them."""
@@ -295,6 +423,7 @@ class AppliedState:
         """Take the position of the snapshot that was loaded."""
         self._update_is_restoring()
         self.lag.observe_applied(position, 0)
+        self.evidence.is_replay = False
 
     def apply_own_batch(self, first: Offset, entries: Sequence[Entry], timestamp_ms: int) -> bool:
         """Apply a batch of this replica as the leader, before the reader delivers it.
@@ -310,7 +439,7 @@ class AppliedState:
             False if the map can't apply the batch now, because it lacks earlier records or was dropped. If the map
                 lacks earlier records, the reader delivers the batch after them.
         """
-        if not self.has_map or self.position != Position(first):
+        if not self.follows_log or self.position != Position(first):
             return False
         records = records_from(first, entries)
         self._apply_to_map(Batch(records, Position(first + len(records)), 0, origins_of(entries, timestamp_ms)))
@@ -380,6 +509,9 @@ class AppliedState:
         self.records += len(batch.records)
         self.lag.observe_applied(batch.position, batch.timestamp_ms)
         self.freshness.observe_applied(batch.position)
+        if self._is_judgement_due or self.has_skipped_records:
+            self._is_judgement_due = False
+            self.judge()
         for waiters in self._all_waiters:
             if waiters.has_targets:
                 waiters.release()
@@ -412,6 +544,12 @@ class AppliedState:
                 self.urls.apply(record)
             case DifferenceReport() | DifferenceEnd():
                 self.difference_reports.apply(offset, record, clock.monotonic())
+            case LogDamage() | DamageEnd() | LossAcceptance():
+                self.evidence.apply(offset, record, self.log_id or "")
+                self._is_judgement_due = True
+            case WriteStop() | WriteStopEnd():
+                self.is_stop_recorded = record == WriteStop(self.log_id or "")
+                self._update_is_restoring()
             case _:
                 pass
 
@@ -423,12 +561,19 @@ class AppliedState:
         for offset, record in control_records:
             if isinstance(record, BatchHeader):
                 if record.digest is not None and offset in own_digests:
-                    sums = own_digests[offset]
-                    self.digest_check.compare(offset, record.digest, sums, log_id=self.log_id, is_complete=is_complete)
+                    self._check_digest(offset, record.digest, own_digests[offset], is_complete=is_complete)
                 elif not record.records:  # a heartbeat lacks a digest only if the leader writes none
                     self.digest_check.forget_comparisons()
             elif isinstance(record, (Claim, OffsetNumbering)):
                 self.digest_check.forget_comparisons()
+
+    def _check_digest(self, offset: Offset, digest: Digest, sums: Sums, *, is_complete: bool) -> None:
+        check = self.digest_check
+        if not self.store.is_loading:
+            check.compare(offset, digest, sums, log_id=self.log_id, is_complete=is_complete)
+            self._is_judgement_due |= check.disputed_from is not None or bool(self.verdict.facts)
+        elif digest.describes(self.log_id, offset):
+            self.loaded_digest = offset, digest, sums
 
     def _apply_to_store(self, batch: Batch) -> tuple[list[tuple[Offset, ControlRecord]], list[Event]]:
         """Apply the batch to the store and its revision. Return its control records and its events."""

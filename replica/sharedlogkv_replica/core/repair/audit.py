@@ -1,0 +1,89 @@
+"""The audit: decides whether the log can rebuild a map, from the sums of a scan (`log_sums.py`).
+
+A loss leaves missing offsets, as compaction does. But after a loss, the digests behind them no longer match the log. A
+wrong leader looks different: its digests match at first, and then stop matching without a missing offset between.
+"""
+
+import enum
+from typing import NamedTuple
+
+from sharedlogkv_replica.core.digests import Sums
+from sharedlogkv_replica.core.records import Offset
+from sharedlogkv_replica.core.repair.log_sums import LogSums
+
+
+class Finding(enum.Enum):
+    """The result of an audit. The values appear in log messages."""
+
+    CONFIRMED = "the log gives this map"
+    REFUTED = "the log is whole, and gives another map"
+    WHOLE = "nothing speaks against the log"
+    DAMAGED = "the log contradicts its own digests"
+    EMPTIED = "the log has none of the records that the map has read"
+    ACCEPTED = "a person has accepted a loss"
+
+    @property
+    def is_loss(self) -> bool:
+        """True if the log lacks records."""
+        return self in (Finding.DAMAGED, Finding.EMPTIED)
+
+
+class MapMarks(NamedTuple):
+    """The points at which an audit compares the log with a map.
+
+    Attributes:
+        compared_at: offset of the last digest that was compared with the map; None if there was none.
+        sums: the map's sums there.
+        confirmed_at: offset of the last digest that has matched the map. None for a map that lacks records.
+        agreed_at: the same, for a digest that the map of another replica has matched too.
+        accepted_at: offset of the last `LossAcceptance` that the map has applied; 0 if there is none.
+        read_until_ms: the log's time of the map's last record. None if the map is empty, or still follows the log.
+        has_lasting_record: True if the map has read a record that compaction never removes.
+        is_log_suspect: True if an earlier audit has found a loss.
+    """
+
+    compared_at: Offset | None = None
+    sums: Sums | None = None
+    confirmed_at: Offset | None = None
+    agreed_at: Offset | None = None
+    accepted_at: int = 0
+    read_until_ms: float | None = None
+    has_lasting_record: bool = False
+    is_log_suspect: bool = False
+
+    @property
+    def offsets(self) -> frozenset[int]:
+        """The offsets of the digests that the scan must keep."""
+        return frozenset(each for each in (self.compared_at, self.confirmed_at, self.agreed_at) if each is not None)
+
+
+def judge(log: LogSums, marks: MapMarks) -> Finding:
+    """Return the finding of a complete scan."""
+    if log.accepted_at not in (0, marks.accepted_at) and (log.accepted_at > marks.accepted_at or _is_new(log, marks)):
+        return Finding.ACCEPTED
+    if _is_new(log, marks):
+        return Finding.EMPTIED
+    if _has_lost_records(log, through=log.end):
+        return Finding.DAMAGED
+    gives_map = log.gives(marks.compared_at, marks.sums)
+    if gives_map:
+        return Finding.CONFIRMED
+    # Later digests may match the log only because their leader has replayed it after the loss.
+    if log.gives(marks.agreed_at) is False or _has_lost_records(log, through=marks.confirmed_at or 0):
+        return Finding.DAMAGED
+    if marks.is_log_suspect and not log.gives(marks.confirmed_at or marks.compared_at):
+        return Finding.DAMAGED
+    return Finding.WHOLE if gives_map is None else Finding.REFUTED
+
+
+def _is_new(log: LogSums, marks: MapMarks) -> bool:
+    """Return whether all records of the log are newer than the map."""
+    if marks.read_until_ms is None or (log.has_gap and not marks.has_lasting_record):
+        return False
+    return log.end == 0 or (log.oldest_ms or 0) > marks.read_until_ms
+
+
+def _has_lost_records(log: LogSums, *, through: int) -> bool:
+    """Return whether the log contradicts a digest from its last missing offset to `through`, and matches none."""
+    results = {log.gives(offset) for offset in log.samples if offset <= through}
+    return log.has_gap and False in results and True not in results

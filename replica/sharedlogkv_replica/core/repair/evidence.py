@@ -1,0 +1,173 @@
+"""Collects what a replica learns about one map and the log, and reduces it to the facts of `rules.py`."""
+
+import enum
+from typing import NamedTuple
+
+from sharedlogkv_replica.core.control_records import DamageEnd, LogDamage, LossAcceptance, RepairStage
+from sharedlogkv_replica.core.records import START, Offset
+from sharedlogkv_replica.core.repair.audit import Finding, MapMarks
+from sharedlogkv_replica.core.repair.difference_reports import SeenReport
+from sharedlogkv_replica.core.repair.digest_check import DigestCheck
+from sharedlogkv_replica.core.repair.rules import Fact, Verdict, decide
+
+
+class Detachment(enum.Enum):
+    """The reason why a map can't take the log's next records."""
+
+    TOPIC = "the topic is gone, or another one has its name"
+    RECORDS = "the log has lost records, or deletions that the map has not read"
+    MEMORY = "the map has reached the memory limit"
+
+
+class Trouble(NamedTuple):
+    """Everything about a map that calls for an audit. A finding answers only the trouble with which its audit began.
+
+    Attributes:
+        detachment: see `Detachment`; None while the map follows the log.
+        disputed_from: see `DigestCheck`.
+        is_damaged: True if a recount has found damage in memory.
+    """
+
+    detachment: Detachment | None = None
+    disputed_from: Offset | None = None
+    is_damaged: bool = False
+
+
+class Evidence:
+    """The evidence about one map. The next map gets a new object.
+
+    Args:
+        check: compares the map with the leader's digests.
+        first_offset: the offset at which the log is known to begin.
+
+    Attributes:
+        detachment: see `Trouble`.
+        has_lost_beginning: True if the log has lost a beginning that the map has read.
+        has_missed_beginning: True if it had lost its beginning before.
+        has_skipped_records: True if the map lacks records that were damaged, or deleted before this replica read them.
+        gapless_from, intact_from: as in `Completeness`, but never above the map's position.
+        damage: the log's record of its own damage; None if none holds.
+        accepted_at: offset of the last `LossAcceptance`; 0 if there is none.
+        is_replay: True until a replay from the log's beginning has ended. Such a map has nothing that the log lacks.
+        is_given_up: True if a person has accepted the loss of the records that only this map may have.
+        finding: the result of the last audit; None if there was none.
+        has_complete_peer: see `decide`.
+    """
+
+    def __init__(self, check: DigestCheck, first_offset: int) -> None:
+        self._check = check
+        self._first_offset = first_offset
+        self.detachment: Detachment | None = None
+        self.has_lost_beginning = self.has_missed_beginning = self.has_skipped_records = False
+        self.gapless_from = self.intact_from = START
+        self.damage: LogDamage | None = None
+        self.accepted_at = 0
+        self.is_replay = True
+        self.is_given_up = False
+        self.finding: Finding | None = None
+        self._audited: Trouble | None = None
+        self._is_damage_refuted = False  # by this replica's own audit, after the record
+        self.has_complete_peer: bool | None = None
+
+    def apply(self, offset: Offset, record: LogDamage | DamageEnd | LossAcceptance, log_id: str) -> None:
+        """Apply a record of the log `log_id`."""
+        if isinstance(record, DamageEnd):
+            self.damage = None
+        elif isinstance(record, LogDamage):
+            if record == LogDamage(log_id, self._first_offset, self.accepted_at, record.is_total):
+                self.damage, self._is_damage_refuted = record, False
+        elif record.log_id == log_id:
+            self.damage, self.accepted_at, self.is_given_up = None, offset, not self.is_replay
+            self._check.forget_marks()
+
+    # --- audits ---
+
+    @property
+    def trouble(self) -> Trouble:
+        """The present trouble of the map."""
+        return Trouble(self.detachment, self._check.disputed_from, self._check.is_damaged)
+
+    @property
+    def is_audited(self) -> bool:
+        """True if `finding` answers the present trouble."""
+        return self._audited == self.trouble
+
+    @property
+    def is_log_suspect(self) -> bool:
+        """True if an audit of any replica has found a loss, and none of this replica has cleared the log since."""
+        is_recorded = self.damage is not None and not self._is_damage_refuted
+        return is_recorded or (self.finding is not None and self.finding.is_loss)
+
+    def find_marks(
+        self,
+    ) -> MapMarks:
+        """Return the marks for an audit that begins now."""
+        check, is_whole = self._check, not (self._lacks_records or self._is_unconfirmed)
+        return MapMarks(
+            compared_at=check.compared_at,
+            sums=check.compared_sums,
+            confirmed_at=check.confirmed_at if is_whole else None,
+            agreed_at=check.agreed_at if is_whole else None,
+            accepted_at=self.accepted_at,
+            is_log_suspect=self.is_log_suspect,
+        )
+
+    def note_finding(self, finding: Finding, trouble: Trouble, marks: MapMarks) -> None:
+        """Note the result of the audit that began with `trouble` and `marks`."""
+        is_still_emptied = self.finding is Finding.EMPTIED and finding.is_loss  # compaction hides this in time
+        self.finding, self._audited = Finding.EMPTIED if is_still_emptied else finding, trouble
+        self.is_given_up |= finding is Finding.ACCEPTED
+        self._is_damage_refuted = marks.is_log_suspect and not finding.is_loss and not self._is_loss_total
+
+    def find_due_record(self, log_id: str, peers: list[SeenReport]) -> LogDamage | DamageEnd | None:
+        """Return the record that tells the other replicas of the last finding; None if they know it.
+
+        `peers` has their valid reports.
+        """
+        if self.finding is Finding.EMPTIED:
+            return LogDamage(log_id, self._first_offset, accepted_at=0, is_total=True)
+        if self.finding is Finding.DAMAGED:
+            is_known = self.damage is not None and self.detachment is None  # a detached map's record may be lost
+            return None if is_known else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=False)
+        is_over = self.finding is Finding.CONFIRMED and self._is_damage_refuted and self.detachment is None
+        does_peer_lack = any(seen.report.stage is RepairStage.LACKS for seen in peers)
+        return DamageEnd() if self.damage is not None and is_over and not does_peer_lack else None
+
+    # --- the verdict ---
+
+    def decide(self) -> Verdict:
+        """Return the verdict about the map, which must be complete in the sense of `Completeness`."""
+        check, is_audited = self._check, self.is_audited
+        facts = {
+            Fact.TOPIC_LOST: self.detachment is Detachment.TOPIC,
+            Fact.BEGINNING_LOST: self.has_lost_beginning,
+            Fact.LOG_DAMAGED: self.is_log_suspect,
+            Fact.LOSS_ACCEPTED: self.is_given_up,
+            Fact.DETACHED: self.detachment is not None,
+            Fact.INCOMPLETE: self._lacks_records,
+            Fact.WRONG: check.is_damaged or self.finding is Finding.REFUTED,
+            Fact.UNCONFIRMED: self._is_unconfirmed and not is_audited,
+            Fact.DISPUTED: check.disputed_from is not None and not is_audited,
+            Fact.WITNESS: check.difference is not None and self.finding is Finding.CONFIRMED and is_audited,
+        }
+        holding = [fact for fact, holds in facts.items() if holds]
+        return decide(holding, can_rebuild=is_audited, has_complete_peer=self.has_complete_peer)
+
+    @property
+    def _is_unconfirmed(self) -> bool:
+        """True if the last digest has differed, and none has matched since the map passed missing offsets."""
+        return self._check.disputed_from is not None and (self._check.confirmed_at or 0) < self.gapless_from
+
+    @property
+    def _is_loss_total(self) -> bool:
+        return self.damage is not None and self.damage.is_total
+
+    @property
+    def _lacks_records(self) -> bool:
+        if self.has_missed_beginning or self._is_loss_total:
+            return True
+        if self._is_unconfirmed and (self.is_log_suspect or self.has_lost_beginning or self.finding is Finding.REFUTED):
+            return True
+        is_confirmed = self._check.confirmed_at is not None and self._check.confirmed_at >= self.intact_from
+        may_have_read_damage = self.is_log_suspect and self.finding is not Finding.EMPTIED
+        return not is_confirmed and (self.has_skipped_records or may_have_read_damage)
