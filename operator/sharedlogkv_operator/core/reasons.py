@@ -147,3 +147,6 @@ STALLED: Final = frozenset(
     }
 )
 """Problems that need a person. They make the condition `Stalled` True."""
+
+LOSSES: Final = (Reason.TOPIC_LOST, Reason.BEGINNING_LOST, Reason.LOG_DAMAGED, Reason.LOSS_SUSPECTED)
+"""The reasons of the condition `LastCopy`, the gravest first. A change to a graver reason counts as another loss."""

@@ -36,7 +36,6 @@ from sharedlogkv_operator.core.children.manifests import (
     build_service,
     parse_bootstrap_servers,
 )
-from sharedlogkv_operator.core.children.recreate import choose_strategy, has_other_topic, is_rollout_blocked
 from sharedlogkv_operator.core.children.scaling import (
     ScalingRegistry,
     add_initial_replicas,
@@ -53,6 +52,7 @@ from sharedlogkv_operator.core.model.outcome import Event, Outcome
 from sharedlogkv_operator.core.model.resource import Identity, Resource, Spec, WriteMode
 from sharedlogkv_operator.core.reasons import Reason
 from sharedlogkv_operator.core.topic.last_copy import find_hold
+from sharedlogkv_operator.core.topic.recreate import choose_strategy, has_other_topic, is_rollout_blocked
 from sharedlogkv_operator.core.topic.topic_check import (
     ROLLOUT_HELD,
     WAITING_FOR_TURN,

@@ -208,7 +208,7 @@ def _find_steps(report: Report) -> Iterator[Step]:
     pod_steps = [_POD_STEPS[replica.state] for replica in report.replicas or () if replica.state in _POD_STEPS]
     pod_steps += _find_creation_steps(report)
     if report.find_condition("LastCopy") is not None:
-        backup = replace(_LAST_COPY, command="slkv backup FILE --consistency eventual")
+        backup = replace(_LAST_COPY, command="kubectl slkv backup {name} FILE --consistency eventual {options}")
         yield backup if report.write_mode == "ReadOnly" else _LAST_COPY
     for reason in _find_reasons(report):
         if not (pod_steps and reason in _WAITING_REASONS):  # Waiting would not help.

@@ -23,12 +23,11 @@ from sharedlogkv_operator.core.model.conditions import Condition, ConditionStatu
 from sharedlogkv_operator.core.model.events import EventReason
 from sharedlogkv_operator.core.model.outcome import Event
 from sharedlogkv_operator.core.model.resource import Resource, ServiceSpec, Spec
-from sharedlogkv_operator.core.reasons import Reason, ScalingReason
-from sharedlogkv_operator.core.topic.last_copy import CAUSES
+from sharedlogkv_operator.core.reasons import LOSSES, Reason, ScalingReason
 
 SCALING_CONDITIONS: Final = ("ScalingActive", "ScalingLimited", "ScalingEffective")
 HALTS: Final = frozenset(
-    reason.value for reason in (Reason.SUSPENDED, Reason.PAUSED, Reason.PLANNING, Reason.RESCUING, *CAUSES)
+    reason.value for reason in (Reason.SUSPENDED, Reason.PAUSED, Reason.PLANNING, Reason.RESCUING, *LOSSES)
 )
 """The reasons of ScalingActive while the whole store is suspended or paused, or its replicas must stay."""
 

@@ -10,7 +10,6 @@ The result is part of the binding. So it outlives a restart of the operator, and
 
 from dataclasses import replace
 from datetime import datetime
-from typing import Final
 
 from msgspec import structs
 
@@ -19,19 +18,9 @@ from sharedlogkv_operator.core.model.conditions import TOPIC_USABLE, Finding
 from sharedlogkv_operator.core.model.outcome import Outcome, Replicas
 from sharedlogkv_operator.core.model.pods import PodView
 from sharedlogkv_operator.core.model.resource import LastCopy, Resource, TopicBinding, WriteMode
-from sharedlogkv_operator.core.reasons import Reason
+from sharedlogkv_operator.core.reasons import LOSSES, Reason
 from sharedlogkv_operator.core.topic.first_offset import has_current_first_offset
 from sharedlogkv_operator.core.topic.rescue import format_rescue_command, is_hold_requested, is_move_requested
-
-CAUSES: Final = (
-    Reason.TOPIC_LOST,
-    Reason.BEGINNING_LOST,
-    Reason.LOG_DAMAGED,
-    Reason.RECORD_LOST,
-    Reason.MAP_DIFFERS,
-    Reason.LOSS_SUSPECTED,
-)
-"""The gravest first. A change to a graver cause counts as another loss."""
 
 
 def find_hold(resource: Resource) -> Reason | None:
@@ -46,7 +35,7 @@ def find_hold(resource: Resource) -> Reason | None:
 
 def parse_cause(last_copy: LastCopy) -> Reason:
     """Return the recorded cause. A later release may have written an unknown one."""
-    return next((cause for cause in CAUSES if cause.value == last_copy.reason), Reason.LOSS_SUSPECTED)
+    return next((cause for cause in LOSSES if cause.value == last_copy.reason), Reason.LOSS_SUSPECTED)
 
 
 def update_last_copy(resource: Resource, outcome: Outcome, *, now: datetime) -> Outcome:
@@ -57,8 +46,8 @@ def update_last_copy(resource: Resource, outcome: Outcome, *, now: datetime) -> 
     causes = {} if replicas is None else _find_causes(resource, outcome, binding, replicas)
     last_copy = binding.last_copy if causes else None
     if causes:
-        cause = min(causes.values(), key=CAUSES.index)
-        if last_copy is None or last_copy.since is None or CAUSES.index(cause) < CAUSES.index(parse_cause(last_copy)):
+        cause = min(causes.values(), key=LOSSES.index)
+        if last_copy is None or last_copy.since is None or LOSSES.index(cause) < LOSSES.index(parse_cause(last_copy)):
             last_copy = LastCopy(cause.value, since=now.replace(microsecond=0))
         last_copy = structs.replace(last_copy, reason=cause.value, pods=sorted(causes))
     return replace(outcome, binding=structs.replace(binding, last_copy=last_copy))
@@ -88,9 +77,10 @@ def describe_last_copy(resource: Resource, last_copy: LastCopy, *, is_paused: bo
     """Return the condition `LastCopy`, which ends with the next command."""
     guard = "is paused, and does not guard them" if is_paused else "holds back rollouts, scaling and evictions"
     backup = "" if last_copy.backup_job is None else f" It has started the backup Job {last_copy.backup_job}."
-    command = format_rescue_command(resource.identity)
+    identity = resource.identity
+    command = format_rescue_command(identity)
     if resource.spec.write_mode is WriteMode.READ_ONLY:
-        command = "slkv backup FILE --consistency eventual"
+        command = f"kubectl slkv backup {identity.name} FILE --consistency eventual -n {identity.namespace}"
     return Finding(
         parse_cause(last_copy),
         f"{', '.join(last_copy.pods) or 'the pods'} may have the only copy of some data. Do not restart the pods. The "
@@ -118,5 +108,5 @@ def _judge_pod(pod: PodView, replicas: Replicas, loss: Reason | None, known: Las
     if report is None:
         return loss or (parse_cause(known) if known and (not known.pods or pod.name in known.pods) else None)
     if report.is_last_copy or Reason.LOG_DAMAGED in report.warnings or (loss is not None and report.has_map):
-        return next(cause for cause in CAUSES if cause in (loss, *report.warnings, Reason.LOSS_SUSPECTED))
+        return next(cause for cause in LOSSES if cause in (loss, *report.warnings, Reason.LOSS_SUSPECTED))
     return None
