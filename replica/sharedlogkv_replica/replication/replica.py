@@ -248,13 +248,18 @@ class Replica:
     async def run(self) -> None:
         """Run all parts until cancelled. An exception is a bug, and must end the process."""
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self.follower.run(), name="follower")
+            tasks.create_task(self.keep_map(), name="map")
             tasks.create_task(self.log_monitor.run(), name="log-monitor")
             tasks.create_task(self.load_shedder.run(), name="load-shedder")
             tasks.create_task(recount_regularly(self.state), name="recounter")
+            self.write_path.start(tasks)
+
+    async def keep_map(self) -> None:
+        """Run the parts that fill, audit and replace the map, until cancelled."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self.follower.run(), name="follower")
             tasks.create_task(self._auditor.run(), name="auditor")
             tasks.create_task(self.repairer.run(), name="repairer")
-            self.write_path.start(tasks)
 
     async def drain(self) -> None:
         """Wait until no write is queued or in flight. The caller sets the timeout."""

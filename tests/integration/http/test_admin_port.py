@@ -5,6 +5,7 @@ import math
 import pytest
 
 from sharedlogkv_replica.core.control_records import Ownership, encode_control_record
+from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from tests.support.eventually import eventually
 from tests.support.replica.access import OPEN_WITH_ADMIN, bearer
 from tests.support.replica.http import serving
@@ -32,8 +33,7 @@ async def test_the_admin_port_answers_probes_metrics_and_status() -> None:
 async def test_probes_tell_the_readiness_of_a_replica_that_is_not_ready() -> None:
     async with serving() as service:
         admin = await service.connect(port=service.admin.port)
-        service.broker.recreate()
-        await eventually(lambda: not service.replica.readiness.ready)
+        service.replica.state.readiness = Readiness(False, Reason.LOG_REPLACED, "as after a start on another log")
         reply = await admin.ask("GET", "/readyz")
         assert (reply.status, reply.body.split(b":")[0]) == (503, b"LogReplaced")
         assert (await admin.ask("GET", "/livez")).status == 200

@@ -43,7 +43,7 @@ async def test_waiting_reads_get_not_ready_when_the_log_is_replaced() -> None:
         await eventually(lambda: service.rules.counters.read_waits == 1)
         service.broker.recreate()
         assert (await asking).problem == "not-ready"
-        assert (await client.ask("GET", "/v1/kv/a")).problem == "not-ready"
+        assert (await client.ask("GET", "/v1/kv/a")).body == b"1"
 
 
 async def test_a_read_only_replica_takes_no_write() -> None:

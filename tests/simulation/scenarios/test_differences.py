@@ -84,14 +84,14 @@ async def test_a_follower_that_has_applied_a_record_wrongly_reads_the_log_again(
 
 
 @scenario()
-async def test_a_fresh_replay_shows_that_the_leader_is_wrong(store):
+async def test_an_audit_shows_that_the_leader_is_wrong(store):
     leader, *followers = await fill(store)
     damage.misapply(leader.app.replica.store, KEY)
 
     await wait_for_repair(store)
     assert not leader.has_term
     assert count_replays([leader]) == [1]
-    assert sorted(count_replays(followers)) == [0, 1]
+    assert count_replays(followers) == [0, 0]
 
 
 @scenario(replicas=1)
@@ -143,7 +143,7 @@ async def test_the_only_copy_of_the_keys_is_never_dropped(store):
     damage.flip_bit(follower.app.replica.store, KEY)
     await recount(follower)
     late = store.add_replica()
-    await store.start()
+    late.start()
     await asyncio.sleep(10)
 
     assert "it keeps its map" in await read_warning(follower)

@@ -97,4 +97,4 @@ async def test_an_idle_replica_notices_a_replaced_log_within_a_second(store):
     [replica] = await find_roles(store)
     await asyncio.sleep(SETTLE_SECONDS + store.world.scheduler.chance.random())
     store.broker.log_id = "another"
-    await store.until(lambda: not replica.is_ready, "the replica to stop serving", seconds=1.1)
+    await store.until(lambda: not replica.app.replica.state.follows_log, "the detachment", seconds=1.1)

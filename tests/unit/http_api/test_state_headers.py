@@ -21,7 +21,7 @@ from sharedlogkv_replica.service.read_waits import ReadOptions
 from sharedlogkv_replica.service.service import Service
 from sharedlogkv_replica.service.state import StoreState
 from tests.support.eventually import eventually
-from tests.support.log.memory import MemoryBroker
+from tests.support.log.memory import Fault, MemoryBroker
 from tests.support.replica.access import open_guard
 from tests.support.replica.app import build_replica
 from tests.support.replica.transactions import put, written
@@ -82,7 +82,8 @@ async def test_the_token_of_an_empty_log_has_revision_0(replica: Replica) -> Non
 async def test_a_replica_without_a_map_has_no_state(replica: Replica, broker: MemoryBroker) -> None:
     broker.append([Entry(b"k", b"v")])
     await eventually(lambda: replica.position == 1)
-    broker.recreate()
+    broker.fault = Fault.UNREACHABLE
+    replica.follower.drop_map("the test says so")
     await eventually(lambda: not replica.readiness.ready)
     assert state_headers(StoreState(replica)) == lag_header(StoreState(replica)) == b""
 

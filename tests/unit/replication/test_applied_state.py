@@ -15,7 +15,7 @@ from sharedlogkv_replica.core.control_records import (
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
 from sharedlogkv_replica.core.records import BARRIER, Revision
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.errors import LogReplaced, LogTruncated, WaitTimeout
+from sharedlogkv_replica.errors import LogTruncated, WaitTimeout
 from tests.support import virtual_time
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
@@ -41,9 +41,10 @@ def test_the_compact_revision_is_replayed_followed_and_dropped_with_the_map():
             broker.append([compaction(7)])
             await reached
             assert (replica.state.compact_revision, never_reached.done()) == (7, False)
-            broker.recreate()
-            with pytest.raises((LogReplaced, LogTruncated)):
+            broker.empty()
+            with pytest.raises(LogTruncated):
                 await never_reached
+            await asyncio.sleep(1)
             assert replica.state.compact_revision == 0
 
     virtual_time.run(main())

@@ -296,7 +296,7 @@ async def test_no_write_is_sent_while_the_log_is_not_followed() -> None:
     async with bench(needs_term=False) as made:
         await made.write(put(0))
         made.broker.recreate()
-        await eventually(lambda: not made.follower.state.readiness.ready, timeout_seconds=60)
+        await eventually(lambda: not made.follower.state.follows_log, timeout_seconds=60)
         with pytest.raises(LogUnavailable):
             await made.write(put(1))
         assert keys_in(made.broker) == []

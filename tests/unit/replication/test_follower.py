@@ -8,12 +8,12 @@ import pytest
 
 from sharedlogkv_replica.core.health.readiness import Reason
 from sharedlogkv_replica.core.records import Batch, Entry, Offset, Position
-from sharedlogkv_replica.errors import LogRefused, LogReplaced
+from sharedlogkv_replica.errors import LogRefused, LogReplaced, LogTruncated
 from sharedlogkv_replica.replication.follow import follower
 from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault, FaultyLog, MemoryBroker
-from tests.support.replica.app import build_follower
+from tests.support.replica.app import build_replica
 
 
 @pytest.fixture(autouse=True)
@@ -27,8 +27,9 @@ def _short_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 @asynccontextmanager
 async def following(broker: MemoryBroker, log: FaultyLog | None = None) -> AsyncIterator[Follower]:
     log = log or FaultyLog(broker, query_timeout_seconds=0.05)
-    follower = build_follower(log)
-    task = asyncio.create_task(follower.run())
+    replica = build_replica(log)
+    follower = replica.follower
+    task = asyncio.create_task(replica.keep_map())
     try:
         yield follower
     finally:
@@ -141,28 +142,25 @@ async def test_a_replaced_log_is_never_served_even_if_it_is_longer() -> None:
         waiting = follower.state.offset_waiters.wait(Offset(10_000), timeout_seconds=5)
         await asyncio.sleep(0)
         broker.recreate()
-        broker.append(numbered(200))
-        await eventually(lambda: follower.state.readiness.reason is Reason.LOG_REPLACED)
-        assert not follower.state.readiness.ready
-        assert len(follower.state.store) == 0
-        with pytest.raises(LogReplaced):
+        with pytest.raises((LogReplaced, LogTruncated)):
             await waiting
-        starts = follower.starts
+        broker.append(numbered(200))
+        await eventually(lambda: follower.state.verdict.warnings == ("TopicLost",))
         await asyncio.sleep(0.1)
-        assert (follower.starts, len(follower.state.store)) == (starts, 0)
+        assert (follower.state.readiness.ready, follower.starts, len(follower.state.store)) == (True, 1, 10)
 
 
 @pytest.mark.asyncio
-async def test_a_deleted_log_is_not_served_and_neither_is_its_replacement() -> None:
+async def test_the_map_outlives_a_deleted_log_and_its_replacement() -> None:
     broker = MemoryBroker()
     broker.append(numbered(10))
     async with following(broker) as follower:
         await ready(follower)
         broker.delete()
-        await eventually(lambda: not follower.state.readiness.ready)
+        await eventually(lambda: follower.state.verdict.is_last_copy)
         broker.recreate()
-        await eventually(lambda: follower.state.readiness.reason is Reason.LOG_REPLACED)
-        assert len(follower.state.store) == 0
+        await eventually(lambda: "created again" in follower.state.detached_by)
+        assert (follower.state.readiness.ready, len(follower.state.store)) == (True, 10)
 
 
 @pytest.mark.asyncio
@@ -192,7 +190,7 @@ async def test_the_follower_waits_for_a_log_that_is_unreachable_at_the_start() -
 
 
 @pytest.mark.asyncio
-async def test_a_replaced_log_is_not_served_while_its_reader_closes() -> None:
+async def test_the_map_is_detached_from_a_replaced_log_before_its_reader_closes() -> None:
     broker = MemoryBroker()
     broker.append(numbered(3))
     closing, closed = asyncio.Event(), asyncio.Event()
@@ -207,13 +205,13 @@ async def test_a_replaced_log_is_not_served_while_its_reader_closes() -> None:
                 await closed.wait()
 
     log = SlowToClose(broker)
-    follower = build_follower(log)
-    task = asyncio.create_task(follower.run())
+    replica = build_replica(log)
+    follower = replica.follower
+    task = asyncio.create_task(replica.keep_map())
     await ready(follower)
-    broker.recreate()
-    broker.append(numbered(200))
+    broker.log_id = "another"
     await asyncio.wait_for(closing.wait(), 10)
-    assert (follower.state.readiness.ready, len(follower.state.store)) == (False, 0)
+    assert (follower.state.follows_log, len(follower.state.store)) == (False, 3)
     closed.set()
     task.cancel()
     await asyncio.wait([task])

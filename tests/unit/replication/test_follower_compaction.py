@@ -16,7 +16,7 @@ from sharedlogkv_replica.replication.follow.follower import Follower
 from tests.support.eventually import eventually
 from tests.support.log.memory import MemoryBroker
 from tests.support.log.slow_log import SlowLog
-from tests.support.replica.app import build_follower
+from tests.support.replica.app import build_replica
 from tests.support.virtual_time import EPOCH_SECONDS
 
 pytestmark = pytest.mark.asyncio
@@ -105,8 +105,9 @@ async def following(log: SlowLog, *, stopped_clock: bool = False) -> AsyncIterat
     """Run a follower. `stopped_clock` stops its own clocks, as the suspension of a virtual machine does."""
     stopped = clock.Source(monotonic=lambda: 0.0, unix_seconds=lambda: float(EPOCH_SECONDS), slice_time=lambda: 0.0)
     with clock.use(stopped) if stopped_clock else nullcontext():
-        follower = build_follower(log)
-        task = asyncio.create_task(follower.run())
+        replica = build_replica(log)
+        follower = replica.follower
+        task = asyncio.create_task(replica.keep_map())
         try:
             yield follower
         finally:
@@ -261,11 +262,12 @@ async def test_records_that_were_held_back_are_dropped_with_the_map() -> None:
         await asyncio.sleep(1)
         assert follower.state.position < lost, "the new records are held back"
         broker.lose_from(Position(lost))
-        await eventually(lambda: not follower.state.readiness.ready)
+        await eventually(lambda: not follower.state.follows_log)
         log.answers.set()
-        await question
-        assert len(follower.state.store) == 0
-        await ready(follower)
+        with pytest.raises(LogUnavailable):
+            await question
+        assert follower.state.store.get(b"lost") is None
+        await eventually(lambda: follower.state.follows_log)
         assert follower.state.store.get(b"lost") is None
 
 

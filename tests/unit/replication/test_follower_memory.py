@@ -42,7 +42,7 @@ class Pod(FixedMeter):
 @asynccontextmanager
 async def running(broker: MemoryBroker) -> AsyncIterator[Pod]:
     pod = Pod(broker)
-    task = asyncio.create_task(pod.follower.run())
+    task = asyncio.create_task(pod.replica.keep_map())
     try:
         yield pod
     finally:

@@ -38,7 +38,7 @@ async def test_a_running_replica_keeps_the_keys_of_a_lost_beginning_and_a_new_on
         assert f"begins at offset {broker.begin} instead of 0" in message
         assert "this replica lacks their keys" in message
         assert build_status(new)["warnings"] == [{"reason": "BeginningLost", "message": message}]
-        assert new.readiness.ready
+        await eventually(lambda: new.readiness.ready, timeout_seconds=70)  # until the old replica counts as gone
 
 
 @pytest.mark.parametrize("outage_seconds", [100, 101, 102])

@@ -81,7 +81,7 @@ async def test_a_skipped_record_is_reported_until_a_replay_has_read_everything()
     async with owned_replica(broker, "", write_mode=WriteMode.READ_ONLY, log=log) as replica:
         log.counters.undecodable_records += 1
         assert list(replica.follower.warnings()) == ["RecordLost"]
-        broker.lose_from(broker.begin)
+        broker.lose_from(broker.end - 1)
         await eventually(lambda: replica.follower.starts == 2 and replica.readiness.ready)
         assert list(replica.follower.warnings()) == ["WritesLost"]  # the cause of the replay
 

@@ -164,7 +164,7 @@ def test_a_replay_of_a_whole_log_skips_nothing(mode):
             await write(replica)
             log_id, broker.log_id = broker.log_id, "another"
             await asyncio.sleep(3)
-            assert not replica.state.has_map
+            assert not replica.state.follows_log
             broker.log_id = log_id
             await asyncio.sleep(SETTLE_SECONDS)
             assert await write(replica) < 100
@@ -273,7 +273,7 @@ def test_acknowledged_revisions_rise_through_random_losses_and_restarts(mode, se
                 async with running(broker, mode, name=f"r{number}", jitter=rng.random()) as other:
                     revisions += [await write(*rng.sample([witness, other], 2)) for _ in range(rng.randrange(1, 6))]
                     await asyncio.sleep(0.1)
-                    broker.lose_from(rng.randrange(broker.end))
+                    broker.lose_from(rng.randrange(1, broker.end))
                     await asyncio.sleep(rng.choice([0.1, 1, 10]))
             revisions.append(await write(witness))
         assert revisions == sorted(set(revisions))

@@ -102,7 +102,7 @@ def test_each_attribute_of_the_state_is_brought_by_a_snapshot_or_has_a_reason_to
     ("spoil", "reason"),
     [
         (lambda log: log.donor.drop(), "not complete"),
-        (lambda log: setattr(log.donor.state, "has_skipped_records", True), "may lack records"),
+        (lambda log: setattr(log.donor.state.evidence, "has_skipped_records", True), "may lack records"),
         (lambda log: setattr(log.donor.state.completeness, "may_lack_deletions", True), "may lack records"),
         (lambda log: log.broker.append([encode_control_record(BatchHeader(0, 0, 0, 0))]), "repeats records"),
         (lambda log: log.append([encode_control_record(control.LossReport(9))]), "has lost records"),

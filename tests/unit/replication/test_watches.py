@@ -88,13 +88,13 @@ def test_a_new_replica_has_the_history_after_the_last_gap_of_compaction() -> Non
     virtual_time.run(main())
 
 
-def test_a_watch_ends_when_the_log_is_replaced() -> None:
+def test_a_watch_ends_when_the_map_is_dropped() -> None:
     async def main() -> None:
         broker = MemoryBroker()
         async with owned_replica(broker, "prod") as replica:
             await replica.write(put(b"a", b"1"))
             watcher = Watcher(replica, replica.revision)
-            broker.recreate()
+            broker.lose_from(broker.end - 1)
             with pytest.raises(NotReady, match="another replica"):
                 await watcher.read_when_ready()
 

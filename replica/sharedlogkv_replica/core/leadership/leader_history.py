@@ -20,25 +20,12 @@ from dataclasses import dataclass, replace
 from sharedlogkv_replica.core.control_records import (
     BatchHeader,
     Claim,
-    Compaction,
     ControlRecord,
-    DeletionSummary,
-    DifferenceEnd,
-    DifferenceReport,
-    LeaderNumbering,
-    LossReport,
-    OffsetNumbering,
-    Ownership,
     ProducerFenced,
     ProducerIdentity,
     ProducerOpened,
     Resignation,
-    Restore,
-    RevisionSkip,
     Term,
-    UnreachableReport,
-    UrlAnnouncement,
-    UrlExpiry,
     term_of,
 )
 from sharedlogkv_replica.core.leadership.election_events import ElectionConfig
@@ -179,21 +166,7 @@ class LeaderHistory:
                 if current_term is None or term > current_term.term:  # compaction has removed the claim
                     self._begin_term(term, claim)
                 return self.resign(term, successor=record.successor)
-            case (
-                LeaderNumbering()
-                | OffsetNumbering()
-                | Ownership()
-                | UnreachableReport()
-                | Compaction()
-                | Restore()
-                | LossReport()
-                | RevisionSkip()
-                | UrlAnnouncement()
-                | UrlExpiry()
-                | DeletionSummary()
-                | DifferenceReport()
-                | DifferenceEnd()
-            ):
+            case _:
                 return False
 
     def resign(self, term: Term, *, successor: str) -> bool:

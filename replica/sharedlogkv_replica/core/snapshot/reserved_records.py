@@ -21,8 +21,6 @@ from sharedlogkv_replica.core.control_records import (
     CLAIM_KEY,
     COMPACTION_KEY,
     PRODUCER_KEY_PREFIX,
-    Claim,
-    Resignation,
     decode_control_record,
 )
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
@@ -38,10 +36,6 @@ _DECODER: Final = msgspec.msgpack.Decoder(list[tuple[Count, bytes, bytes | None]
 _REPEATED_KEYS: Final = (BATCH_HEADER_KEY, CLAIM_KEY, COMPACTION_KEY)
 _PART_RECORDS: Final = 100
 _RECORD_BYTES: Final = 200  # approximate size of a record
-
-_LEASE_LIMIT_MS: Final = 60_000
-"""The highest `--lease-seconds`. A replica waits for the lease of a leader even after it has dropped its map. So a
-wrong claim with an endless lease would keep it from ever leading."""
 
 
 @final
@@ -115,6 +109,4 @@ def _is_valid(key: bytes, value: bytes | None) -> bool:
         return False
     if value is None:
         return key.startswith(PRODUCER_KEY_PREFIX)
-    record = decode_control_record(key, value) if key == CLAIM_KEY else None
-    claim = record.claim if isinstance(record, Resignation) else record
-    return not isinstance(claim, Claim) or max(claim.lease_ms, claim.effective_read_lease_ms) <= _LEASE_LIMIT_MS
+    return key != CLAIM_KEY or decode_control_record(key, value) is not None

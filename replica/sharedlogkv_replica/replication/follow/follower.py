@@ -83,6 +83,8 @@ POLL_SECONDS: Final = 1.0
 """Interval at which the log is asked for its end and its id. A replaced log is noticed after this interval and the time
 of the answer. If the new log is shorter than the map, the next write notices it too
 (replication/commit/in_flight.py)."""
+TRUSTED_ID_SECONDS: Final = 2.0
+"""Within this time after a poll or a record, no new log has grown as long as the old one."""
 MIN_POLL_SECONDS: Final = 0.05
 """Shortest interval, while records are held back until the end is known."""
 
@@ -170,6 +172,7 @@ class Follower:
         self._start_failure: Failure | None = None  # that has ended the last run
         self._on_open = on_open
         self._pinned_id: str | None = None
+        self._identified_at = -math.inf
         self.state = state
         self.start = start
         self.starts = 0
@@ -390,6 +393,7 @@ class Follower:
         """
         if log_id is None:
             raise LogReplaced(f"the log {self._pinned_id} is gone")
+        self._identified_at = clock.monotonic()
         if self._pinned_id is None:
             self._pinned_id = log_id
         elif self._pinned_id != log_id:
@@ -397,6 +401,11 @@ class Follower:
                 f"the log has the id {log_id}, but {self._pinned_id} was expected: it was deleted and created again; "
                 "the replica serves nothing from it"
             )
+
+    def _may_be_other_log(self, batch: Batch) -> bool:
+        """Return whether the reader may have found a new log of this name before the poll. It would spoil the map."""
+        silent_seconds = clock.monotonic() - max(self._identified_at, self._gate.record_read_at)
+        return bool(batch.records) and silent_seconds > TRUSTED_ID_SECONDS
 
     async def _follow(self, description: LogDescription) -> None:
         """Replay the log, become Ready, and apply new records, until an error of the log ends this run.
@@ -426,6 +435,8 @@ class Follower:
                         self.state.load.end_wait()
                         if self._outages:
                             self._end_outage("read")
+                        if self._may_be_other_log(batch):
+                            self._check_id(await self._log.identify())
                         self._gate.hold(batch)
                         if self._gate.may_need_replay:
                             await self._gate.require_only_copy()
