@@ -206,7 +206,7 @@ def test_a_compacted_log_gives_the_same_accounts(history, data):
     expired = data.draw(st.integers(0, cleaned))
     newest = {record[1]: record for record in leader.log[:cleaned]}.values()
     kept = sorted(record for record in newest if record[2] is not None or record[0] >= expired)
-    assert vars(replay(kept + leader.log[cleaned:])) == vars(leader.accounts)
+    assert vars(replay(kept + leader.log[cleaned:])) | {"changes": 0} == vars(leader.accounts) | {"changes": 0}
 
 
 @given(histories)

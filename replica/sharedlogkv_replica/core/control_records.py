@@ -41,6 +41,8 @@ until it is fenced. `ProducerOpened` and `ProducerFenced` stand in the same batc
 replica that has applied a claim knows whether other producer ids are still open. While another id is open, the replica
 does not lead under this claim.
 
+**Numbers.** A record with a number that no replica writes is ignored, so that it can't stop a store for good.
+
 **Compaction.** A `Resignation` repeats the claim that it ends, because compaction removes that claim. Batch headers,
 and the request ids in them, stay in the log for at least the topic's `min.compaction.lag.ms`. Within this time, a
 repeated request is not carried out again.
@@ -90,6 +92,14 @@ ACCOUNTS_VERSION: Final = 6
 """The first version that knows users and roles. `core/access/accounts.py` has their records."""
 QUOTAS_VERSION: Final = 6
 """The first version that enforces quotas."""
+
+REVISION_LIMIT: Final = 3 << 58
+"""Revisions are below this number. It has the 18 digits that the header `slkv-rev` allows, and is below weak ETags."""
+_REPORTED_REVISION_LIMIT: Final = 1 << 57  # above each restored revision, and with room for skips
+_INTEGER_LIMIT: Final = 1 << 63
+_TIME_LIMIT_MS: Final = 1 << 47  # before the year 10000
+_LEASE_LIMIT_MS: Final = 60_001  # above the highest `--lease-seconds`
+_RECORDS_LIMIT: Final = 1 << 31  # Kafka counts the records of a batch in 32 bits
 
 Term = NewType("Term", int)
 """Number of a leader's term: the offset of its claim. Terms increase along the log, and no two leaders share one."""
@@ -432,6 +442,13 @@ class WriteStopEnd:
     """The `WriteStop` no longer holds."""
 
 
+@dataclass(frozen=True, slots=True)
+class AccountsCopyPart:
+    """A record of `core/access/copy_records.py`. Any replica may append it, and only the accounts read it."""
+
+    entry: Entry
+
+
 ControlRecord: TypeAlias = (
     Claim
     | Resignation
@@ -456,6 +473,7 @@ ControlRecord: TypeAlias = (
     | LossAcceptance
     | WriteStop
     | WriteStopEnd
+    | AccountsCopyPart
 )
 
 
@@ -556,6 +574,8 @@ def encode_control_record(record: ControlRecord) -> Entry:
             return Entry(STOP_KEY, orjson.dumps({"topic": log_id}))
         case WriteStopEnd():
             return Entry(STOP_KEY, None)
+        case AccountsCopyPart(entry=entry):
+            return entry
         case LossReport(revision=revision):
             return Entry(LOSS_KEY, orjson.dumps({"revision": revision}))
         case RevisionSkip(revision=revision, time_ms=time_ms):
@@ -568,7 +588,7 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
     """Decode a record with a reserved key. Return None if it is not a control record, or has an unknown form."""
     try:
         if key.startswith(PRODUCER_KEY_PREFIX):
-            producer_id = int(key.removeprefix(PRODUCER_KEY_PREFIX))
+            producer_id = _integer(int(key.removeprefix(PRODUCER_KEY_PREFIX)))
             return ProducerFenced(producer_id) if value is None else ProducerOpened(producer_id)
         if value is None:
             return _decode_deletion(key)
@@ -580,7 +600,7 @@ def decode_control_record(key: bytes, value: bytes | None) -> ControlRecord | No
         if key == CLAIM_KEY and fields["kind"] == "claim":
             return _decode_claim(fields)
         if key == CLAIM_KEY and fields["kind"] == "resign":
-            return Resignation(Term(int(fields["term"])), _decode_claim(fields), str(fields["successor"]))
+            return Resignation(Term(_integer(fields["term"])), _decode_claim(fields), str(fields["successor"]))
         if key == NUMBERING_KEY:
             return LeaderNumbering()
         if key == OWNERSHIP_KEY:
@@ -650,9 +670,9 @@ def _decode_claim(fields: Mapping[str, object]) -> Claim:
         producer=ProducerIdentity(_integer(fields["producerId"]), _integer(fields["epoch"])),
         replica=str(fields["replica"]),
         address=str(fields["address"]),
-        lease_ms=_integer(fields["leaseMs"]),
+        lease_ms=_integer(fields["leaseMs"], _LEASE_LIMIT_MS),
         version=_integer(fields.get("version", 1)),
-        read_lease_ms=_integer(fields["readLeaseMs"]) if "readLeaseMs" in fields else None,
+        read_lease_ms=_integer(fields["readLeaseMs"], _LEASE_LIMIT_MS) if "readLeaseMs" in fields else None,
     )
 
 
@@ -664,10 +684,10 @@ def _decode_batch_header(fields: Mapping[str, object]) -> BatchHeader:
     return BatchHeader(
         term=Term(_integer(fields["term"])),
         batch=_integer(fields["batch"]),
-        records=_integer(fields["records"]),
-        revision=Revision(_integer(fields["revision"])),
+        records=_integer(fields["records"], _RECORDS_LIMIT),
+        revision=_revision(fields["revision"]),
         requests=tuple(
-            RecordedRequest(Revision(_integer(revision)), str(name), str(fingerprint), bool(succeeded))
+            RecordedRequest(_revision(revision), str(name), str(fingerprint), bool(succeeded))
             for revision, name, fingerprint, succeeded in requests
         ),
         standbys=tuple(str(name) for name in standbys),
@@ -679,7 +699,7 @@ def _decode_batch_header(fields: Mapping[str, object]) -> BatchHeader:
 
 def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord | None:
     if key == COMPACTION_KEY:
-        return Compaction(Revision(_integer(fields["revision"])))
+        return Compaction(_revision(fields["revision"]))
     if key == RESTORE_KEY:
         return _decode_restore(fields)
     if key.startswith(URL_KEY_PREFIX):
@@ -695,9 +715,9 @@ def _decode_extension(key: bytes, fields: Mapping[str, object]) -> ControlRecord
     if key == STOP_KEY:
         return WriteStop(str(fields["topic"]))
     if key == LOSS_KEY:
-        return LossReport(Revision(_integer(fields["revision"])))
+        return LossReport(Revision(_integer(fields["revision"], _REPORTED_REVISION_LIMIT)))
     if key == SKIP_KEY:
-        return RevisionSkip(Revision(_integer(fields["revision"])), _integer(fields["timeMs"]))
+        return RevisionSkip(_revision(fields["revision"]), _integer(fields["timeMs"], _TIME_LIMIT_MS))
     if key == DELETIONS_KEY:
         return _decode_summary(fields)
     return None
@@ -720,17 +740,17 @@ def _decode_summary(fields: Mapping[str, object]) -> DeletionSummary:
     if not isinstance(items, list):
         raise TypeError("the spans of a summary must be a list")
     spans = tuple(
-        (bytes(first, "latin-1"), bytes(last, "latin-1"), Revision(_integer(newest)), Revision(_integer(earlier)))
+        (bytes(first, "latin-1"), bytes(last, "latin-1"), _revision(newest), _revision(earlier))
         for first, last, newest, earlier in items
     )
     if any(first > last for first, last, _, _ in spans) or any(a[1] >= b[0] for a, b in itertools.pairwise(spans)):
         raise ValueError("the spans of a summary must ascend")
     return DeletionSummary(
-        revision=Revision(_integer(fields["revision"])),
-        beginning=Revision(_integer(fields["beginning"])),
-        known_after=Revision(_integer(fields["knownAfter"])),
-        replaced_through=Revision(_integer(fields["replacedThrough"])),
-        time_ms=_integer(fields["timeMs"]),
+        revision=_revision(fields["revision"]),
+        beginning=_revision(fields["beginning"]),
+        known_after=_revision(fields["knownAfter"]),
+        replaced_through=_revision(fields["replacedThrough"]),
+        time_ms=_integer(fields["timeMs"], _TIME_LIMIT_MS),
         tombstone_ms=_integer(fields["tombstoneMs"]),
         spans=spans,
     )
@@ -740,16 +760,20 @@ def _decode_restore(fields: Mapping[str, object]) -> Restore:
     return Restore(
         phase=RestorePhase(str(fields["phase"])),
         run=str(fields["run"]),
-        backup_revision=_integer(fields["backupRevision"]),
+        backup_revision=_revision(fields["backupRevision"]),
         checksum=str(fields["checksum"]),
-        revision=_integer(fields["revision"]),
+        revision=_revision(fields["revision"]),
         backup_store=str(fields.get("backupStore", "")),
         backup_id=str(fields.get("backupId", "")),
         auth_revision=_integer(fields.get("authRevision", 0)),
     )
 
 
-def _integer(value: object) -> int:
-    if not isinstance(value, int) or not 0 <= value < 1 << 63:
-        raise TypeError(f"{value!r} is no integer from 0 to 2^63 - 1")
+def _revision(value: object) -> Revision:
+    return Revision(_integer(value, REVISION_LIMIT))
+
+
+def _integer(value: object, limit: int = _INTEGER_LIMIT) -> int:
+    if not isinstance(value, int) or isinstance(value, bool) or not 0 <= value < limit:
+        raise TypeError(f"{value!r} is no integer from 0 to {limit - 1}")
     return value

@@ -11,11 +11,13 @@ revisions. Meanwhile no write is planned. A replica learns of a loss in three wa
 """
 
 from bisect import bisect_left
+from collections.abc import Callable
 from datetime import UTC, datetime
 from operator import itemgetter
 from typing import Final, NamedTuple, final
 
-from sharedlogkv_replica.core.control_records import LossReport, RevisionSkip
+from sharedlogkv_replica.core.control_records import REVISION_LIMIT, LossReport, RevisionSkip
+from sharedlogkv_replica.core.leadership.ownership import TAKE_OVER_REVISIONS
 from sharedlogkv_replica.core.records import Batch, LogRecord, Position, Revision
 
 WARNING_SECONDS: Final = 86_400
@@ -61,9 +63,11 @@ class LostRevisions:
 
     Attributes:
         skip: the newest skip in the log; None if there is none.
+        find_lost_beginning: returns the log's first offset if only the map has the records before it; otherwise 0.
     """
 
     def __init__(self) -> None:
+        self.find_lost_beginning: Callable[[], int] = lambda: 0
         self.skip: RevisionSkip | None = None
         self._lost_in_replay = 0  # found since the last complete map
         self._highest_lost = 0  # of all losses that this replica has found, or was told of
@@ -81,7 +85,8 @@ class LostRevisions:
         """The highest lost revision that the store has yet to skip; 0 if there is none."""
         # A replay may not have reached the skip that answers an earlier loss.
         lost = self._lost_in_replay if self._is_replaying else max(self._highest_lost, self._reported)
-        return Revision(lost if lost >= self.skipped_to else 0)
+        # Only a forged record leads near the limit. A skip beyond it would be ignored, and be repeated without end.
+        return Revision(lost if self.skipped_to <= lost < REVISION_LIMIT - TAKE_OVER_REVISIONS else 0)
 
     def missing_report(self) -> LossReport | None:
         """Return the record that tells the other replicas of a pending loss; None if the log has told them."""

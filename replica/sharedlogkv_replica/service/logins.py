@@ -3,7 +3,8 @@
 **The access file wins.** A user whose name is a user's name or a common name in this file can't log in.
 
 **In doubt, the store is closed.** Without user management nobody logs in by an account, but `AuthEnable` still holds.
-The store is open only if a complete map says so, and not because the log has lost its `AuthEnable`.
+The store is open only if a complete map says so, and not because the log has lost its `AuthEnable`. A user
+with a lost change gets `NotReady` until the leader has written this change again.
 
 **Catch up before refusing.** Another replica may just have confirmed a new user or right. So a refusal that rests on
 the accounts is only final once the map is current, and the password, if there is one, is checked.
@@ -11,7 +12,6 @@ the accounts is only final once the map is current, and the password, if there i
 
 import asyncio
 import logging
-import math
 from collections.abc import Callable
 from functools import partial
 from typing import Final, final
@@ -29,8 +29,9 @@ from sharedlogkv_replica.core.access.authorization import Caller
 from sharedlogkv_replica.core.access.passwords import build_token, is_client_key
 from sharedlogkv_replica.core.reads.read_consistency import ConsistencyLevel
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
-from sharedlogkv_replica.errors import AccessDenied, DenialReason, NotReady, Undecided
+from sharedlogkv_replica.errors import AccessDenied, DenialReason, NotReady, ReplicaError, Undecided
 from sharedlogkv_replica.replication.replica import Replica
+from sharedlogkv_replica.replication.state.account_keeper import AccountKeeper
 from sharedlogkv_replica.service.call import Call
 from sharedlogkv_replica.service.passwords import PasswordHasher
 from sharedlogkv_replica.service.read_waits import ReadOptions, ReadWaits
@@ -40,6 +41,11 @@ logger = logging.getLogger(__name__)
 _IS_LOCKED: Final = (
     "AuthEnable has closed this store, and its users can log in only with spec.etcd.userManagement or "
     "--etcd-user-management"
+)
+_IS_IN_DOUBT: Final = (
+    "the store is closed because the log has lost records, perhaps with an AuthEnable; run `etcdctl auth enable` or "
+    "`etcdctl auth disable` as root, or as an admin from spec.access or --access-file; or open the store by switching "
+    "off spec.etcd.userManagement or --etcd-user-management"
 )
 _REASONS_OF_ACCOUNTS: Final = (
     DenialReason.NO_CREDENTIALS,
@@ -68,7 +74,8 @@ class Logins:
         self._replica = replica
         self._accounts = replica.state.accounts
         self._callers: dict[str, Caller] = {}  # of the users that have logged in
-        self._enabled_at: float = 0  # only a later auth revision can open the store
+        self._keeper = AccountKeeper(replica.state, replica.log_monitor)
+        self._is_in_doubt = False
         timeout_seconds = replica.write_timeout_seconds  # it covers a failover
         self._waits = ReadWaits(replica, timeout_seconds=timeout_seconds)
         is_read_only = replica.write_mode is WriteMode.READ_ONLY
@@ -86,11 +93,14 @@ class Logins:
             raise AccessDenied(denial.reason, f"{denial}; {_IS_LOCKED}")
         may_log_in = self._replica.state.has_map and denial.reason is not DenialReason.EXPIRED_CREDENTIALS
         for login in self._find_logins(policy, credentials) if may_log_in else ():
-            if login.name in self._accounts.users and self._is_proven(login):
+            is_current = login.name in self._accounts.users and login.name not in self._keeper.outdated_users
+            if is_current and self._is_proven(login):
                 caller = self._callers.get(login.name)
                 if caller is None:
                     caller = self._callers[login.name] = self._accounts.build_caller(login.name)
                 return Authenticated(caller, login.expires_at)
+        if self._is_in_doubt and policy.anonymous is not None:
+            raise AccessDenied(denial.reason, f"{denial}; {_IS_IN_DOUBT}")
         raise denial
 
     def forget_callers(self) -> None:
@@ -113,6 +123,8 @@ class Logins:
         if not self._replica.state.has_map:
             self._replica.require_ready()
             raise NotReady("the replica reads the log")
+        if any(each.name in self._keeper.outdated_users for each in logins):
+            raise NotReady("the log has lost a change of this user, and the leader has yet to write it again")
         unchecked = None if denial.user else next((each for each in logins if each.password is not None), None)
         if call.may_wait and (unchecked is not None or not self._replica.is_latest()):
             raise Undecided(partial(self._begin_decision, unchecked, call.client_address))
@@ -138,9 +150,19 @@ class Logins:
         return start_task(self._prepare_decision(login, client))
 
     async def _prepare_decision(self, login: Login | None, client: str) -> None:
-        await self.catch_up()
-        if login is not None and login.password is not None and (expected := self._find_hash(login.name)):
-            await self.hasher.verify(login.name, login.password, expected, client=client)
+        try:
+            await self.catch_up()
+        except ReplicaError:
+            if not await self._check_password(login, client):  # like a token, a password works without the log
+                raise
+        else:
+            await self._check_password(login, client)
+
+    async def _check_password(self, login: Login | None, client: str) -> bool:
+        if login is None or login.password is None or not (expected := self._find_hash(login.name)):
+            return False
+        await self.hasher.verify(login.name, login.password, expected, client=client)
+        return self._is_proven(login)
 
     def _find_logins(self, policy: AccessPolicy, credentials: Credentials) -> list[Login]:
         return [each for each in find_logins(credentials) if not policy.has_user(each.name)] if self.is_managed else []
@@ -159,7 +181,7 @@ class Logins:
 
     def _follow(self, changes: AccountChanges) -> None:
         users = self._accounts.users
-        outdated = changes.users & self._callers.keys()
+        outdated = (changes.users | self._keeper.outdated_users) & self._callers.keys()
         if changes.roles:
             others = self._callers.keys() - outdated
             outdated |= {name for name in others if not changes.roles.isdisjoint(users[name].roles)}
@@ -172,13 +194,11 @@ class Logins:
         self.on_change(self.is_closed, outdated)
 
     def _follow_switch(self) -> None:
-        accounts, has_map = self._accounts, self._replica.state.has_map
-        if accounts.is_enabled:
-            self.is_closed, self._enabled_at = True, accounts.revision
-        elif not has_map:
-            self.is_closed = self.is_closed or self.is_managed
-        elif accounts.revision > self._enabled_at:
-            self.is_closed = False
-        elif self._enabled_at < math.inf:
-            self._enabled_at = math.inf
-            logger.warning("the log has lost its AuthEnable; this replica stays closed until it is restarted")
+        keeper = self._keeper
+        if not self._replica.state.has_map:
+            self.is_closed = self.is_closed or self.is_managed or keeper.is_enabled
+            return
+        was_in_doubt, self._is_in_doubt = self._is_in_doubt, self.is_managed and keeper.is_in_doubt
+        self.is_closed = keeper.is_enabled or self._is_in_doubt
+        if self._is_in_doubt and not was_in_doubt:
+            logger.warning("anonymous clients are refused after a loss", extra={"detail": _IS_IN_DOUBT})

@@ -77,12 +77,17 @@ DECISIONS = {
     Quotas: Decision("all", {SETTING: "_bounds _segments _find_writable _user_bytes", PROCESS: "uncounted"}),
     Quota: Decision("start end max_bytes used_bytes uncounted_from", {PROCESS: "refusals"}),
     RevisionTracker: Decision("revision leader_offset has_batch", {}),
-    Accounts: Decision("users roles is_enabled revision size_bytes record_bytes", {}),
+    Accounts: Decision(
+        "users roles is_enabled revision size_bytes record_bytes state_offset copy_parts _is_doubt_logged _skips",
+        {PROCESS: "changes is_loaded is_complete trusted_from kept_copies"},
+    ),
     AnnouncedUrls: Decision("_announcements", {PROCESS: "_silent_rounds"}),
     OwnershipTracker: Decision(
         "current refusal", {SETTING: "_owner _is_checked _log_id", PROCESS: "_requested_store_id"}
     ),
-    LostRevisions: Decision("skip _reported", {PROCESS: "_lost_in_replay _highest_lost _is_replaying _mark"}),
+    LostRevisions: Decision(
+        "skip _reported", {PROCESS: "_lost_in_replay _highest_lost _is_replaying _mark find_lost_beginning"}
+    ),
     CheckpointEpoch: Decision("_epoch _header_offset", {}),
     SupersededRecords: Decision("_by_purpose _by_term _term", {}),
     LagMeter: Decision("position", {TAIL: "end caught_up_ms applied_ms awaited"}),

@@ -5,12 +5,14 @@ r"""Accounts: the users and roles that admins manage through etcd's API, and the
 | `\0Slkv/auth/state` | `AuthState`; each change writes it |
 | `\0Slkv/auth/user/` and a name in percent-encoding | `User`; null once it is deleted |
 | `\0Slkv/auth/role/` and a name in percent-encoding | `Role`; null once it is deleted |
+| `\0Slkv/auth/copy/` and more | a part of an `AccountsCopy`, for a short time after a loss (`copy_records.py`) |
 
 Each record has the whole state of its key, so compaction loses nothing. The records take no revision of the store. As
 in etcd, they have a counter of their own, the *auth revision*.
 
 A replica checks a caller by its own map, which may be behind. So each write names the auth revision of that check, and
-the leader refuses it if the user has lost a right since (`Accounts.require_current`).
+the leader refuses it if the user has lost a right since (`Accounts.require_current`). After a loss of records, the auth
+revisions skip like those of the store, and the leader refuses the skipped ones (`recovery.py`).
 
 Leases and `Idempotency-Key`s belong to a name, so a user that is added again has those of the former user. They give it
 no right: each write is checked, and a keepalive or a revocation needs `write` on all keys of the lease.
@@ -41,15 +43,19 @@ ACCOUNTS_PREFIX: Final = EXTENSION_PREFIX + b"auth/"
 _STATE_KEY: Final = ACCOUNTS_PREFIX + b"state"
 _USER_PREFIX: Final = ACCOUNTS_PREFIX + b"user/"
 _ROLE_PREFIX: Final = ACCOUNTS_PREFIX + b"role/"
+COPY_PREFIX: Final = ACCOUNTS_PREFIX + b"copy/"
 
 ROOT: Final = "root"
 """The role that makes a user an admin, even if it was never added. `AuthEnable` needs a user with this name, too."""
 
 FIRST_AUTH_REVISION: Final = 1
+AUTH_REVISION_LIMIT: Final = 1 << 62
+NO_OFFSET: Final = -1
 NO_END: Final = b"\x00"
 """As the end of a range: there is no upper bound."""
 
-_Revision = Annotated[int, msgspec.Meta(ge=0, lt=1 << 62)]
+_Name = Annotated[str, msgspec.Meta(min_length=1, max_length=256)]
+_Revision = Annotated[int, msgspec.Meta(ge=0, lt=AUTH_REVISION_LIMIT)]
 
 
 class PermissionType(enum.IntEnum):
@@ -86,7 +92,8 @@ class Role(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=F
 
     Attributes:
         permissions: sorted by key.
-        narrowed_at: auth revision at which the role has last lost a right.
+        narrowed_at: auth revision at which the role was added, or has last lost a right. Earlier releases add a
+            role with 0.
     """
 
     permissions: tuple[RolePermission, ...] = ()
@@ -121,11 +128,47 @@ class User(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=F
     narrowed_at: _Revision = 0
 
 
-class AuthState(msgspec.Struct, frozen=True, gc=False):
-    """The auth revision. `enabled` is True from `AuthEnable` until `AuthDisable`."""
+class AuthSkip(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The auth revisions between `after` and `to` may be lost. Their changes up to `known_version` were recovered."""
+
+    after: _Revision
+    to: _Revision
+    known_version: Annotated[int, msgspec.Meta(ge=0, le=2 * AUTH_REVISION_LIMIT - 1)]
+
+
+class AuthState(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True, gc=False):
+    """The state of the accounts as a whole.
+
+    Attributes:
+        enabled: True from `AuthEnable` until `AuthDisable`.
+        revision: the auth revision.
+        in_doubt: True if the log may have lost an `AuthEnable`. Either of the two calls ends this.
+        skips: the last skips, the oldest first.
+    """
 
     enabled: bool
-    revision: Annotated[int, msgspec.Meta(ge=FIRST_AUTH_REVISION, lt=1 << 62)]
+    revision: Annotated[int, msgspec.Meta(ge=FIRST_AUTH_REVISION, lt=AUTH_REVISION_LIMIT)]
+    in_doubt: bool = False
+    skips: tuple[AuthSkip, ...] = ()
+
+    @property
+    def changed_at(self) -> int:
+        """The auth revision of the last change. A skip is no change."""
+        return self.skips[-1].known_version // 2 if self.skips and self.skips[-1].to == self.revision else self.revision
+
+    @property
+    def version(self) -> int:
+        """A number that grows with each change, also with `AuthEnable`, which takes no auth revision."""
+        return 2 * self.changed_at + self.enabled
+
+
+class AccountsCopy(msgspec.Struct, frozen=True, rename="camel"):
+    """The accounts of one map. `is_complete` is False if this map was known to lack records."""
+
+    state: AuthState
+    users: dict[_Name, User]
+    roles: dict[_Name, Role]
+    is_complete: bool = True
 
 
 class AccountChanges(NamedTuple):
@@ -139,6 +182,8 @@ class AccountChanges(NamedTuple):
 class Accounts:
     """The accounts at the position of the map.
 
+    `replication/state/account_keeper.py` maintains the last four attributes.
+
     Attributes:
         users: the users by name.
         roles: the roles by name.
@@ -146,6 +191,13 @@ class Accounts:
         revision: the auth revision.
         size_bytes: size of the records of all users and roles.
         record_bytes: size of each of these records, by key.
+        state_offset: offset of the newest state record; `NO_OFFSET` if there is none.
+        copy_parts: the values of the records with `COPY_PREFIX`, by key.
+        changes: number of the calls of `apply`.
+        is_loaded: True once the map was read to its end.
+        is_complete: False once the map is known to lack records.
+        trusted_from: a state record below this offset does not prove that the store is open.
+        kept_copies: the accounts of dropped maps, until the log is known to have their changes.
     """
 
     def __init__(self) -> None:
@@ -155,14 +207,44 @@ class Accounts:
         self.revision = FIRST_AUTH_REVISION
         self.size_bytes = 0
         self.record_bytes: Final[dict[bytes, int]] = {}
+        self.state_offset = NO_OFFSET
+        self.copy_parts: Final[dict[bytes, bytes]] = {}
+        self.changes = 0
+        self.is_loaded = False
+        self.is_complete = True
+        self.trusted_from = NO_OFFSET
+        self.kept_copies: Final[list[AccountsCopy]] = []
+        self._is_doubt_logged = False
+        self._skips: tuple[AuthSkip, ...] = ()
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """True if the store is open by its records, but the log may have lost an `AuthEnable`."""
+        return not self.is_enabled and (self._is_doubt_logged or self.state_offset < self.trusted_from)
+
+    @property
+    def state(self) -> AuthState:
+        """The state. Each new state record starts from it, so that no doubt and no skip is forgotten."""
+        return AuthState(self.is_enabled, self.revision, self.is_in_doubt, self._skips)
+
+    def copy(self) -> AccountsCopy:
+        """Return the accounts as a value."""
+        return AccountsCopy(self.state, dict(self.users), dict(self.roles), self.is_complete)
 
     def apply(self, records: Iterable[LogRecord]) -> AccountChanges:
         """Apply the records about accounts, and ignore all others."""
         changes = AccountChanges(set(), set())
-        for _, key, value, _ in records:
+        self.changes += 1
+        for offset, key, value, _ in records:
             if key == _STATE_KEY:
                 state = _decode(value, AuthState) or AuthState(enabled=True, revision=self.revision)
                 self.is_enabled, self.revision = state.enabled, state.revision
+                self.state_offset, self._is_doubt_logged, self._skips = offset, state.in_doubt, state.skips
+            elif key is not None and key.startswith(COPY_PREFIX):
+                if value is None:
+                    self.copy_parts.pop(key, None)
+                else:
+                    self.copy_parts[key] = value
             elif key is not None and (name := _parse_name(key, _USER_PREFIX)):
                 self._replace(self.users, name, _decode(value, User), Entry(key, value))
                 changes.users.add(name)
@@ -172,7 +254,12 @@ class Accounts:
         return changes
 
     def clear(self) -> AccountChanges:
-        """Forget all records."""
+        """Forget all records. Keep a copy if they were loaded, because the log may have lost some."""
+        if self.is_loaded and (copy := self.copy()) not in self.kept_copies:
+            self.kept_copies.append(copy)
+        self.is_loaded, self.is_complete, self._is_doubt_logged, self._skips = False, True, False, ()
+        self.state_offset = self.trusted_from = NO_OFFSET
+        self.copy_parts.clear()
         changes = AccountChanges(set(self.users), set(self.roles))
         self.users.clear()
         self.roles.clear()
@@ -200,9 +287,16 @@ class Accounts:
             if self.is_enabled:
                 raise RightsChanged("AuthEnable has closed the store; send the request again, with credentials")
             return
+        if auth_revision != self.revision and self._is_lost(auth_revision):
+            raise RightsChanged(f"the log has lost the records by which {name!r} was checked; send the request again")
         user = self.users.get(name)
         if user is None or user.narrowed_at > auth_revision or self._has_narrowed_role(user, auth_revision):
             raise RightsChanged(f"the rights of the user {name!r} have just changed; send the request again")
+
+    def _is_lost(self, auth_revision: int) -> bool:
+        if not self._skips:
+            return auth_revision > self.revision
+        return auth_revision > self.revision or any(each.after < auth_revision < each.to for each in self._skips)
 
     def _has_narrowed_role(self, user: User, auth_revision: int) -> bool:
         if auth_revision >= self.revision or ROOT in user.roles:  # an admin's rights depend on no role's record

@@ -9,6 +9,7 @@ from sharedlogkv_replica.core.records import Entry, LeaseId, ValueObject
 from sharedlogkv_replica.core.storage.entry_hash import hash_entry
 
 LEASE_KEY_PREFIX: Final = b"\x00E"
+_SECONDS_LIMIT: Final = 10**10  # the longest time to live that a restore accepts
 
 
 @final
@@ -79,7 +80,7 @@ def decode_lease(value: bytes) -> Lease | None:
         fields = orjson.loads(value)
         lease = Lease(int(fields["ttl"]), sys.intern(str(fields["user"])), bool(fields["endsWhenEmpty"]))
         if "checkpointEpoch" in fields:
-            return lease.with_checkpoint(int(fields["remaining"]), int(fields["checkpointEpoch"]))
+            lease = lease.with_checkpoint(int(fields["remaining"]), int(fields["checkpointEpoch"]))
     except (KeyError, TypeError, ValueError):  # orjson's error is a ValueError
         return None
-    return lease
+    return lease if max(abs(lease.ttl_seconds), abs(lease.remaining_seconds)) <= _SECONDS_LIMIT else None

@@ -31,6 +31,10 @@ from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
 MIN_TTL_SECONDS: Final = 2
 MAX_TTL_SECONDS: Final = 365 * 24 * 3600
 
+LOST_LEASE: Final = Lease(300, "", ends_when_empty=True)
+"""Replaces a lease that has keys, but whose record the log has lost. Its holder may still rely on it, and its time to
+live is unknown. So the keys are not deleted at once. A leader that still has the lease writes it again instead."""
+
 
 @final
 class Leases:
@@ -106,8 +110,10 @@ class Leases:
             self.keys.put(lease_id, keys)
         keys.add(key)
         self.deletion_bytes.put(lease_id, (self.deletion_bytes.get(lease_id) or 0) + record_bound_bytes(key, None))
-        if not key[0] and lease_id not in self.granted:
-            self.orphans[lease_id] = None
+
+    def find_lost(self, shard: int) -> list[LeaseId]:
+        """Return the leases in a shard of `keys` of which the map has seen neither the grant nor the end."""
+        return [each for each in self.keys.shards[shard] if each not in self.granted and each not in self.orphans]
 
     def detach(self, lease_id: LeaseId, key: bytes) -> None:
         """Remove a key from its lease."""

@@ -18,7 +18,6 @@ from sharedlogkv_replica.core.access.accounts import (
     NO_END,
     ROOT,
     Accounts,
-    AuthState,
     PermissionType,
     Role,
     RolePermission,
@@ -56,7 +55,7 @@ ACCOUNTS_LIMIT_BYTES: Final = 4 << 20
 """Limits of the record of one user or role, and of all these records."""
 
 _USERS_AT_ONCE: Final = 1000  # that lose a deleted role
-_LAST_RECORDS_BYTES: Final = 2048  # upper bound of the deletion of a role and the `AuthState`
+_LAST_RECORDS_BYTES: Final = 2048  # upper bound of the deletion of a role and the `AuthState` without its skips
 
 
 class PlannedChange(NamedTuple):
@@ -77,9 +76,11 @@ def plan_account_change(accounts: Accounts, change: AccountChange, *, room_bytes
     planner = _AccountPlanner(accounts, room_bytes)
     planner.run(change)
     entries = planner.entries
-    if entries or planner.is_enabled != accounts.is_enabled:
+    in_doubt = accounts.is_in_doubt and not isinstance(change, EnableAuth | DisableAuth)
+    state = replace(accounts.state, enabled=planner.is_enabled, in_doubt=in_doubt)
+    if entries or state != accounts.state:
         takes_revision = not isinstance(change, EnableAuth)  # as in etcd
-        entries.append(encode_auth_state(AuthState(planner.is_enabled, accounts.revision + takes_revision)))
+        entries.append(encode_auth_state(replace(state, revision=accounts.revision + takes_revision)))
     if sum(record_bound_bytes(entry.key, entry.value) for entry in entries) > room_bytes:
         raise errors.TransactionTooLarge(f"the users and roles take more than the {room_bytes} bytes of a batch")
     return PlannedChange(entries, planner.is_done)
@@ -186,7 +187,7 @@ class _AccountPlanner:
                 _check_name(name)
                 if name in self._accounts.roles:
                     raise errors.RoleExists(f"there is already a role {name!r}")
-                self._write_role(name, Role())
+                self._write_role(name, Role((), self._revision))
             case DeleteRole():
                 self._keep_root(name)
                 self._require_role(name)
@@ -213,7 +214,7 @@ class _AccountPlanner:
         )
 
     def _delete_role(self, name: str) -> None:
-        free_bytes = self._room_bytes - _LAST_RECORDS_BYTES
+        free_bytes = self._room_bytes - _LAST_RECORDS_BYTES - len(msgspec.json.encode(self._accounts.state.skips))
         for user in sorted(user for user, found in self._accounts.users.items() if name in found.roles):
             entry = self._encode_without_role(user, name)
             free_bytes -= record_bound_bytes(entry.key, entry.value)

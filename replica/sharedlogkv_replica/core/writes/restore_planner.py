@@ -26,7 +26,9 @@ import itertools
 from dataclasses import replace
 from typing import Final, assert_never, final
 
-from sharedlogkv_replica.core.access.accounts import Accounts, AuthState, encode_auth_state, encode_role, encode_user
+import msgspec
+
+from sharedlogkv_replica.core.access.accounts import Accounts, encode_auth_state, encode_role, encode_user
 from sharedlogkv_replica.core.control_records import Restore, RestorePhase, encode_control_record
 from sharedlogkv_replica.core.lease.lease_records import Lease
 from sharedlogkv_replica.core.lease.leases import MIN_TTL_SECONDS
@@ -54,7 +56,7 @@ _ENDED_LEASE: Final = Lease(MIN_TTL_SECONDS, "", ends_when_empty=True)
 
 _NO_ORIGINS: Final = itertools.repeat(("", 0))
 
-_RECORD_BYTES: Final = 512  # upper bound of a `Restore` record, of the end of a lease, and of an `AuthState`
+_RECORD_BYTES: Final = 512  # upper bound of a `Restore` record, and of the end of a lease
 
 
 @final
@@ -131,11 +133,13 @@ class RestorePlanner:
         deletions = itertools.chain(
             (encode_user(name, None) for name in users), (encode_role(name, None) for name in roles)
         )
+        state = encode_auth_state(msgspec.structs.replace(accounts.state, revision=accounts.revision + 1))
+        reserved_bytes = _RECORD_BYTES + record_bound_bytes(state.key, state.value)
         for entry in itertools.islice(deletions, MAX_LOAD_PARTS):
-            if self._writer.free_bytes < record_bound_bytes(entry.key, None) + 2 * _RECORD_BYTES:
+            if self._writer.free_bytes < record_bound_bytes(entry.key, None) + reserved_bytes:
                 break
             self._draft.append(entry)
-        self._draft.append(encode_auth_state(AuthState(accounts.is_enabled, accounts.revision + 1)))
+        self._draft.append(state)
         return True
 
     def _delete_leftovers(self) -> bool:

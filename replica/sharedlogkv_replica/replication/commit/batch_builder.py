@@ -14,6 +14,7 @@ with a record that says so (`core/revisions.py`).
 | The map has not applied the leader's last batch. | none: writes can't be planned, and heartbeats continue |
 | The log does not name its owner yet (`core/leadership/ownership.py`). | the owner; writes wait until the map has it |
 | The log has lost records (`core/lost_revisions.py`). | a skip; writes wait until the map has it |
+| The log lacks accounts or leases (`recovery_writer.py`). | their records |
 | The log's summary of the deletions is getting old (`core/changes/deletions.py`). | a new summary |
 | The last batch had no room for its digest (`digest_writer.py`). | none: a heartbeat carries the digest |
 | Foreign records wait for a revision. | their rewrites, once in `REWRITE_INTERVAL_SECONDS` |
@@ -44,6 +45,7 @@ from sharedlogkv_replica.core.writes.batch_planner import BatchPlanner
 from sharedlogkv_replica.core.writes.idempotency import IdempotencyWindow
 from sharedlogkv_replica.replication.commit.digest_writer import DigestWriter
 from sharedlogkv_replica.replication.commit.in_doubt import SentBatch
+from sharedlogkv_replica.replication.commit.recovery_writer import RecoveryWriter
 from sharedlogkv_replica.replication.commit.write_queue import BATCH_HEADER_BYTES, PlannedWrite, WriteQueue
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
@@ -90,6 +92,7 @@ class BatchBuilder:
         self.standbys: tuple[str, ...] = ()
         self.barrier_entry = BARRIER
         self.digest_writer = DigestWriter(state, window)
+        self._recovery_writer = RecoveryWriter(state, queue)
         self._batch_number = 0
         self._producer_id = -1  # of the last claim
         self._next_rewrite_at = clock.monotonic()
@@ -105,6 +108,7 @@ class BatchBuilder:
         """Note that a claim was acknowledged at `offset`. The following batches belong to its term."""
         self.committed_offset, self._producer_id, self._batch_number = offset, producer_id, 0
         self._next_summary_at = clock.monotonic() + FIRST_SUMMARY_SECONDS
+        self._recovery_writer = RecoveryWriter(self._state, self._queue)
 
     def build(self, term: Term | None, *, is_writer: bool, is_due: bool) -> SentBatch | None:
         """Return the next batch, with its writes taken from the queue. Return None if there is nothing to append.
@@ -123,8 +127,8 @@ class BatchBuilder:
             planner.entries.append(encode_control_record(ownership))
         elif skips:
             planner.entries.extend(self._fill_lost_offsets() if term is None else self._skip_lost_revisions(planner))
-        elif is_writer and term is not None and not is_map_behind and (summary := self._take_due_summary()):
-            planner.entries.append(summary)
+        elif is_writer and term is not None and not is_map_behind and (own := self._plan_own_records()):
+            planner.entries.extend(own)
         elif term is not None and self.digest_writer.needs_heartbeat:
             is_due = True
         elif not is_map_behind:
@@ -149,10 +153,14 @@ class BatchBuilder:
 
     def _skip_lost_revisions(self, planner: BatchPlanner) -> list[Entry]:
         """Raise the revision of a leader's batch, and return its records. etcd's API reports the past as compacted."""
+        accounts, is_recovered = self._recovery_writer.plan_skip()
+        if not is_recovered:
+            return accounts
         now_us = clock.unix_us()
         revision = first_revision_after_take_over(max(planner.revision, self._state.lost.pending), now_us=now_us)
         planner.revision = revision
         return [
+            *accounts,
             encode_control_record(Compaction(revision)),
             encode_control_record(RevisionSkip(revision, now_us // 1000)),
         ]
@@ -183,6 +191,10 @@ class BatchBuilder:
             accounts=state.accounts,
             records_users=self._records_users,
         )
+
+    def _plan_own_records(self) -> list[Entry]:
+        summary = self._take_due_summary()
+        return self._recovery_writer.plan() if summary is None else [summary]
 
     def _take_due_summary(self) -> Entry | None:
         state, now = self._state, clock.monotonic()

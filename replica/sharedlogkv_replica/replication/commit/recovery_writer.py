@@ -1,0 +1,152 @@
+"""Plans the records with which a leader recovers the accounts and the leases after a loss.
+
+| situation | records |
+|---|---|
+| A copy of the accounts has changes that the log lacks (`core/access/recovery.py`). | these changes, before any write |
+| The store skips lost revisions. | a skip of the auth revisions |
+| The copies in the log have not changed for `COPY_SECONDS`. | their deletions |
+| The log has lost its beginning or its middle, and the map is complete. | all accounts and leases, once more |
+| A key's lease has no record, and the map is complete. | `LOST_LEASE` (`core/lease/leases.py`) |
+
+A map that lacks records never writes that the store is open, because complete replicas would believe it.
+"""
+
+import itertools
+import logging
+import math
+from collections.abc import Iterable
+from typing import Final, final
+
+from sharedlogkv_replica.aio import clock
+from sharedlogkv_replica.core.access.accounts import encode_auth_state
+from sharedlogkv_replica.core.access.copy_records import decode_copies
+from sharedlogkv_replica.core.access.recovery import list_records, recover
+from sharedlogkv_replica.core.control_records import DAMAGE_KEY
+from sharedlogkv_replica.core.lease.lease_records import encode_lease, parse_lease_key
+from sharedlogkv_replica.core.lease.leases import LOST_LEASE
+from sharedlogkv_replica.core.records import NO_LEASE, Entry, LeaseId
+from sharedlogkv_replica.core.revisions import record_bound_bytes
+from sharedlogkv_replica.core.storage.sharded_dict import SHARDS
+from sharedlogkv_replica.replication.commit.write_queue import WriteQueue
+from sharedlogkv_replica.replication.state.account_keeper import find_offset
+from sharedlogkv_replica.replication.state.applied_state import AppliedState
+
+logger = logging.getLogger(__name__)
+
+COPY_SECONDS: Final = 30.0
+"""Time for which copies stay in the log. Their other parts and their loss reports arrive meanwhile."""
+UPKEEP_SECONDS: Final = 0.2
+"""Shortest time between two steps of the work for which writes need not wait."""
+
+_RECORDS_AT_ONCE: Final = 1000
+_LEASES_AT_ONCE: Final = 5000  # looking at this many takes about a millisecond
+_SKIP_BYTES: Final = 512  # upper bound of the control records of a skip
+
+
+@final
+class RecoveryWriter:
+    """Plans for one term. The map must have applied the leader's last batch.
+
+    A batch may fail. So the work counts as done once the map shows it, except for the leases that are written again.
+    """
+
+    def __init__(self, state: AppliedState, queue: WriteQueue) -> None:
+        self._state = state
+        self._accounts = state.accounts
+        self._queue = queue
+        self._recovered_at = -1  # `Accounts.changes` when there was nothing to recover
+        self._copy_keys: set[bytes] = set()
+        self._copies_expire_at = math.inf
+        self._next_upkeep_at = -math.inf
+        self._rewritten_below = 0  # no record of the accounts is below this offset
+        self._lease_cursor: LeaseId | None = None  # the leases above it have yet to be written again
+        self._next_shard = 0  # in earlier shards of `Leases.keys`, each lease has a record
+
+    def plan_skip(self) -> tuple[list[Entry], bool]:
+        """Return the next records that must precede a skip, and whether they are the last ones."""
+        entries = self._recover_accounts(skips=True)
+        fitting = self._take_fitting(entries)
+        return fitting, not fitting or fitting[-1] is entries[-1]
+
+    def plan(self) -> list[Entry]:
+        """Return the records of the next batch; none if it is the turn of the writes."""
+        accounts, now = self._accounts, clock.monotonic()
+        if (accounts.kept_copies or accounts.copy_parts) and self._recovered_at != accounts.changes:
+            if entries := self._take_fitting(self._recover_accounts(skips=False)):
+                return entries
+            self._recovered_at = accounts.changes
+        if now < self._next_upkeep_at or not self._is_map_complete():
+            return []
+        if self._next_upkeep_at == -math.inf and self._queue:
+            self._next_upkeep_at = now  # writes and upkeep take turns, however slow the log is
+            return []
+        entries = self._delete_copies(now) or self._rewrite_accounts() or self._rewrite_leases() or self._add_leases()
+        self._next_upkeep_at = -math.inf if entries else now + UPKEEP_SECONDS
+        return entries
+
+    def _is_map_complete(self) -> bool:
+        return self._accounts.is_complete and not self._state.lacks_records
+
+    def _recover_accounts(self, *, skips: bool) -> list[Entry]:
+        accounts, logged = self._accounts, self._accounts.copy()
+        copies = [*accounts.kept_copies, *decode_copies(accounts.copy_parts)]
+        recovered = recover(logged, copies, skips=skips, now_us=clock.unix_us())
+        return list_records(logged, recovered) if recovered.state.enabled or self._is_map_complete() else []
+
+    def _delete_copies(self, now: float) -> list[Entry]:
+        keys = set(self._accounts.copy_parts)
+        if keys - self._copy_keys:
+            self._copies_expire_at = now + COPY_SECONDS
+        self._copy_keys = keys
+        return self._take_fitting(Entry(key, None) for key in sorted(keys)) if now >= self._copies_expire_at else []
+
+    def _rewrite_accounts(self) -> list[Entry]:
+        accounts, newest = self._accounts, self._state.store.own_records.newest
+        loss_end = max(self._state.lost.find_lost_beginning(), find_offset(self._state, DAMAGE_KEY))
+        if loss_end <= self._rewritten_below:
+            return []
+        state = [encode_auth_state(accounts.state)] if accounts.state_offset < loss_end else []
+        others = (Entry(key, newest[key][2]) for key in accounts.record_bytes if newest[key][0] < loss_end)
+        entries = self._take_fitting(itertools.chain(state, others))
+        if entries:
+            self._lease_cursor = NO_LEASE
+        else:
+            self._rewritten_below = loss_end
+        return entries
+
+    def _rewrite_leases(self) -> list[Entry]:
+        if self._lease_cursor is None:
+            return []
+        entries = self._take_fitting(itertools.starmap(encode_lease, self._state.store.leases.scan(self._lease_cursor)))
+        self._lease_cursor = parse_lease_key(entries[-1].key) if entries else None
+        return entries
+
+    def _add_leases(self) -> list[Entry]:
+        leases, visited = self._state.store.leases, 0
+        lost: list[LeaseId] = []
+        for shard in range(SHARDS if leases.is_paused else self._next_shard, SHARDS):
+            lost += leases.find_lost(shard)
+            if not lost:
+                self._next_shard = shard + 1
+            visited += len(leases.keys.shards[shard])
+            if visited >= _LEASES_AT_ONCE:
+                break
+        entries = self._take_fitting(encode_lease(each, LOST_LEASE) for each in sorted(lost))
+        if entries:
+            fields = {"leases": len(entries), "seconds": LOST_LEASE.ttl_seconds}
+            logger.warning("the log has lost leases; their keys get a new time to live", extra=fields)
+        return entries
+
+    def _take_fitting(self, entries: Iterable[Entry]) -> list[Entry]:
+        """Return the first records that fit one batch. A record that fits no batch is left out."""
+        room_bytes, used_bytes = self._queue.batch_room_bytes - _SKIP_BYTES, 0
+        fitting: list[Entry] = []
+        for entry in entries:
+            size_bytes = record_bound_bytes(entry.key, entry.value)
+            if size_bytes > room_bytes:
+                continue
+            used_bytes += size_bytes
+            if used_bytes > room_bytes or len(fitting) >= min(_RECORDS_AT_ONCE, self._queue.batch_records):
+                break
+            fitting.append(entry)
+        return fitting
