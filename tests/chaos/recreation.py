@@ -1,6 +1,7 @@
 """The last step of a run: deletes the topic under load, and creates it again with a longer log.
 
 Clients of the old log must never get data of the new one. No write that has reached the new log may be acknowledged.
+The replicas keep their maps, and answer only eventual reads.
 """
 
 import asyncio
@@ -24,7 +25,7 @@ async def recreate_the_log(scene: Scene, *, seed: int) -> None:
     """Delete the topic and create it again. Add broken promises to `scene.breaches`.
 
     Raises:
-        AssertionError: a replica continues to serve.
+        AssertionError: a replica does not notice the loss.
     """
     before, breaches = scene.clients, scene.breaches
     with Recorder(scene.folder / "recreation.jsonl") as recorder:
@@ -38,19 +39,21 @@ async def recreate_the_log(scene: Scene, *, seed: int) -> None:
             for replica in scene.replicas:
                 await scene.until(
                     lambda replica=replica: _has_given_up(replica.status()),  # type: ignore[misc] # mypy can't infer it
-                    f"{replica.name} to serve no more",
+                    f"{replica.name} to give up the log",
                 )
             mark = recorder.mark
             await scene.until(lambda: recorder.mark > mark + 50, "requests to replicas that have given up")
-            answered = [event for event in recorder.events[mark:] if getattr(event, "event", "") == "ok"]
-        scene.say(f"  all have given up; {len(answered)} answers afterwards")
         history = operations(recorder.events)
+        answered = [
+            op.invocation for op in history if op.written is not None and op.invocation in recorder.events[mark:]
+        ]
+        scene.say(f"  all have given up; {len(answered)} acknowledged writes afterwards")
         puts = {op.invocation.value for op in history if op.invocation.kind == "put" and op.written is not None}
         with LogWatch(scene.kafka.bootstrap_servers, scene.topic) as new:
             new.await_position(longer)
             strays = sorted(puts & new.values)
     breaches += shared.unexpected_answers + check_answers(history)
-    breaches += [f"answered by a replica that had given up its log: {event}" for event in answered]
+    breaches += [f"acknowledged by a replica that had given up its log: {event}" for event in answered]
     breaches += [f"{value!r} was acknowledged, and is in the log that came after" for value in strays]
 
 
@@ -62,4 +65,6 @@ def _recreate(scene: Scene, records: int, keys: list[str]) -> None:
 
 def _has_given_up(status: object) -> bool:
     assert isinstance(status, dict)
-    return not status["ready"] and status["reason"] == Reason.LOG_REPLACED.value
+    if status.get("map"):
+        return status["ready"] and status["map"]["detached"] and status["map"]["lastCopy"]
+    return "map" not in status and status["reason"] == Reason.LOG_REPLACED.value  # an earlier release

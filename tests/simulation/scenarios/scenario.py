@@ -9,16 +9,18 @@ import pytest
 
 from tests.simulation.store import RECOVERY_SECONDS, Replica, Store
 from tests.simulation.world.world import World
+from tests.support.replica.access import write_open_access_file
 
 SEEDS: Final = (1, 2)
 """Each scenario runs with these timings."""
 
 
 def scenario(
-    *, replicas: int = 3, seeds: Sequence[object] = SEEDS, **options: object
+    *, replicas: int = 3, seeds: Sequence[object] = SEEDS, has_admin: bool = False, **options: object
 ) -> Callable[[Callable[[Store], Awaitable[None]]], Callable]:
     """Turn a coroutine into a test. `options` are flags of the replicas, with `_` for `-`.
 
+    With `has_admin`, they get an access file in which `admin` may use the admin port.
     The test also fails if a replica crashes or logs an error.
     """
 
@@ -28,7 +30,10 @@ def scenario(
             world = World(seed)
 
             async def main() -> None:
-                store = Store(world, tmp_path, {name.replace("_", "-"): value for name, value in options.items()})
+                flags = {name.replace("_", "-"): value for name, value in options.items()}
+                if has_admin:
+                    flags["access-file"] = write_open_access_file(tmp_path / "access.json")
+                store = Store(world, tmp_path, flags)
                 for _ in range(replicas):
                     store.add_replica()
                 if replicas:

@@ -6,6 +6,7 @@ from contextlib import ExitStack
 from sharedlogkv_replica.core.records import Entry
 from tests.chaos.http_client import ADMIN_PORT
 from tests.simulation.scenarios.scenario import find_roles, scenario
+from tests.support.replica.access import bearer
 
 KEPT = {"lastCopy": True, "complete": True, "detached": False}
 DETACHED = KEPT | {"detached": True}
@@ -22,7 +23,7 @@ async def get(replica, key="lock", level="eventual"):
 
 
 async def post(replica, path):
-    assert (await replica.ask("POST", path, port=ADMIN_PORT, body=b"")).status == 202
+    assert (await replica.ask("POST", path, port=ADMIN_PORT, body=b"", authorization=bearer("admin"))).status == 202
 
 
 async def take_lock(store):
@@ -67,7 +68,7 @@ async def test_a_deleted_topic_leaves_eventual_reads_and_backups(store):
         assert len((await each.ask("GET", f"/v1/backup/keys?revision={summary['revision']}")).json["items"]) == 3
 
 
-@scenario()
+@scenario(has_admin=True)
 async def test_a_new_topic_of_the_same_name_is_neither_read_nor_written(store):
     _, replicas = await take_lock(store)
     with replicas[1].paused(), replicas[2].cut_from_log():
@@ -81,7 +82,7 @@ async def test_a_new_topic_of_the_same_name_is_neither_read_nor_written(store):
     assert store.broker.end == end
 
 
-@scenario()
+@scenario(has_admin=True)
 async def test_an_emptied_log_does_not_become_an_empty_store_until_a_person_accepts_it(store):
     _, replicas = await take_lock(store)
     store.broker.empty()
@@ -111,7 +112,7 @@ async def test_a_replay_of_a_lost_middle_makes_all_keep_their_maps_and_warn(stor
     assert await put(replicas[0], "lock", "bob", if_none_match="*") == 412
 
 
-@scenario()
+@scenario(has_admin=True)
 async def test_an_accepted_loss_gives_all_replicas_the_log_and_skips_revisions(store):
     offsets, (leader, *_) = await take_lock(store)
     await post(leader, "/loss/accept")  # too early to count

@@ -7,7 +7,7 @@ from tests.simulation.scenarios.scenario import find_roles, scenario
 from tests.simulation.scenarios.test_last_copy import get, post, put
 
 
-@scenario()
+@scenario(has_admin=True)
 async def test_no_write_is_acknowledged_that_the_stopped_store_lacks(store):
     replicas = await find_roles(store)
     acknowledged = set()
@@ -28,7 +28,7 @@ async def test_no_write_is_acknowledged_that_the_stopped_store_lacks(store):
     assert saved.keys() == acknowledged != set()
 
 
-@scenario(replicas=2)
+@scenario(replicas=2, has_admin=True)
 async def test_a_stop_outlasts_the_replicas_and_ends_no_lease(store):
     leader, follower = await find_roles(store)
     lease = await (await leader.connect()).grant(5)
@@ -47,7 +47,7 @@ async def test_a_stop_outlasts_the_replicas_and_ends_no_lease(store):
     assert (await put(leader, "key"), await get(leader)) == (204, 404)
 
 
-@scenario(replicas=1)
+@scenario(replicas=1, has_admin=True)
 async def test_a_stop_holds_when_the_log_comes_back(store):
     (replica,) = await find_roles(store)
     with replica.cut_from_log():

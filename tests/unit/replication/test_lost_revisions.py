@@ -269,6 +269,7 @@ def test_acknowledged_revisions_rise_through_random_losses_and_restarts(mode, se
     async def main():
         rng, broker, revisions = random.Random(seed), new_broker(), []
         async with running(broker, mode, name="witness", jitter=rng.random()) as witness:
+            await write(witness)  # this record stays, because an emptied log is no lost tail
             for number in range(6):
                 async with running(broker, mode, name=f"r{number}", jitter=rng.random()) as other:
                     revisions += [await write(*rng.sample([witness, other], 2)) for _ in range(rng.randrange(1, 6))]
