@@ -9,7 +9,7 @@ import pytest
 
 from tests.simulation.store import RECOVERY_SECONDS, Replica, Store
 from tests.simulation.world.world import World
-from tests.support.replica.access import write_open_access_file
+from tests.support.replica.access import bearer, write_open_access_file
 
 SEEDS: Final = (1, 2)
 """Each scenario runs with these timings."""
@@ -34,6 +34,7 @@ def scenario(
                 if has_admin:
                     flags["access-file"] = write_open_access_file(tmp_path / "access.json")
                 store = Store(world, tmp_path, flags)
+                store.access_token = bearer("admin").removeprefix("Bearer ") if has_admin else ""
                 for _ in range(replicas):
                     store.add_replica()
                 if replicas:

@@ -6,7 +6,6 @@ from contextlib import ExitStack
 from sharedlogkv_replica.core.records import Entry
 from tests.chaos.http_client import ADMIN_PORT
 from tests.simulation.scenarios.scenario import find_roles, scenario
-from tests.support.replica.access import bearer
 
 KEPT = {"lastCopy": True, "complete": True, "detached": False}
 DETACHED = KEPT | {"detached": True}
@@ -23,7 +22,7 @@ async def get(replica, key="lock", level="eventual"):
 
 
 async def post(replica, path):
-    assert (await replica.ask("POST", path, port=ADMIN_PORT, body=b"", authorization=bearer("admin"))).status == 202
+    assert (await replica.ask("POST", path, port=ADMIN_PORT, body=b"")).status == 202
 
 
 async def take_lock(store):
@@ -189,6 +188,9 @@ async def test_a_lost_tail_after_a_lost_beginning_drops_no_map(store):
     _, replicas = await take_lock(store)
     store.broker.delete_before(store.broker.end - 3)
     store.broker.lose_from(store.broker.end - 2)
+    await asyncio.sleep(30)
+    await assert_all_keep_the_lock(replicas, "BeginningLost", DETACHED)
+    store.broker.empty()
     await asyncio.sleep(30)
     await assert_all_keep_the_lock(replicas, "BeginningLost", DETACHED)
 

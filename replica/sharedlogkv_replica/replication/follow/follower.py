@@ -307,7 +307,8 @@ class Follower:
     def _note_beginning(self) -> None:
         evidence = self.state.evidence
         if self.state.is_log_open:  # otherwise it may be the beginning of another log
-            evidence.has_lost_beginning = self._log_monitor.has_lost_read_records
+            was_lost = evidence.has_lost_beginning and self._gate.has_had_map  # an emptied log begins at 0 again
+            evidence.has_lost_beginning = was_lost or self._log_monitor.has_lost_read_records
             evidence.has_missed_beginning = self._log_monitor.has_replay_missed_beginning
             self.state.judge()
 

@@ -18,6 +18,8 @@ def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, s
     advice = _LACKS if state.lacks_records else _KEEPS
     if "TopicLost" in reasons:
         warnings["TopicLost"] = f"{state.detached_by}; {advice}"
+    if "BeginningLost" in reasons and not state.follows_log:
+        warnings["BeginningLost"] = "after a further loss, it answers only eventual reads"
     if "LogDamaged" in reasons:
         warnings["LogDamaged"] = f"{_describe_damage(state)}; {advice}"
     if "MapDiffers" in reasons or state.digest_check.difference is not None:  # also before the audit has ended
