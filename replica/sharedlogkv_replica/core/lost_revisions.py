@@ -63,11 +63,11 @@ class LostRevisions:
 
     Attributes:
         skip: the newest skip in the log; None if there is none.
-        find_lost_beginning: returns the log's first offset if only the map has the records before it; otherwise 0.
+        find_beginning: returns the log's first offset, as last seen.
     """
 
     def __init__(self) -> None:
-        self.find_lost_beginning: Callable[[], int] = lambda: 0
+        self.find_beginning: Callable[[], int] = lambda: 0
         self.skip: RevisionSkip | None = None
         self._lost_in_replay = 0  # found since the last complete map
         self._highest_lost = 0  # of all losses that this replica has found, or was told of

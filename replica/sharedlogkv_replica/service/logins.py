@@ -74,7 +74,7 @@ class Logins:
         self._replica = replica
         self._accounts = replica.state.accounts
         self._callers: dict[str, Caller] = {}  # of the users that have logged in
-        self._keeper = AccountKeeper(replica.state, replica.log_monitor)
+        self._keeper = AccountKeeper(replica.state, find_beginning=lambda: replica.log_monitor.beginning)
         self._is_in_doubt = False
         timeout_seconds = replica.write_timeout_seconds  # it covers a failover
         self._waits = ReadWaits(replica, timeout_seconds=timeout_seconds)

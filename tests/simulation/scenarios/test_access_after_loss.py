@@ -2,11 +2,15 @@
 
 import asyncio
 
+from sharedlogkv_replica.core.access.accounts import User
 from sharedlogkv_replica.core.control_records import LossAcceptance, encode_control_record
 from sharedlogkv_replica.core.records import Entry
+from sharedlogkv_replica.core.writes.account_changes import LoadAccounts
+from sharedlogkv_replica.core.writes.transactions import Transaction
 from sharedlogkv_replica.replication.commit.recovery_writer import COPY_SECONDS
 from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.scenarios.scenario import find_roles, scenario
+from tests.simulation.scenarios.test_last_copy import join_by_replay
 from tests.simulation.scenarios.test_users import connect, put
 from tests.support.replica.accounts import add_tenant, authenticate, basic, enable_auth, password_of, range_of
 
@@ -185,6 +189,44 @@ async def test_rights_that_a_lost_tail_has_taken_are_at_no_time_back(store):
     states = [replica.app.replica.state for replica in store.replicas]
     await asyncio.sleep(COPY_SECONDS + 5)
     assert not any(state.accounts.copy_parts or state.accounts.kept_copies for state in states)
+
+
+@with_users
+async def test_an_accepted_middle_gives_no_right_back(store):
+    start, end = await take_rights(store), store.broker.end
+    await asyncio.sleep(5)
+    store.broker.lose_between(start, end)
+    new = await join_by_replay(store)
+    assert await put_as(new, "deleted") == 503
+    store.replicas[0].app.replica.repairer.accept_loss()
+    await asyncio.sleep(30)
+    await assert_rights_are_taken(store)
+
+
+@with_users
+async def test_an_emptied_log_gets_the_accounts_again_once_the_loss_is_accepted(store):
+    await take_rights(store)
+    store.broker.empty()
+    await asyncio.sleep(15)
+    for replica in store.replicas:
+        replica.app.replica.repairer.accept_loss()
+    await wait_for_skip(store)
+    await restart_all(store)
+    assert await put_at_all(store) == {401}
+    await assert_rights_are_taken(store)
+
+
+@with_users
+async def test_accounts_that_take_several_batches_are_back_before_the_skip(store):
+    leader, follower = await find_roles(store)
+    end, users = store.broker.end, {f"{number:0250}": User() for number in range(1100)}
+    await leader.app.replica.write(Transaction((LoadAccounts({}, users),)))
+    await asyncio.sleep(1)
+    leader.kill()
+    store.broker.lose_from(end)
+    await wait_for_skip(store, follower)
+    accounts = follower.app.replica.state.accounts
+    assert (accounts.users.keys(), len(accounts.copy_parts)) == (users.keys(), 2)
 
 
 @with_users

@@ -86,7 +86,7 @@ DECISIONS = {
         "current refusal", {SETTING: "_owner _is_checked _log_id", PROCESS: "_requested_store_id"}
     ),
     LostRevisions: Decision(
-        "skip _reported", {PROCESS: "_lost_in_replay _highest_lost _is_replaying _mark find_lost_beginning"}
+        "skip _reported", {PROCESS: "_lost_in_replay _highest_lost _is_replaying _mark find_beginning"}
     ),
     CheckpointEpoch: Decision("_epoch _header_offset", {}),
     SupersededRecords: Decision("_by_purpose _by_term _term", {}),

@@ -12,7 +12,7 @@ in etcd, they have a counter of their own, the *auth revision*.
 
 A replica checks a caller by its own map, which may be behind. So each write names the auth revision of that check, and
 the leader refuses it if the user has lost a right since (`Accounts.require_current`). After a loss of records, the auth
-revisions skip like those of the store, and the leader refuses the skipped ones (`recovery.py`).
+revisions skip too, and the leader refuses the skipped numbers (`recovery.py`).
 
 Leases and `Idempotency-Key`s belong to a name, so a user that is added again has those of the former user. They give it
 no right: each write is checked, and a keepalive or a revocation needs `write` on all keys of the lease.
@@ -163,7 +163,7 @@ class AuthState(msgspec.Struct, frozen=True, rename="camel", omit_defaults=True,
 
 
 class AccountsCopy(msgspec.Struct, frozen=True, rename="camel"):
-    """The accounts of one map. `is_complete` is False if this map was known to lack records."""
+    """The accounts of one map. `is_complete` is False if a missing account need not be a deleted one."""
 
     state: AuthState
     users: dict[_Name, User]
@@ -195,7 +195,7 @@ class Accounts:
         copy_parts: the values of the records with `COPY_PREFIX`, by key.
         changes: number of the calls of `apply`.
         is_loaded: True once the map was read to its end.
-        is_complete: False once the map is known to lack records.
+        is_complete: False while the map is known to lack records, or may be wrong.
         trusted_from: a state record below this offset does not prove that the store is open.
         kept_copies: the accounts of dropped maps, until the log is known to have their changes.
     """

@@ -112,7 +112,7 @@ class Leases:
         self.deletion_bytes.put(lease_id, (self.deletion_bytes.get(lease_id) or 0) + record_bound_bytes(key, None))
 
     def find_lost(self, shard: int) -> list[LeaseId]:
-        """Return the leases in a shard of `keys` of which the map has seen neither the grant nor the end."""
+        """Return the leases in a shard of `keys` that have neither a grant nor an end in the map."""
         return [each for each in self.keys.shards[shard] if each not in self.granted and each not in self.orphans]
 
     def detach(self, lease_id: LeaseId, key: bytes) -> None:

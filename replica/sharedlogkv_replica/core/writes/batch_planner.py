@@ -42,7 +42,7 @@ from typing import Final, assert_never, final
 from sharedlogkv_replica.core.access.accounts import Accounts
 from sharedlogkv_replica.core.changes.past_view import PastViews
 from sharedlogkv_replica.core.control_records import BatchHeader, RecordedRequest, Restore, Term
-from sharedlogkv_replica.core.lease.lease_records import Lease
+from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, Lease, decode_lease, parse_lease_key
 from sharedlogkv_replica.core.reads.compares import SCAN_LIMIT_KEYS
 from sharedlogkv_replica.core.reads.ranges import check_revision
 from sharedlogkv_replica.core.records import ORIGIN_LIMIT_BYTES, Entry, LeaseId, Position, Revision
@@ -304,6 +304,14 @@ class BatchPlanner:
         self.revision = Revision(self.revision + 1)
         self._draft.append(Entry(key, value, build_rev(self.revision, None)))
         self._rewrites_below = position
+
+    def add_own_records(self, entries: list[Entry]) -> None:
+        """Add records with reserved keys, whatever the store's limits are. Do not mix this with `add`."""
+        for entry in entries:
+            if entry.key.startswith(LEASE_KEY_PREFIX):  # a lease counts for the size
+                self._draft.write_lease(parse_lease_key(entry.key), decode_lease(entry.value or b""))
+            else:
+                self._draft.append(entry)
 
     def batch_header(self, term: Term, *, batch: int, standbys: tuple[str, ...] = ()) -> BatchHeader:
         """Return the header of this batch."""

@@ -128,7 +128,7 @@ class BatchBuilder:
         elif skips:
             planner.entries.extend(self._fill_lost_offsets() if term is None else self._skip_lost_revisions(planner))
         elif is_writer and term is not None and not is_map_behind and (own := self._plan_own_records()):
-            planner.entries.extend(own)
+            planner.add_own_records(own)
         elif term is not None and self.digest_writer.needs_heartbeat:
             is_due = True
         elif not is_map_behind:

@@ -100,9 +100,15 @@ class RecoveryWriter:
         self._copy_keys = keys
         return self._take_fitting(Entry(key, None) for key in sorted(keys)) if now >= self._copies_expire_at else []
 
+    def _find_loss_end(self) -> int:
+        """Return the offset below which the log may lack records that the map has."""
+        state = self._state
+        beginning = state.lost.find_beginning() if state.evidence.has_lost_beginning else 0
+        return beginning if state.evidence.damage is None else max(beginning, find_offset(state, DAMAGE_KEY))
+
     def _rewrite_accounts(self) -> list[Entry]:
         accounts, newest = self._accounts, self._state.store.own_records.newest
-        loss_end = max(self._state.lost.find_lost_beginning(), find_offset(self._state, DAMAGE_KEY))
+        loss_end = self._find_loss_end()
         if loss_end <= self._rewritten_below:
             return []
         state = [encode_auth_state(accounts.state)] if accounts.state_offset < loss_end else []

@@ -12,29 +12,17 @@ record, so one that stands behind the loss ends the doubt:
 `core/access/recovery.py` has the rule for a lost tail.
 """
 
-from typing import Protocol, final
+from collections.abc import Callable
+from typing import Final, final
 
 from sharedlogkv_replica.core.access.accounts import NO_OFFSET, AccountChanges, AccountsCopy
 from sharedlogkv_replica.core.access.copy_records import decode_copies
 from sharedlogkv_replica.core.access.recovery import find_changed_users, recover
 from sharedlogkv_replica.core.control_records import ACCEPTANCE_KEY, DAMAGE_KEY, NUMBERING_KEY
+from sharedlogkv_replica.core.repair.rules import Fact
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
 
-
-class LogBeginning(Protocol):
-    """The log's beginning, as `LogMonitor` knows it."""
-
-    @property
-    def beginning(self) -> int:
-        """The log's first offset."""
-
-    @property
-    def first_offset(self) -> int:
-        """The accepted first offset."""
-
-    @property
-    def has_replay_missed_beginning(self) -> bool:
-        """True if the map was read after the log had lost its beginning."""
+_UNRELIABLE: Final = frozenset({Fact.INCOMPLETE, Fact.WRONG, Fact.UNCONFIRMED})
 
 
 def find_offset(state: AppliedState, key: bytes) -> int:
@@ -53,46 +41,47 @@ class AccountKeeper:
         outdated_users: the users of which a copy knows better than the map, until the leader has written it.
     """
 
-    def __init__(self, state: AppliedState, log: LogBeginning) -> None:
+    def __init__(self, state: AppliedState, *, find_beginning: Callable[[], int]) -> None:
         self.is_enabled = self.is_in_doubt = False
         self.outdated_users: set[str] = set()
         self._state = state
-        self._log = log
         self._accounts = state.accounts
         self._accepted_at = NO_OFFSET  # when the last map was loaded
         self._confirmed_copies = 0  # number of kept copies that are known to be from before a loss
-        state.lost.find_lost_beginning = self._find_lost_beginning
+        self._loss_end = NO_OFFSET  # of the records that the map lacks
+        state.lost.find_beginning = find_beginning
         state.account_listeners.append(self._follow)
 
-    def _find_lost_beginning(self) -> int:
-        log = self._log
-        return log.beginning if log.beginning > log.first_offset and not log.has_replay_missed_beginning else 0
-
     def _follow(self, _: AccountChanges) -> None:
-        state, accounts, lacks_beginning = self._state, self._accounts, self._log.has_replay_missed_beginning
-        if state.has_map:
-            if accounts.is_complete and (state.lacks_records or lacks_beginning):
-                self._note_missing_records(lacks_beginning=lacks_beginning)
+        state, accounts = self._state, self._accounts
+        if state.has_map and not (accounts.is_loaded and state.evidence.is_given_up):  # giving up mends no map
+            accounts.is_complete = _UNRELIABLE.isdisjoint(state.verdict.facts)
             if not accounts.is_loaded:
-                self._begin_map(self._log.first_offset)
+                self._begin_map()
+            if not state.lacks_records:
+                self._loss_end = NO_OFFSET
+            elif self._loss_end == NO_OFFSET:
+                self._loss_end = self._find_loss_end()
+            # An adopted topic may begin late too, but it still has the first batch of its first leader.
+            has_first_batch = not state.revisions.has_batch or find_offset(state, NUMBERING_KEY) != NO_OFFSET
+            beginning = 0 if state.first_offset and not has_first_batch else NO_OFFSET
+            accounts.trusted_from = max(beginning, self._loss_end, self._accepted_at)
         self.is_enabled, self.is_in_doubt, self.outdated_users = accounts.is_enabled, accounts.is_in_doubt, set()
         if state.has_map and (accounts.kept_copies or accounts.copy_parts):
             self._compare_with_copies(accounts.copy())
 
-    def _note_missing_records(self, *, lacks_beginning: bool) -> None:
-        state, accounts = self._state, self._accounts
-        loss_end = find_offset(state, DAMAGE_KEY)
-        if loss_end == NO_OFFSET or state.has_skipped_records:
-            loss_end = 0 if lacks_beginning and not state.has_skipped_records else state.position
-        accounts.is_complete, accounts.trusted_from = False, max(accounts.trusted_from, loss_end)
+    def _find_loss_end(self) -> int:
+        state = self._state
+        if state.has_skipped_records:
+            return state.position
+        if state.evidence.damage is not None:
+            return find_offset(state, DAMAGE_KEY)
+        return 0 if state.evidence.has_missed_beginning else state.position
 
-    def _begin_map(self, first_offset: int) -> None:
+    def _begin_map(self) -> None:
         state, accounts = self._state, self._accounts
-        accepted_at = find_offset(state, ACCEPTANCE_KEY)
-        # An adopted topic may begin late too, but it still has the first batch of its first leader.
-        lacks_first_batch = first_offset and state.revisions.has_batch and find_offset(state, NUMBERING_KEY) < 0
-        accounts.trusted_from = max(accounts.trusted_from, accepted_at, 0 if lacks_first_batch else NO_OFFSET)
-        accounts.is_loaded = True
+        accepted_at = find_offset(state, ACCEPTANCE_KEY)  # it also counts in a copy of the log
+        accounts.is_loaded, self._loss_end = True, NO_OFFSET
         before, self._accepted_at = self._accepted_at, accepted_at
         if before == accepted_at and not state.lost.pending and accounts.is_complete:
             # Without a sign of a loss, the last map may have been dropped because it was wrong.
