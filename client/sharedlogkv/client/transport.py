@@ -293,15 +293,15 @@ class _PinnedTransport(Transport):
             attempt, headers = Attempt(0, clock(), deadline - clock()), self._build_headers(request)
             try:
                 response, body = await self._exchange(channel.session, request, headers, attempt, is_stream=False)
-                break
             except (Unavailable, OutcomeUnknown) as error:
                 pause_seconds = error.retry_after_seconds + next(pauses)
                 if not error.retry_after_seconds or error.code == "not-ready" or clock() + pause_seconds >= deadline:
                     raise Unavailable(str(error), error.problem) from error
-            await asyncio.sleep(pause_seconds)
-        if channel.has_reconnected:
-            raise Unavailable(f"the connection to {self._urls[0]} has ended, and a new one may reach another replica")
-        return Answer(response.headers, body, 0, attempt.started_at)
+                await asyncio.sleep(pause_seconds)
+                continue
+            if channel.has_reconnected:
+                raise Unavailable(f"the connection to {self._urls[0]} ended, and a new one may reach another replica")
+            return Answer(response.headers, body, 0, attempt.started_at)
 
 
 async def _prevent_aiohttp_retry(
