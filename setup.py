@@ -183,6 +183,8 @@ COMPILED = (
     "replication/resources/load",
     "replication/state/applied_state",
     "replication/state/history_recorder",
+    "replication/state/map_checks",
+    "replication/state/map_parts",
     "replication/state/waiters",
     "replication/state/watch_rounds",
     "replication/state/watches",

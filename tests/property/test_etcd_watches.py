@@ -67,7 +67,7 @@ class Client(WatchCall):
     def write(self, parts: list[bytes], *, is_last: bool) -> None:
         super().write(parts, is_last=is_last)
         if pb.WatchResponse.FromString(self.messages[-1]).created:
-            self._compact_revisions.append(self._state.compact_revision)
+            self._compact_revisions.append(self._state.parts.compact_revision)
         self.window -= 1
         if not self.window:
             self.stall()
@@ -164,8 +164,8 @@ class Run:
         elif choice < 0.85:
             client.window = random.choice((1, 2, 5, 50))
             client.catch_up()
-        elif choice < 0.88 and self.is_lossy and replica.state.compact_revision < replica.revision:
-            await self.store.write(Compact(random.randint(replica.state.compact_revision + 1, replica.revision)))
+        elif choice < 0.88 and self.is_lossy and replica.state.parts.compact_revision < replica.revision:
+            await self.store.write(Compact(random.randint(replica.state.parts.compact_revision + 1, replica.revision)))
         else:
             await asyncio.sleep(random.choice((0, 0, 0.1, PROGRESS_SECONDS)))
         for each in self.clients:

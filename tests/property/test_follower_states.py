@@ -62,7 +62,7 @@ class World:
         shown = dict(self.follower.state.store.scan(b"", None))
         assert shown == self.states[position], f"at position {self.follower.state.position}"
         if position in self.revisions:
-            assert self.follower.state.revisions.revision == self.revisions[position]
+            assert self.follower.state.parts.revisions.revision == self.revisions[position]
         assert position >= self.shown
         self.shown = position
 

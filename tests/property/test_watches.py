@@ -87,7 +87,7 @@ class Replica:
         """Forget the history, and load it from a snapshot of itself. It must reach as far back as before."""
         state, history = self.follower.state, self.history
         reach = history.oldest_revision, history.oldest_exact_revision
-        source, sink = HistorySource(history), HistorySink(history, state.store, state.revisions)
+        source, sink = HistorySource(history), HistorySink(history, state.store, state.parts.revisions)
         state.recorder.map_lost()
         history.deletions.set_log(compaction_lag_seconds=10.0, tombstone_seconds=self._tombstone_seconds)
         for part in iter(source.next_part, None):
@@ -370,7 +370,7 @@ class World:
         first, second = (replica.follower.state for replica in self.replicas)
         assert list(first.store.scan_visible(b"", None)) == list(second.store.scan_visible(b"", None))
         for replica in self.replicas:
-            assert replica.follower.state.revisions.revision == replica.history.revision == self.log.revision
+            assert replica.follower.state.parts.revisions.revision == replica.history.revision == self.log.revision
             assert replica.history.size_bytes <= replica.history.limit_bytes
             if replica.history.limit_bytes == DEFAULT_LIMIT_BYTES and not self.scenario.changes_numbering:
                 gapless_from = max(self._find_ends_of_gaps(), default=START)

@@ -74,7 +74,7 @@ class BackupEndpoints:
         if wanted is None:
             logger.warning("a backup lacks the store's users and roles; take it with slkv of the store's release")
         counts = {"userCount": len(accounts.users), "roleCount": len(accounts.roles)}
-        document: JsonObject = {**counts, "authEnabled": accounts.is_enabled}
+        document: JsonObject = {**counts, "authEnabled": self._service.backups.is_closed}
         if wanted == "all" and self._service.backups.may_save_accounts(request):
             roles = [RoleJson(name, role.permissions) for name, role in accounts.roles.items()]
             users = [

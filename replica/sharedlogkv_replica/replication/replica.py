@@ -219,12 +219,12 @@ class Replica:
     @property
     def position(self) -> Position:
         """Position of the map, which has applied everything below it."""
-        return self.state.lag.position
+        return self.state.parts.lag.position
 
     @property
     def revision(self) -> Revision:
         """Revision of the map."""
-        return self.state.revisions.revision
+        return self.state.parts.revisions.revision
 
     @property
     def log_id(self) -> str:

@@ -96,12 +96,19 @@ class Backups:
         """Return the store as a backup names it. The caller has passed `count_keys`."""
         warnings = self._replica.warnings()
         problem = next((reason for reason in _MISSING_KEYS_WARNINGS if reason in warnings), "")
-        return BackupSource(self._replica.identity, self._replica.state.restore, problem, describe_map(self._replica))
+        return BackupSource(
+            self._replica.identity, self._replica.state.parts.restore, problem, describe_map(self._replica)
+        )
 
     def get_accounts(self) -> Accounts | None:
         """Return the users and roles from etcd's API; None if a backup has nothing to say about them."""
         accounts = self._accounts
-        return accounts if accounts.users or accounts.roles or accounts.is_enabled else None
+        return accounts if accounts.users or accounts.roles or self.is_closed else None
+
+    @property
+    def is_closed(self) -> bool:
+        """True if `AuthEnable` holds, or if the log may have lost it. A restore must not open the store."""
+        return self._accounts.is_enabled or (self._users.is_managed and self._accounts.is_in_doubt)
 
     def may_save_accounts(self, call: Call) -> bool:
         """Return whether the caller may learn the users, with the hashes of their passwords, and the roles."""

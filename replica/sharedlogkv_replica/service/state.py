@@ -37,12 +37,12 @@ class StoreState:
     @property
     def revision(self) -> Revision:
         """Revision of the map."""
-        return self._applied.revisions.revision
+        return self._applied.parts.revisions.revision
 
     @property
     def compact_revision(self) -> Revision:
         """Revision of the last `Compact`; 0 if there was none."""
-        return self._applied.compact_revision
+        return self._applied.parts.compact_revision
 
     @property
     def position(self) -> int:
@@ -69,7 +69,11 @@ class StoreState:
     def find_compaction_before(self, revision: int) -> Revision:
         """Return the revision of the last `Compact` below a readable `revision`; 0 if this replica has seen none."""
         applied = self._applied
-        return applied.compact_revision if applied.compact_revision < revision else applied.previous_compact_revision
+        return (
+            applied.parts.compact_revision
+            if applied.parts.compact_revision < revision
+            else applied.parts.previous_compact_revision
+        )
 
     def lag_ms(self) -> int:
         """See `Replica.lag_ms`."""

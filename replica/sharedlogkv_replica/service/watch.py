@@ -128,7 +128,7 @@ class WatchService:
 
     def require_not_compacted(self, after: Revision) -> None:
         """Raise `HistoryGone` if `Compact` has removed events after this revision. Those of its own revision stay."""
-        oldest = self._replica.state.compact_revision - 1
+        oldest = self._replica.state.parts.compact_revision - 1
         if after < oldest:
             raise HistoryGone(after, oldest)
 
@@ -140,7 +140,7 @@ class WatchService:
         """Return the oldest revision after which `open_whole` can start a watch of any range."""
         history = self.history
         oldest = history.oldest_exact_revision if with_previous else history.oldest_revision
-        return max(oldest, self._replica.state.compact_revision - 1)
+        return max(oldest, self._replica.state.parts.compact_revision - 1)
 
     def can_afford(self, size_bytes: int) -> bool:
         """Return whether one message may take this much memory."""

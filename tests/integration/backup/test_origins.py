@@ -41,7 +41,7 @@ def test_times_and_users_pass_through_two_backups(start_store, slkv, tmp_path, i
     expected = list_origins(store)
     assert [(key, user) for key, (time, user) in expected.items() if time] == [("ada", "ada"), ("admin", "admin")]
     for path in (tmp_path / "first", tmp_path / "second"):
-        at = ["--at", store.service.replica.state.revisions.revision] if is_from_the_log else []
+        at = ["--at", store.service.replica.state.parts.revisions.revision] if is_from_the_log else []
         assert slkv(store.url, "backup", path, *at, **ADMIN).status == 0
         store = start_store(policy=POLICY)
         assert slkv(store.url, "restore", path, **ADMIN).status == 0

@@ -186,7 +186,7 @@ def test_closed_data_is_opened_only_on_request_and_never_closed_to_all(start, so
     ):
         result = slkv(target.url, "restore", path)
         assert (result.status, cause in result.notes) == (ExitStatus.CONDITION_FAILED, True), result.notes
-        assert target.service.replica.state.restore is None
+        assert target.service.replica.state.parts.restore is None
         assert slkv(target.url, "restore", path, "--no-users").status == 0
         assert (names_of(target), find_status(target, SHOP_KEY)) == (([], []), 200)
 

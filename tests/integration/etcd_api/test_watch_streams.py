@@ -95,7 +95,7 @@ async def test_only_the_watch_of_unchanged_keys_can_start_before_the_history() -
         await store.write(Compact(await store.write(Put(b"missing", b""))))
         assert keys_of(await stream.next()) == [b"missing"]
         await stream.open(b"never", start_revision=start)
-        assert (await stream.next()).compact_revision == store.replica.state.compact_revision
+        assert (await stream.next()).compact_revision == store.replica.state.parts.compact_revision
 
 
 @pytest.mark.parametrize("is_compacted", [False, True])

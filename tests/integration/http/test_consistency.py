@@ -139,7 +139,7 @@ async def test_the_lag_of_a_replica_that_is_behind_is_positive() -> None:
     async with serving() as service:
         await service.put("a", b"1")
         service.broker.fault = Fault.UNREACHABLE
-        service.replica.state.lag.observe_end(Position(100), asked_at_ms=0)
+        service.replica.state.parts.lag.observe_end(Position(100), asked_at_ms=0)
         await eventually(lambda: service.replica.lag_ms() > 0)
         client = await service.connect()
         for target in ("/v1/kv/a", "/v1/kv/a?consistency=eventual"):

@@ -404,7 +404,7 @@ async def test_a_wrong_map_is_never_served_although_its_donor_finds_it_right(sto
 @scenario(replicas=1)
 async def test_a_snapshot_beyond_the_end_of_the_log_is_no_loss_of_records(store):
     def advance(create, self, state, *arguments):
-        with mock.patch.object(state, "lag", replace(state.lag, position=state.position + 1000)):
+        with mock.patch.object(state.parts, "lag", replace(state.parts.lag, position=state.position + 1000)):
             create(self, state, *arguments)
 
     [leader] = await fill(store)

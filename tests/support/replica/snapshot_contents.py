@@ -26,6 +26,7 @@ from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
 from sharedlogkv_replica.core.storage.sorted_map import SortedMap
 from sharedlogkv_replica.core.storage.store import Store
 from sharedlogkv_replica.replication.state.applied_state import AppliedState
+from sharedlogkv_replica.replication.state.map_parts import MapParts
 
 SETTING = "comes from the settings of the replica or of the log"
 PROCESS = "describes this process: its callbacks, counters, work in progress, and what it has seen itself"
@@ -45,24 +46,28 @@ class Decision(NamedTuple):
 
 DECISIONS = {
     AppliedState: Decision(
-        "store revisions compact_revision previous_compact_revision accounts lost urls restore is_restoring term "
-        "leader_version checkpoint_epoch ownership completeness lag superseded_records",
+        "store parts accounts lost is_restoring term leader_version ownership completeness",
         {
-            SETTING: "log_id _awaits_restore",
+            SETTING: "log_id _awaits_restore first_offset",
             PROCESS: "_on_applied _on_lost on_failure account_listeners _could_write_before_drop has_map readiness "
             "offset_waiters revision_waiters compaction_waiters _all_waiters records foreign_records load "
-            "open_snapshots is_unverified",
-            TAIL: "last_record freshness digest_check",
-            "follows from the own records, with the times of this process": "difference_reports",
-            REFUSED: "has_skipped_records",
+            "open_snapshots is_unverified is_stop_requested",
+            TAIL: "digest_check",
+            "follows from the own records, with the times and audits of this process": "checks difference_reports",
+            REFUSED: "detached_by is_log_open",
             OWN_SECTION: "recorder",
         },
+    ),
+    MapParts: Decision(
+        "revisions compact_revision previous_compact_revision urls restore is_stop_recorded checkpoint_epoch lag "
+        "superseded_records",
+        {TAIL: "last_record freshness"},
     ),
     Store: Decision(
         "_map data_bytes key_sum leases own_records quotas",
         {
             SETTING: "max_bytes",
-            PROCESS: "_loader garbage skipped_records records_without_rev digests_at_headers",
+            PROCESS: "_loader garbage skipped_records records_without_rev digests_at_headers sums_load load_base",
             REFUSED: "foreign",
             CLEARED_BY_ROLLOUT: "left_out",
         },

@@ -74,7 +74,7 @@ class SteppedState:
         while state.store.count_quotas_slice():
             pass
         state.completeness.observe_end(state.position, asked_at=now, now=now)
-        state.freshness.observe_end(state.position, position=state.position, asked_at=now)
+        state.parts.freshness.observe_end(state.position, position=state.position, asked_at=now)
         if not state.has_map:
             state.complete_map()
         return self

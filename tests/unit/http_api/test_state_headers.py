@@ -94,7 +94,7 @@ async def test_the_lag_in_the_response_to_a_write_is_at_most_one_tick_old(
     done = PendingWrite(put(b"k", b""), 0.0, CompletionQueue())
     done.set_result(written(99))
     monkeypatch.setattr(replica, "write", lambda _: done)
-    replica.state.lag.observe_end(Position(100), asked_at_ms=0)
+    replica.state.parts.lag.observe_end(Position(100), asked_at_ms=0)
     clock = CoarseClock()
     writes = WriteEndpoints(Service(replica, guard=open_guard(clock), read_defaults=ReadOptions(1.0)))
 

@@ -118,7 +118,7 @@ class CommitterBench:
     def _on_applied(self, control_records: Sequence[tuple[Offset, ControlRecord]]) -> None:
         for offset, record in control_records:
             if isinstance(record, BatchHeader):
-                self.window.add(record, timestamp_ms=self.follower.state.lag.applied_ms, now=clock.monotonic())
+                self.window.add(record, timestamp_ms=self.follower.state.parts.lag.applied_ms, now=clock.monotonic())
             self.committer.record_applied(offset, record)
 
     def build_claim(self, producer: ProducerIdentity) -> list[Entry]:

@@ -34,18 +34,18 @@ def test_the_compact_revision_is_replayed_followed_and_dropped_with_the_map():
         broker = MemoryBroker()
         broker.append([compaction(3), compaction(5)])
         async with owned_replica(broker, "", write_mode=WriteMode.READ_ONLY) as replica:
-            assert (replica.state.compact_revision, replica.warnings()) == (5, {})
+            assert (replica.state.parts.compact_revision, replica.warnings()) == (5, {})
             with pytest.raises(WaitTimeout):
                 await replica.wait_compaction(6, timeout_seconds=1)
             reached, never_reached = (replica.wait_compaction(each, timeout_seconds=60) for each in (6, 8))
             broker.append([compaction(7)])
             await reached
-            assert (replica.state.compact_revision, never_reached.done()) == (7, False)
+            assert (replica.state.parts.compact_revision, never_reached.done()) == (7, False)
             broker.empty()
             with pytest.raises(LogTruncated):
                 await never_reached
             await asyncio.sleep(1)
-            assert replica.state.compact_revision == 0
+            assert replica.state.parts.compact_revision == 0
 
     virtual_time.run(main())
 

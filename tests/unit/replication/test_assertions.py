@@ -166,10 +166,10 @@ async def test_a_revision_that_falls_without_a_restart_of_the_history_ends_the_f
     async with bench() as made:
         state = made.follower.state
         made.broker.append([header(9)])
-        await eventually(lambda: state.revisions.revision == 9)
+        await eventually(lambda: state.parts.revisions.revision == 9)
 
         def lower_the_revision():
-            state.revisions.revision = 3
+            state.parts.revisions.revision = 3
             return 3
 
         # Compiled methods can't be patched, so use this callback. It runs after the history receives the batch.

@@ -34,7 +34,7 @@ async def test_a_compaction_takes_no_revision_and_binds_the_next_leader():
         await first.take_over()
         revision = [(await first.write(put(b"k", b"v"))).revision for _ in range(3)][-1]
         assert (await first.write(Transaction((Compact(revision - 1),)))).revision == revision
-        assert first.follower.state.compact_revision == revision - 1
+        assert first.follower.state.parts.compact_revision == revision - 1
     async with bench(first.broker) as second:
         await second.take_over()
         for transaction in (Transaction((Compact(revision - 1),)), read_and_write(revision - 2)):

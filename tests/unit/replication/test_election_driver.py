@@ -93,7 +93,7 @@ def test_a_leader_keeps_its_term_while_another_program_has_an_open_transaction(*
             assert (await group.leader()).committer.term == term
             assert {member.election_driver.leader_changes for member in group.members} == {1}
             await asyncio.sleep(1)
-            assert {member.follower.state.revisions.revision for member in group.members} == {second.revision}
+            assert {member.follower.state.parts.revisions.revision for member in group.members} == {second.revision}
 
     virtual_time.run(main())
 

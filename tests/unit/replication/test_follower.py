@@ -92,7 +92,7 @@ async def test_during_an_outage_the_map_is_served_and_the_lag_grows() -> None:
         assert follower.state.readiness.ready
         assert "out of reach" in follower.state.readiness.message
         assert len(follower.state.store) == 10
-        assert follower.lag_seconds(follower.state.lag.caught_up_ms + 30_000) == 30
+        assert follower.lag_seconds(follower.state.parts.lag.caught_up_ms + 30_000) == 30
         broker.append([Entry(b"late", b"")])
         broker.fault = None
         await eventually(lambda: follower.state.store.get(b"late") == (b"11", b""))

@@ -64,7 +64,9 @@ def test_a_replay_fits_if_the_final_map_fits_and_its_history_begins_after_the_va
             assert list(pod.follower.state.store.scan_keys(b"", None)) == [b"%d" % (FULL - 1), b"last"]
             assert pod.peak_bytes < pod.limit_bytes
             assert (
-                FULL - 1 <= pod.follower.state.recorder.history.oldest_revision < pod.follower.state.revisions.revision
+                FULL - 1
+                <= pod.follower.state.recorder.history.oldest_revision
+                < pod.follower.state.parts.revisions.revision
             )
 
     virtual_time.run(main())
@@ -128,7 +130,7 @@ def test_too_many_held_records_are_applied_to_the_same_map_while_it_is_not_serve
             write(broker, count, value).fault = None
             await eventually(lambda: follower.state.readiness.ready and len(follower.state.store) == count)
             assert seen == {False}
-            assert follower.state.recorder.history.oldest_revision == follower.state.revisions.revision
+            assert follower.state.recorder.history.oldest_revision == follower.state.parts.revisions.revision
 
     virtual_time.run(main())
 

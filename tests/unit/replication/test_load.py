@@ -61,8 +61,8 @@ def behind(seconds: float) -> Follower:
 
 
 def lag_to(follower: Follower, seconds: float) -> None:
-    follower.state.lag.end = Position(10)
-    follower.state.lag.applied_ms = int((time.time() - seconds) * 1000)
+    follower.state.parts.lag.end = Position(10)
+    follower.state.parts.lag.applied_ms = int((time.time() - seconds) * 1000)
 
 
 def test_refused_reads_are_spread_evenly_and_shedding_is_logged(caplog: pytest.LogCaptureFixture) -> None:

@@ -32,7 +32,7 @@ async def write(made: CommitterBench, key: bytes, value: bytes = b"v") -> Revisi
     found = made.follower.state.store.get(key)
     assert found is not None
     assert (revision_of(found[0]), found[1]) == (result.revision, value)
-    assert made.follower.state.revisions.revision == result.revision
+    assert made.follower.state.parts.revisions.revision == result.revision
     return result.revision
 
 
@@ -68,7 +68,7 @@ async def test_revisions_rise_when_the_write_mode_changes_and_changes_back() -> 
     broker, revisions = MemoryBroker(), list[Revision]()
     for needs_term in (True, False, True, False):
         async with bench(broker, needs_term=needs_term) as made:
-            assert made.follower.state.revisions.revision >= max(revisions, default=0)
+            assert made.follower.state.parts.revisions.revision >= max(revisions, default=0)
             if needs_term:
                 await made.take_over()
             revisions += [await write(made, b"key") for _ in range(3)]
@@ -85,7 +85,7 @@ async def test_a_leader_on_an_adopted_topic_continues_above_all_earlier_revision
     async with bench(broker) as leader:
         newest = leader.follower.state.store.get(b"key-99")
         assert newest is not None
-        assert revision_of(newest[0]) == leader.follower.state.revisions.revision == 100
+        assert revision_of(newest[0]) == leader.follower.state.parts.revisions.revision == 100
         await leader.take_over()
         assert [await write(leader, b"key-%d" % number) for number in range(3)] == [101, 102, 103]
 
@@ -96,7 +96,7 @@ async def test_a_log_restored_from_keys_and_values_gets_new_versions() -> None:
     for _, key, value, _ in records_in(await led_log()):
         restored.append([Entry(key or b"", value)])
     async with bench(restored) as leader:
-        revision = leader.follower.state.revisions.revision
+        revision = leader.follower.state.parts.revisions.revision
         await leader.take_over()
         assert await write(leader, b"other") == revision + 2
         assert leader.follower.state.store.get(b"led") == (b"%d" % (revision + 1), b"v")

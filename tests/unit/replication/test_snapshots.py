@@ -207,7 +207,7 @@ def test_a_new_replica_waits_for_the_leases_of_earlier_leaders_until_one_has_wri
     assert log.start_from_donor().leaders.earlier_leases_end == pytest.approx(2.1)
     log.put([1], b"")
     assert log.start_from_donor().leaders.earlier_leases_end < 0
-    assert len(log.donor.state.superseded_records.list_all()) < 6
+    assert len(log.donor.state.parts.superseded_records.list_all()) < 6
 
 
 def in_section(wanted, change):

@@ -4,7 +4,6 @@ A replica repeats its report while it holds. So the report of a dead replica *ex
 at which this replica has applied the report. A replica that reads late therefore waits longer, and never too briefly.
 """
 
-from collections.abc import Callable
 from typing import Final, NamedTuple, final
 
 from sharedlogkv_replica.core.control_records import DifferenceEnd, DifferenceReport, RepairStage
@@ -27,14 +26,9 @@ class SeenReport(NamedTuple):
 
 @final
 class DifferenceReports:
-    """The newest report of each replica.
-
-    Attributes:
-        on_change: called after a record was applied.
-    """
+    """The newest report of each replica."""
 
     def __init__(self) -> None:
-        self.on_change: Callable[[], None] = lambda: None
         self._by_replica: dict[str, SeenReport] = {}
 
     def __len__(self) -> int:
@@ -46,7 +40,6 @@ class DifferenceReports:
         if isinstance(record, DifferenceReport):
             began_at = previous.began_at if previous is not None and previous.report == record else now
             self._by_replica[record.replica] = SeenReport(record, offset, now, began_at)
-        self.on_change()
 
     def find_offset(self, replica: str) -> Offset | None:
         """Return the offset of a replica's report; None if it has none."""

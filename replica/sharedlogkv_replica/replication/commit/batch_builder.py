@@ -146,7 +146,7 @@ class BatchBuilder:
         assert not writes or len(writes) == len(planner.entries), "without a leader, each write takes one offset"
         entries = planner.entries or [self.barrier_entry]
         self.barrier_entry = BARRIER
-        if writes and self._state.revisions.is_numbered_by_leader:
+        if writes and self._state.parts.revisions.is_numbered_by_leader:
             entries = [encode_control_record(OffsetNumbering()), *entries]
         needs_read_back = ownership is not None or skips
         return SentBatch(writes, position=self._state.position, entries=entries, needs_read_back=needs_read_back)
@@ -177,7 +177,7 @@ class BatchBuilder:
         state = self._state
         revision: Revision | None = None  # without a leader, offsets number the changes
         if term is not None:
-            revision = self.committed_revision if self.is_map_behind else state.revisions.revision
+            revision = self.committed_revision if self.is_map_behind else state.parts.revisions.revision
             if ownership is not None and state.ownership.current is not None:
                 revision = first_revision_after_take_over(revision, now_us=clock.unix_us())
         return BatchPlanner(
@@ -186,8 +186,8 @@ class BatchBuilder:
             room_bytes=self._queue.batch_room_bytes,
             now=clock.monotonic(),
             past_views=state.recorder.past_views,
-            compact_revision=state.compact_revision,
-            restore=state.restore,
+            compact_revision=state.parts.compact_revision,
+            restore=state.parts.restore,
             accounts=state.accounts,
             records_users=self._records_users,
         )
@@ -202,7 +202,7 @@ class BatchBuilder:
             return None
         deletions, room_bytes = state.recorder.history.deletions, self._queue.batch_room_bytes
         self._next_summary_at = now + deletions.summary_seconds
-        return deletions.summarize(state.revisions.revision, now_ms=clock.unix_ms(), room_bytes=room_bytes)
+        return deletions.summarize(state.parts.revisions.revision, now_ms=clock.unix_ms(), room_bytes=room_bytes)
 
     def _is_rewrite_due(self) -> bool:
         if not self._state.store.foreign.pending or clock.monotonic() < self._next_rewrite_at:
@@ -223,9 +223,11 @@ class BatchBuilder:
             planner.add_rewrite(key, value, position=self._state.position)
 
     def _build_with_header(self, term: Term, planner: BatchPlanner, writes: list[PlannedWrite]) -> SentBatch:
-        if not self._state.revisions.has_batch:
+        if not self._state.parts.revisions.has_batch:
             planner.entries.insert(0, encode_control_record(LeaderNumbering()))
-            if self._state.is_restoring and self._state.restore is None:  # from now on, the log says that it waits
+            if (
+                self._state.is_restoring and self._state.parts.restore is None
+            ):  # from now on, the log says that it waits
                 planner.entries.insert(1, encode_control_record(Restore(RestorePhase.AWAITED)))
         self._batch_number += 1
         header = planner.batch_header(term, batch=self._batch_number, standbys=self.standbys)

@@ -41,7 +41,7 @@ class DigestWriter:
         self._due_at = now + DIGEST_INTERVAL_SECONDS
         if state.log_id is None or not state.has_map or state.digest_check.has_doubt():
             return header
-        request_sum = self._window.summarize(state.lag.applied_ms)
+        request_sum = self._window.summarize(state.parts.lag.applied_ms)
         digest = Digest(
             state.log_id, state.position, state.store.digest, self.list_donors(), request_sum, state.first_offset
         )

@@ -117,13 +117,15 @@ class InFlightBatch:
                 if is_map_as_planned:
                     self._assert_planned_effect(batch, header)
                 if header.requests or header.digest is not None:
-                    self._window.add(header, timestamp_ms=state.lag.applied_ms, now=clock.monotonic())
+                    self._window.add(header, timestamp_ms=state.parts.lag.applied_ms, now=clock.monotonic())
         return Offset(end - 1)
 
     def _assert_planned_effect(self, batch: SentBatch, header: BatchHeader) -> None:
         """Assert that the map, which has just applied the batch, has the revision and the size of the plan."""
         state = self._state
-        assert state.revisions.revision == header.revision or _has_unusable_record(batch), "the revision is as planned"
+        assert state.parts.revisions.revision == header.revision or _has_unusable_record(batch), (
+            "the revision is as planned"
+        )
         assert state.store.size_bytes == batch.store_bytes or header.rewrites_below or _has_unusable_record(batch), (
             "the size is as planned"
         )

@@ -146,7 +146,7 @@ class LeaderCommitter(Committer):
         self.term = term
         self.in_doubt.term_began(term)
         state = self._state
-        epoch = state.checkpoint_epoch.find(
+        epoch = state.parts.checkpoint_epoch.find(
             intact_from=state.completeness.intact_from, is_take_over=state.ownership.missing_record() is not None
         )
         if state.has_skipped_records or state.lost.pending:  # a missing record may have removed a checkpoint

@@ -163,7 +163,7 @@ class PlainCommitter(Committer):
 
     def _append(self, batch: SentBatch) -> Awaitable[Offset]:
         self._require_right_to_append()
-        revisions = self._state.revisions
+        revisions = self._state.parts.revisions
         if batch.writes and revisions.is_numbered_by_leader and revisions.revision > self._state.position:
             raise LogRefused("after a copy, take-over or import, revisions are above the offsets; use writeMode Leader")
         return self._log.append(batch.entries, timeout_seconds=_find_timeout_seconds(batch))

@@ -44,7 +44,7 @@ class UrlAnnouncer:
 
     def list_announcements(self) -> list[UrlAnnouncement]:
         """Return the announcements of all replicas of the store; none unless this replica takes part."""
-        return self._state.urls.list_of(self._find_store_id()) if self.is_running else []
+        return self._state.parts.urls.list_of(self._find_store_id()) if self.is_running else []
 
     async def catch_up(self, *, timeout_seconds: float) -> None:
         """Return when `list_announcements` has all replicas that have started, or else after the timeout."""
@@ -59,10 +59,10 @@ class UrlAnnouncer:
         state, next_round_at = self._state, -math.inf
         while True:
             # Before the first batch of a leader, each record would raise the revision at which the store begins.
-            if state.follows_log and state.ownership.may_write and state.revisions.has_batch:
+            if state.follows_log and state.ownership.may_write and state.parts.revisions.has_batch:
                 own = [UrlAnnouncement(url, self._find_store_id(), are_configured) for url in find_urls()]
-                is_new = not state.urls.has_all(own)
-                if is_new or (state.urls.list_others(own) and clock.monotonic() >= next_round_at):
+                is_new = not state.parts.urls.has_all(own)
+                if is_new or (state.parts.urls.list_others(own) and clock.monotonic() >= next_round_at):
                     next_round_at = clock.monotonic() + ROUND_SECONDS
                     await self._append_round(own)
                 if self.is_joining:
@@ -73,9 +73,9 @@ class UrlAnnouncer:
 
     async def _append_round(self, own: Sequence[UrlAnnouncement]) -> None:
         with contextlib.suppress(ReplicaError):
-            last = await self._committer.append_records(self._state.urls.plan_round(own))
+            last = await self._committer.append_records(self._state.parts.urls.plan_round(own))
             await self._state.offset_waiters.wait(last, timeout_seconds=READ_BACK_TIMEOUT_SECONDS)
-            self._state.urls.count_round()
+            self._state.parts.urls.count_round()
 
 
 async def _ask_last_offset(follower: Follower) -> Offset:

@@ -49,7 +49,6 @@ from sharedlogkv_replica.aio.completion import fail
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.records import Batch, Position
-from sharedlogkv_replica.core.repair.evidence import Detachment
 from sharedlogkv_replica.errors import (
     LogRefused,
     LogReplaced,
@@ -59,6 +58,7 @@ from sharedlogkv_replica.errors import (
     ReplicaError,
 )
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
+from sharedlogkv_replica.replication.follow.detached_map import DetachedMap
 from sharedlogkv_replica.replication.follow.log_monitor import LogMonitor
 from sharedlogkv_replica.replication.follow.map_size_guard import (
     RELEASE_SECONDS,
@@ -97,12 +97,6 @@ REASONS_OF_ERRORS: Final[dict[type[ReplicaError], Reason]] = {
     MapNearLimit: Reason.REPLAYING,
     StartFailed: Reason.REPLAYING,
     MemoryTooLow: Reason.MEMORY_TOO_LOW,
-}
-DETACHMENTS: Final[dict[type[ReplicaError], Detachment]] = {
-    LogReplaced: Detachment.TOPIC,
-    LogRefused: Detachment.TOPIC,
-    MapNearLimit: Detachment.MEMORY,
-    MemoryTooLow: Detachment.MEMORY,
 }
 RUN_ERRORS: Final = tuple(REASONS_OF_ERRORS)
 """Errors that end a run of the follower. Any other exception is a bug, and ends the process."""
@@ -165,8 +159,7 @@ class Follower:
         self._gate = RecordGate(log, state, is_read_only=is_read_only, check_beginning=log_monitor.check_beginning)
         self._log_monitor = log_monitor
         log_monitor.on_beginning = self._note_beginning
-        self._detached_by: ReplicaError | None = None
-        self._dropped = asyncio.Event()
+        self._detached = DetachedMap(log, state, self._gate, self._check_id)
         self._replayer = Replayer(log, state, self._gate, self._memory, meter, start)
         self._peer_start = peer_start
         self._start_failure: Failure | None = None  # that has ended the last run
@@ -210,10 +203,11 @@ class Follower:
 
     def drop_map(self, reason: str) -> None:
         """Drop the map within a few turns of the loop, and replay the log. Only the `Repairer` calls this."""
-        if self._detached_by is None:
+        if self._detached.cause is None:
             self.state.on_failure(MapDiffers(f"{reason}, so the replica reads the log again"))
         else:
-            self._reset(self._detached_by)
+            self._outages.pop("read", None)
+            self._reset(self._detached.cause)
 
     def check_scanned(self, batch: Batch) -> None:
         """Look for a lost tail in a batch of an audit, so that the other replicas learn of it before the replay."""
@@ -226,7 +220,7 @@ class Follower:
         lost = f"{skipped} damaged records were skipped, so keys may be outdated; repair the broker, restart the pod"
         outage = self._log.token_outage
         problems = {
-            "WritesLost": self.state.lost.describe(self.state.revisions.revision, now_ms=clock.unix_ms()),
+            "WritesLost": self.state.lost.describe(self.state.parts.revisions.revision, now_ms=clock.unix_ms()),
             "RecordLost": lost if skipped else "",
             "DeletionsMayBeMissing": self._replayer.time_check.problem,
             "TokenUnavailable": "" if outage is None else f"there is no new access token for Kafka: {outage.cause}",
@@ -247,7 +241,11 @@ class Follower:
         While the log does not answer, this is the largest lag that is possible.
         """
         is_lag_unknown = bool(self._outages) and self.state.has_map
-        return self.state.lag.seconds_since_caught_up(now_ms) if is_lag_unknown else self.state.lag.lag_seconds(now_ms)
+        return (
+            self.state.parts.lag.seconds_since_caught_up(now_ms)
+            if is_lag_unknown
+            else self.state.parts.lag.lag_seconds(now_ms)
+        )
 
     async def run(self) -> None:
         """Follow the log until cancelled, one run after the other. Any exception is a bug."""
@@ -255,7 +253,7 @@ class Follower:
         while True:
             self._note_active()
             await self._run_once()
-            await self._keep_detached_map()
+            await self._detached.watch_log(self._note_active)
             if self.replay is not None and self.replay.seconds is not None:
                 backoff = FIRST_BACKOFF_SECONDS  # this run had finished its replay
             self._replayer.replay = None
@@ -314,46 +312,10 @@ class Follower:
 
     def _end_run(self, error: ReplicaError) -> None:
         if self._gate.has_had_map and not isinstance(error, MapDiffers):
-            self._detach(error)
+            self._outages.setdefault("read", clock.monotonic())
+            self._detached.detach(error)
         else:
             self._reset(error)
-
-    def _detach(self, error: ReplicaError) -> None:
-        detachment = DETACHMENTS.get(type(error), Detachment.RECORDS)
-        if detachment is not self.state.evidence.detachment:
-            logger.warning("keeping the map, which no longer follows the log", extra={"detail": str(error)})
-        self._detached_by = error
-        self._outages.setdefault("read", clock.monotonic())
-        self._gate.held.clear()
-        self.state.detach(detachment, error, acknowledged_end=self._log.acknowledged_end)
-
-    async def _keep_detached_map(self) -> None:
-        """Watch the log for the audits, until a detached map is dropped."""
-        while self._detached_by is not None:
-            self._note_active()
-            self._dropped.clear()
-            try:
-                await self._reopen_log()
-            except LogUnavailable:
-                pass
-            except (LogRefused, LogReplaced, LogTruncated) as error:
-                if self.state.evidence.detachment is not None:
-                    self._detach(error)
-            await idle.sleep(POLL_SECONDS, wake=self._dropped)
-
-    async def _reopen_log(self) -> None:
-        """Check that the log has its id, and whether it ends before the detached map. Raises the errors of the log."""
-        state = self.state
-        if state.is_log_open:
-            self._check_id(await self._log.identify())
-            return
-        self._check_id((await self._log.open()).log_id)
-        state.lost.check_end(await self._log.end())
-        if state.evidence.detachment is Detachment.TOPIC:  # it is back, perhaps without some records
-            state.evidence.detachment = Detachment.RECORDS
-        state.is_log_open = True
-        state.judge()
-        self._gate.signal_loss()
 
     def _reset(self, error: ReplicaError) -> None:
         """Drop the map and become NotReady, because the map may no longer match the log."""
@@ -363,10 +325,7 @@ class Follower:
         is_repeated = readiness == self.state.readiness  # another attempt has failed in the same way
         if not is_repeated and not isinstance(error, StartFailed):
             logger.warning("stopped following the log", extra={"reason": reason.value, "detail": str(error)})
-        if self._detached_by is not None:
-            self._detached_by = None
-            self._outages.pop("read", None)
-            self._dropped.set()
+        self._detached.end()
         self._gate.end_run()
         self.start.map_dropped()
         self.state.drop_map(readiness, error, acknowledged_end=self._log.acknowledged_end)

@@ -69,7 +69,7 @@ class RecordGate:
 
     def begin_run(self, description: LogDescription) -> None:
         """Prepare the state for reading the log that was just opened."""
-        self._state.lag = LagMeter()
+        self._state.parts.lag = LagMeter()
         self.held.clear()
         self._state.completeness = Completeness(
             compaction_lag_seconds=description.compaction_lag_seconds,
@@ -136,7 +136,7 @@ class RecordGate:
             LogTruncated: the log has lost a batch that this replica has applied as the leader. The reader can't notice
                 the loss of records that it had not read yet.
         """
-        if contradicts(batch, self._state.last_record):
+        if contradicts(batch, self._state.parts.last_record):
             raise LogTruncated(
                 f"the log has other records below offset {self._state.position} than it has acknowledged"
             )
@@ -158,7 +158,7 @@ class RecordGate:
     async def ask_end(self) -> Position:
         """Ask the log for its end, and update `lag` and `freshness`. Raises the errors of `SharedLog.end`."""
         # Keep the objects of this run. If the run ends during the await, this end belongs to the old log.
-        lag, freshness, completeness = self._state.lag, self._state.freshness, self._state.completeness
+        lag, freshness, completeness = self._state.parts.lag, self._state.parts.freshness, self._state.completeness
         asked_at, position = read_moment(), self._state.position if self._state.has_map else START
         self._state.require_attached()
         end = await self._log.end()

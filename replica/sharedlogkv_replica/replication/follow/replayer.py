@@ -142,8 +142,8 @@ class Replayer:
         self.time_check.check(began.seconds_until(read_moment()), tombstone_seconds=description.tombstone_seconds)
         self._memory.end_replay()
         if self._gate.has_had_map and not self._state.recorder.history.has_every_change:
-            self._state.recorder.restart(self._state.revisions.revision)  # the history has states that never were
-        self._state.lost.end_replay(self._state.revisions.revision)
+            self._state.recorder.restart(self._state.parts.revisions.revision)  # the history has states that never were
+        self._state.lost.end_replay(self._state.parts.revisions.revision)
         self._gate.signal_loss()
         self._gate.has_had_map = True
         self._state.complete_map()
@@ -156,11 +156,11 @@ class Replayer:
         if batch.position > self._state.position:
             self._state.apply(batch.split(self._state.position)[1])
         replay.records += len(batch.records)
-        replay.position, replay.revision = self._state.position, self._state.revisions.revision
+        replay.position, replay.revision = self._state.position, self._state.parts.revisions.revision
         if self._start.phase is Phase.REPLAYING:
             self._start.ratio = replay.position / max(1, replay.position, replay.target)
         if not self._memory.has_room_for_history(self._state.recorder.history.limit_bytes):
-            self._state.recorder.restart(self._state.revisions.revision)
+            self._state.recorder.restart(self._state.parts.revisions.revision)
         if self._gate.has_had_map:
             self._memory.check_growth(self._state.store.size_bytes)
         else:

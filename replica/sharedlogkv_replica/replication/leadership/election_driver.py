@@ -270,7 +270,7 @@ class ElectionDriver:
 
         It is not called for batches that `AppliedState.apply_own_batch` has applied.
         """
-        applied_ms = self._state.lag.applied_ms
+        applied_ms = self._state.parts.lag.applied_ms
         for offset, record in control_records:
             if isinstance(record, BatchHeader):
                 self._window.add(record, timestamp_ms=applied_ms, now=clock.monotonic(), offset=offset)
@@ -382,7 +382,7 @@ class ElectionDriver:
         if self._committer.term is not None:
             self._rank_standbys()
             self._hand_over_if_unreachable()
-        self._window.forget_expired(self._state.lag.applied_ms, now=clock.monotonic())
+        self._window.forget_expired(self._state.parts.lag.applied_ms, now=clock.monotonic())
         self._dispatch(events.Tick())
 
     def _hand_over_if_unreachable(self) -> None:

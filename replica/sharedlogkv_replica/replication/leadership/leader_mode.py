@@ -157,7 +157,9 @@ class LeaderMode:
     def summarize_map(self) -> MapSummary:
         """Return the summary of this replica's map for a peer."""
         state = self._state
-        revision = state.revisions.revision if state.has_map and state.revisions.is_numbered_by_leader else 0
+        revision = (
+            state.parts.revisions.revision if state.has_map and state.parts.revisions.is_numbered_by_leader else 0
+        )
         is_complete = state.has_map and state.verdict.is_complete and state.ownership.may_write
         return MapSummary(state.term, state.lost.skipped_to, max(revision, state.lost.pending), is_complete)
 

@@ -72,13 +72,13 @@ class PeerPoll:
         state, starts = self._follower.state, self._follower.starts
         answers = await self.ask_all(timeout_seconds=REVISION_SECONDS)
         revision = max((summary.revision for summary in answers.values() if summary is not None), default=0)
-        if revision > state.revisions.revision:
+        if revision > state.parts.revisions.revision:
             try:
                 await state.offset_waiters.wait(
                     await self._committer.barrier(), timeout_seconds=BARRIER_TIMEOUT_SECONDS
                 )
             except ReplicaError:
                 return False
-            if revision > state.revisions.revision and state.follows_log and self._follower.starts == starts:
+            if revision > state.parts.revisions.revision and state.follows_log and self._follower.starts == starts:
                 self._follower.note_lost(revision)
         return True

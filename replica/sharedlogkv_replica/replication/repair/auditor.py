@@ -75,7 +75,7 @@ class Auditor:
 
     async def run(self) -> None:
         """Audit whenever it is due, until cancelled."""
-        wake = self._state.watch_evidence()
+        wake = self._state.checks.watch()
         while True:
             wake.clear()
             causes = self._list_causes()
@@ -130,9 +130,11 @@ class Auditor:
         marks = state.evidence.find_marks()
         if state.evidence.detachment is None or not (len(state.store) or state.accounts.users):
             return marks
-        has_ordered_times = self._committer is not None and state.lag.applied_ms  # another producer may set any time
+        has_ordered_times = (
+            self._committer is not None and state.parts.lag.applied_ms
+        )  # another producer may set any time
         return marks._replace(
-            read_until_ms=state.lag.applied_ms if has_ordered_times else math.inf,
+            read_until_ms=state.parts.lag.applied_ms if has_ordered_times else math.inf,
             has_lasting_record=NUMBERING_KEY in state.store.own_records.newest,
         )
 
@@ -177,7 +179,7 @@ class Auditor:
                 if batch is None:
                     raise LogUnavailable("the log stopped delivering records")
                 self._follower.check_scanned(batch)
-                now_ms = max(clock.unix_ms(), self._state.lag.applied_ms)
+                now_ms = max(clock.unix_ms(), self._state.parts.lag.applied_ms)
                 for start in range(0, len(batch.records), SLICE_RECORDS):
                     await long_work.take_turn()
                     self._state.load.book_to(BACKGROUND)

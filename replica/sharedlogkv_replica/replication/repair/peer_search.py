@@ -30,7 +30,7 @@ class PeerSearch:
 
     async def run(self) -> None:
         """Search whenever the verdict depends on it, until cancelled."""
-        wake = self._state.watch_evidence()
+        wake = self._state.checks.watch()
         while True:
             wake.clear()
             await (self._search() if self._state.verdict.yields_to_peers else wake.wait())

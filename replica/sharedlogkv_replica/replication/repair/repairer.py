@@ -66,10 +66,10 @@ class Repairer:
         self._committer = committer
         self._leader_mode = leader_mode
         self._turns = Turns(name, state.difference_reports)
-        self._wake = state.watch_evidence()
+        self._wake = state.checks.watch()
         self._is_loss_accepted = False  # until the log has the record
         self.differences = dict.fromkeys(FoundBy, 0)
-        state.has_peers = leader_mode is not None
+        state.checks.has_peers = leader_mode is not None
         state.digest_check.has_doubt = self._has_doubt
         state.digest_check.on_difference = self._count
 
@@ -111,7 +111,7 @@ class Repairer:
                 await self._record_acceptance()
             if state.verdict.drop is Drop.ACCEPTED:
                 if self._committer is not None:
-                    self._follower.note_lost(state.revisions.revision)  # watchers must learn that keys vanish
+                    self._follower.note_lost(state.parts.revisions.revision)  # watchers must learn that keys vanish
                 self._follower.drop_map("a person has accepted the loss")
             elif state.verdict.drop is Drop.AT_ONCE:
                 self._follower.drop_map("the log can rebuild the map")
@@ -123,7 +123,7 @@ class Repairer:
                 break  # this is another loss than the accepted one
             try:
                 if self._committer is not None and state.may_report_loss:
-                    records = LossAcceptance(state.log_id), LossReport(state.revisions.revision)
+                    records = LossAcceptance(state.log_id), LossReport(state.parts.revisions.revision)
                     await self._committer.append_records(records)
             except ReplicaError:
                 await asyncio.sleep(STEP_SECONDS)
@@ -133,7 +133,7 @@ class Repairer:
         self._is_loss_accepted = False
 
     async def _take_turns(self, committer: PlainCommitter, leader_mode: LeaderMode) -> None:
-        wake = self._state.watch_evidence()
+        wake = self._state.checks.watch()
         while True:
             if self._turns.is_at_rest and not self._state.verdict.facts:
                 wake.clear()

@@ -51,7 +51,7 @@ def _describe_remedy(state: AppliedState, *, has_given_up: bool) -> str:
         return "it checks whether the log can rebuild its map; do not restart it yet"
     if Fact.WRONG not in verdict.facts:
         return "it has just read the log, so the leader is probably wrong; if this stays, report a bug"
-    if not state.has_peers:
+    if not state.checks.has_peers:
         return "restart it"
     if has_given_up:
         return "this has happened several times, so it no longer reads the log again; move it to another machine"

@@ -94,7 +94,7 @@ class SnapshotLoader:
             ),
             Section.KEYS: KeySink(store, head.keys),
             Section.LEASES: LeaseSink(store.leases, head.leases),
-            Section.HISTORY: HistorySink(state.recorder.history, store, state.revisions),
+            Section.HISTORY: HistorySink(state.recorder.history, store, state.parts.revisions),
             Section.REQUEST_IDS: RequestIdSink(self._window, now=clock.monotonic()),
         }
 

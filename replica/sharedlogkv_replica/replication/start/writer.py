@@ -58,7 +58,7 @@ class SnapshotWriter:
     def _open_sources(self, window: IdempotencyWindow) -> dict[Section, Source]:
         state = self._state
         return {
-            Section.RESERVED_RECORDS: ReservedRecordSource(state.store.own_records, state.superseded_records),
+            Section.RESERVED_RECORDS: ReservedRecordSource(state.store.own_records, state.parts.superseded_records),
             Section.KEYS: self._key_source,
             Section.LEASES: self._lease_source,
             Section.HISTORY: HistorySource(state.recorder.history),

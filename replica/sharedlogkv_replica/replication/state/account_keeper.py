@@ -63,7 +63,7 @@ class AccountKeeper:
             elif self._loss_end == NO_OFFSET:
                 self._loss_end = self._find_loss_end()
             # An adopted topic may begin late too, but it still has the first batch of its first leader.
-            has_first_batch = not state.revisions.has_batch or find_offset(state, NUMBERING_KEY) != NO_OFFSET
+            has_first_batch = not state.parts.revisions.has_batch or find_offset(state, NUMBERING_KEY) != NO_OFFSET
             beginning = 0 if state.first_offset and not has_first_batch else NO_OFFSET
             accounts.trusted_from = max(beginning, self._loss_end, self._accepted_at)
         self.is_enabled, self.is_in_doubt, self.outdated_users = accounts.is_enabled, accounts.is_in_doubt, set()

@@ -13,25 +13,18 @@ replicas at each start. For example, a forged batch header can lower the revisio
 applied needs a higher `LAYOUT_VERSION` (`core/snapshot/layout.py`), which makes the next rollout replay the log.
 """
 
-import asyncio
 import logging
 from collections.abc import Callable, Sequence
 from typing import Final, Protocol
 
 from sharedlogkv_replica.aio import clock
 from sharedlogkv_replica.core.access.accounts import ACCOUNTS_PREFIX, AccountChanges, Accounts
-from sharedlogkv_replica.core.announced_urls import AnnouncedUrls
 from sharedlogkv_replica.core.control_records import (
     LEADER_VERSION,
     BatchHeader,
     Claim,
     Compaction,
     ControlRecord,
-    DamageEnd,
-    DifferenceEnd,
-    DifferenceReport,
-    LogDamage,
-    LossAcceptance,
     LossReport,
     OffsetNumbering,
     Ownership,
@@ -45,12 +38,9 @@ from sharedlogkv_replica.core.control_records import (
     WriteStopEnd,
     term_of,
 )
-from sharedlogkv_replica.core.digests import Digest, Sums
-from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget, MemoryPlan
 from sharedlogkv_replica.core.health.readiness import Readiness, Reason
 from sharedlogkv_replica.core.leadership.ownership import OwnershipTracker
-from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
 from sharedlogkv_replica.core.lost_revisions import LostRevisions, ReadMark
 from sharedlogkv_replica.core.reads.completeness import Completeness, Moment
 from sharedlogkv_replica.core.records import (
@@ -64,13 +54,8 @@ from sharedlogkv_replica.core.records import (
     origins_of,
     records_from,
 )
-from sharedlogkv_replica.core.repair.difference_reports import DifferenceReports
-from sharedlogkv_replica.core.repair.digest_check import DigestCheck
 from sharedlogkv_replica.core.repair.evidence import Detachment, Evidence
-from sharedlogkv_replica.core.repair.rules import Fact, decide
-from sharedlogkv_replica.core.revisions import RevisionTracker
-from sharedlogkv_replica.core.snapshot.superseded_records import SupersededRecords
-from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK
+from sharedlogkv_replica.core.repair.rules import Fact, Verdict
 from sharedlogkv_replica.core.storage.foreign_records import find_foreign
 from sharedlogkv_replica.core.storage.store import Event, Store
 from sharedlogkv_replica.errors import (
@@ -80,11 +65,12 @@ from sharedlogkv_replica.errors import (
 )
 from sharedlogkv_replica.replication.resources.load import LoadMeter
 from sharedlogkv_replica.replication.state.history_recorder import HistoryRecorder
+from sharedlogkv_replica.replication.state.map_checks import MapChecks
+from sharedlogkv_replica.replication.state.map_parts import MapParts
 from sharedlogkv_replica.replication.state.waiters import Waiters
 
 logger = logging.getLogger(__name__)
 
-_NO_FACTS: Final = decide((), can_rebuild=False, has_complete_peer=None)
 _INCOMPLETE: Final = Readiness(
     False, Reason.MAP_INCOMPLETE, "the map may lack data, so it is served only if no complete replica runs"
 )
@@ -108,41 +94,28 @@ class OpenSnapshot(Protocol):
 class AppliedState:
     """The result of applying the log up to `position`.
 
-    `drop_map` replaces `revisions`, `urls`, `checkpoint_epoch`, `lag` and `freshness`, and each run of the follower
-    replaces `completeness`. So keep no reference to these across an `await`.
+    Each run of the follower replaces `parts` and `completeness`. So keep no reference to these across an `await`.
 
     Attributes:
         store: the map.
         recorder: keeps the history of the map, and serves watches.
-        revisions: revision of the map.
-        compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
-        previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
+        parts: its revision, its lag, and other small parts.
+        checks: decides what the replica may do with the map.
+        digest_check, difference_reports: parts of `checks`.
         accounts: the users and roles from etcd's API.
         account_listeners: called after the accounts have changed, and when the map becomes complete or is dropped.
         lost: the revisions that the log has lost.
-        urls: the URLs at which replicas serve etcd's API.
-        last_record: the last record that the map has applied; None if there is none.
-        restore: the newest record about a restore; None if there is none.
         is_restoring: True while a restore is awaited or runs. Then clients may not use the map, although it is ready.
         term: the newest term, even if its leader is gone; 0 if no replica has ever led.
         leader_version: version in the claim of this term.
-        checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
         ownership: owner of the log, and whether this replica may write to it.
         completeness: decides whether the records that were read may be shown.
         first_offset: the offset at which the log is known to begin.
-        evidence: what speaks against the map, or against the log. Call `judge` after a change.
-        verdict: what the replica may do with its map (`core/repair/rules.py`).
         detached_by: the error that has detached the map, for people.
         is_log_open: False from the detachment until the log was opened again with its id.
-        has_peers: True if a search for complete replicas runs when the verdict needs it.
         is_stop_requested: True if this replica was told to stop the writes, until the log says so.
-        digest_check: compares this state with the leader's digests.
-        superseded_records: the older control records that a snapshot needs.
         open_snapshots: the snapshots that this replica is sending.
         is_unverified: True from the beginning of a snapshot's load until `complete_map`. The state may be wrong.
-        difference_reports: the replicas whose maps differ.
-        lag: how far the map is behind the log.
-        freshness: the last time at which the map was complete.
         log_id: id of the log that is followed; None before it is known.
         has_map: True from the end of a replay until the map is dropped.
         readiness: whether clients may read the map, with the reason.
@@ -170,45 +143,30 @@ class AppliedState:
         self.on_failure: Callable[[Exception], None] = lambda _: None
         self.store = Store(plan.store_bytes)
         self.recorder = HistoryRecorder(self.store, plan, budget, load)
-        self.revisions = RevisionTracker()
-        self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.parts = MapParts()
         self.accounts = Accounts()
         self.account_listeners: list[Callable[[AccountChanges], None]] = []
         self.lost = LostRevisions()
-        self.urls = AnnouncedUrls()
-        self.last_record: LogRecord | None = None
         self._could_write_before_drop = False  # when the last complete map was dropped
-        self.restore: Restore | None = None
         self.is_restoring = self._awaits_restore = False
         self.term = Term(0)
         self.leader_version = LEADER_VERSION
-        self.checkpoint_epoch = CheckpointEpoch()
         self.ownership = ownership
         self.completeness = Completeness(compaction_lag_seconds=0, tombstone_seconds=0)
         self.first_offset = first_offset
-        self.digest_check = DigestCheck(first_offset)
-        self.evidence = Evidence(self.digest_check, first_offset)
-        self.verdict = _NO_FACTS
+        self.checks = MapChecks(self.store, first_offset)
+        self.digest_check, self.difference_reports = self.checks.digest_check, self.checks.reports
         self.detached_by = ""
         self.is_log_open = True
-        self.has_peers = False
-        self._evidence_watchers: list[asyncio.Event] = []
-        self._is_judgement_due = False
-        self.loaded_digest: tuple[Offset, Digest, Sums] | None = None
-        self.is_stop_requested = self.is_stop_recorded = False
-        self.difference_reports = DifferenceReports()
-        self.difference_reports.on_change = self._wake_watchers
-        self.superseded_records = SupersededRecords()
+        self.is_stop_requested = False
         self.open_snapshots: list[OpenSnapshot] = []
         self.is_unverified = False
-        self.lag = LagMeter()
-        self.freshness = Freshness()
         self.log_id: str | None = None
         self.has_map = False
         self.readiness = Readiness(False, Reason.STARTING, "the log is not open yet")
-        self.offset_waiters = Waiters("offset", lambda: self.lag.position - 1)
-        self.revision_waiters = Waiters("revision", lambda: self.revisions.revision)
-        self.compaction_waiters = Waiters("compact revision", lambda: self.compact_revision)
+        self.offset_waiters = Waiters("offset", lambda: self.parts.lag.position - 1)
+        self.revision_waiters = Waiters("revision", lambda: self.parts.revisions.revision)
+        self.compaction_waiters = Waiters("compact revision", lambda: self.parts.compact_revision)
         self._all_waiters = (self.offset_waiters, self.revision_waiters, self.compaction_waiters)
         self.records = 0
         self.foreign_records = 0
@@ -235,16 +193,16 @@ class AppliedState:
         self._update_is_restoring()
 
     def _update_is_restoring(self) -> None:
-        if self.restore is None:
-            self.is_restoring = self._awaits_restore and not self.revisions.has_batch and not len(self.store)
+        if self.parts.restore is None:
+            self.is_restoring = self._awaits_restore and not self.parts.revisions.has_batch and not len(self.store)
         else:
-            self.is_restoring = not self.restore.is_finished
+            self.is_restoring = not self.parts.restore.is_finished
         self.store.leases.is_paused = self.is_restoring or self.are_writes_stopped
 
     @property
     def are_writes_stopped(self) -> bool:
         """True if the store takes no writes, and ends no leases (`commit/write_stopper.py`)."""
-        return self.is_stop_requested or self.is_stop_recorded
+        return self.is_stop_requested or self.parts.is_stop_recorded
 
     def request_stop(self, *, stops: bool) -> None:
         """Set `is_stop_requested`."""
@@ -257,7 +215,7 @@ class AppliedState:
 
         The reader may be ahead, if records are held back, or behind, after `apply_own_batch`.
         """
-        return self.lag.position
+        return self.parts.lag.position
 
     @property
     def follows_log(self) -> bool:
@@ -275,9 +233,14 @@ class AppliedState:
         return self.evidence.has_skipped_records
 
     @property
-    def accepted_at(self) -> int:
-        """See `Evidence`."""
-        return self.evidence.accepted_at
+    def evidence(self) -> Evidence:
+        """See `MapChecks`."""
+        return self.checks.evidence
+
+    @property
+    def verdict(self) -> Verdict:
+        """See `MapChecks`."""
+        return self.checks.verdict
 
     @property
     def lacks_records(self) -> bool:
@@ -286,7 +249,7 @@ class AppliedState:
 
     def staleness_ms(self) -> int | None:
         """Return the maximum age in milliseconds of an acknowledged write that the map may lack. None if unknown."""
-        return self.freshness.staleness_ms(read_moment())
+        return self.parts.freshness.staleness_ms(read_moment())
 
     @property
     def may_report_loss(self) -> bool:
@@ -303,8 +266,8 @@ class AppliedState:
     def _leave_log(self, error: ReplicaError, acknowledged_end: Position) -> None:
         """End everything that relies on the map's place in the log, and remember this place."""
         position = max(self.position, acknowledged_end)
-        revision = self.revisions.revision if self.revisions.is_numbered_by_leader else Revision(position)
-        mark = ReadMark(position, revision, self.last_record, self.has_map, self.lost.skipped_to)
+        revision = self.parts.revisions.revision if self.parts.revisions.is_numbered_by_leader else Revision(position)
+        mark = ReadMark(position, revision, self.parts.last_record, self.has_map, self.lost.skipped_to)
         if self.is_unverified:  # a wrong snapshot must not look like a loss of the log
             mark = ReadMark(START, Revision(0), None, False, Revision(0))
             self.term, self.leader_version, self.is_unverified = Term(0), LEADER_VERSION, False
@@ -326,36 +289,19 @@ class AppliedState:
         """
         if self.evidence.detachment is None:
             self._leave_log(error, acknowledged_end)
-        self.last_record = None
-        self.loaded_digest = None
-        self.is_stop_recorded = False
-        self.has_map, self.is_log_open = False, True
-        self.evidence, self.verdict = Evidence(self.digest_check, self.first_offset), _NO_FACTS
-        self.readiness = readiness
+        self.has_map, self.is_log_open, self.readiness = False, True, readiness
         self.store.clear()
-        self.digest_check.clear()
-        self.difference_reports.clear()
-        self.superseded_records = SupersededRecords()
+        self.checks.clear()
         self.recorder.map_lost()
-        self.revisions = RevisionTracker()
-        self.compact_revision = self.previous_compact_revision = Revision(0)
-        self.urls = AnnouncedUrls()
-        self.restore = None
+        self.parts = MapParts()
         self._update_is_restoring()
-        self.checkpoint_epoch = CheckpointEpoch()
-        self.lag = LagMeter()
-        self.freshness = Freshness()
         self._announce_accounts(self.accounts.clear())
         self._fail_waiters(error)
 
     def complete_map(self) -> None:
         """Note that a replay has ended, and become Ready if the log's owner and the verdict allow it."""
-        self.has_map, self.is_unverified, self.evidence.is_replay = True, False, False
-        if self.loaded_digest is not None:
-            (offset, digest, sums), self.loaded_digest = self.loaded_digest, None
-            keys = (sums.keys + self.store.load_base) & HASH_MASK
-            if offset > self.accepted_at:
-                self.digest_check.mark(offset, digest, Sums(keys, sums.leases, sums.records))
+        self.has_map, self.is_unverified = True, False
+        self.checks.end_replay()
         self.recorder.map_complete(self.completeness, has_skipped_records=self.has_skipped_records)
         self.judge()
         self._announce_accounts(AccountChanges(set(), set()))
@@ -365,33 +311,15 @@ class AppliedState:
         for listener in self.account_listeners:
             listener(changes)
 
-    def watch_evidence(self) -> asyncio.Event:
-        """Return a new event, which is set when a report has arrived, and while the verdict has any fact."""
-        self._evidence_watchers.append(asyncio.Event())
-        return self._evidence_watchers[-1]
-
-    def _wake_watchers(self) -> None:
-        for event in self._evidence_watchers:
-            event.set()
-
     def judge(self) -> None:
         """Decide the verdict from the evidence, and serve or stop serving. `repair/repairer.py` does the rest."""
-        evidence, before = self.evidence, self.verdict
-        if not self.has_map and evidence.detachment is None:
-            return
-        evidence.gapless_from = min(self.completeness.gapless_from, self.position)
-        evidence.intact_from = min(self.completeness.intact_from, self.position)
-        if not self.has_peers:
-            evidence.has_complete_peer = False
-        self.verdict = evidence.decide()
-        if not self.has_map and self.verdict.is_last_copy:  # detached while it caught up, and no better map comes
-            self.has_map = evidence.has_skipped_records = True
-            self.verdict = evidence.decide()
-        if self.verdict.facts or before.facts:
-            self._wake_watchers()
-        if self.verdict != before and self.has_map:
-            facts = [fact.value for fact in Fact if fact in self.verdict.facts]
-            logger.info("the verdict about the map has changed", extra={"facts": facts})
+        evidence = self.evidence
+        if not self.has_map:
+            if evidence.detachment is None:
+                return
+            if evidence.decide().is_last_copy:  # detached while it caught up, and no better map will come
+                self.has_map = evidence.has_skipped_records = True
+        if self.checks.decide(self.completeness, self.position) and self.has_map:
             self._announce_accounts(AccountChanges(set(), set()))
             self._update_readiness()
 
@@ -422,7 +350,7 @@ class AppliedState:
     def end_snapshot(self, position: Position) -> None:
         """Take the position of the snapshot that was loaded."""
         self._update_is_restoring()
-        self.lag.observe_applied(position, 0)
+        self.parts.lag.observe_applied(position, 0)
         self.evidence.is_replay = False
 
     def apply_own_batch(self, first: Offset, entries: Sequence[Entry], timestamp_ms: int) -> bool:
@@ -451,11 +379,11 @@ class AppliedState:
         Records below the map's position are skipped, because they could replace a newer value.
         """
         if batch.position <= self.position:
-            self.lag.observe_applied(self.position, batch.timestamp_ms)  # tells the time of the log
+            self.parts.lag.observe_applied(self.position, batch.timestamp_ms)  # tells the time of the log
             return
         if batch.records and batch.records[0][0] < self.position:
             _, batch = batch.split(self.position)
-        position, revision, completeness = self.position, self.revisions.revision, self.completeness
+        position, revision, completeness = self.position, self.parts.revisions.revision, self.completeness
         self.apply(batch)
         self.recorder.map_complete(completeness, has_skipped_records=self.has_skipped_records)
         if not self.recorder.history.has_every_change and completeness.gapless_from > position:
@@ -467,14 +395,14 @@ class AppliedState:
 
     def _apply_to_map(self, batch: Batch) -> Sequence[tuple[Offset, ControlRecord]]:
         """Apply the batch, and return its control records. After an exception, the map is no longer served."""
-        position, revision, history = self.position, self.revisions.revision, self.recorder.history
+        position, revision, history = self.position, self.parts.revisions.revision, self.recorder.history
         restarts = history.restarts
         try:
             assert batch.position >= position, "the position never falls"
             assert not batch.records or batch.records[0][0] >= position, "no record is applied twice"
             assert history.revision == revision, "the history is in step with the map"
             control_records = self._advance(batch)
-            assert self.revisions.revision >= revision or history.restarts > restarts, (
+            assert self.parts.revisions.revision >= revision or history.restarts > restarts, (
                 "the revision falls only with a restart of the history"
             )
         except Exception as error:
@@ -488,29 +416,28 @@ class AppliedState:
         self.load.begin_batch(batch)
         control_records: list[tuple[Offset, ControlRecord]] = []
         before_restart: list[Event] = []
-        rest, may_merge = batch, self.has_map and not self.revisions.is_numbered_by_leader
+        rest, may_merge = batch, self.has_map and not self.parts.revisions.is_numbered_by_leader
         restart = self.recorder.note_gap_and_find_restart(batch, self.position, self.completeness, may_merge=may_merge)
         if restart is not None:
             before, rest = batch.split(restart)
             control_records, before_restart = self._apply_to_store(before)
             self._check_digests(control_records)
-            self.recorder.restart(self.revisions.revision)
+            self.recorder.restart(self.parts.revisions.revision)
         later_control_records, events = self._apply_to_store(rest)
         self._check_digests(later_control_records)
         control_records += later_control_records
-        if self.has_skipped_records and self.revisions.is_numbered_by_leader:
+        if self.has_skipped_records and self.parts.revisions.is_numbered_by_leader:
             self.recorder.history.verify_previous(events)
-        self.recorder.record(events, control_records, self.revisions, before_restart=before_restart)
+        self.recorder.record(events, control_records, self.parts.revisions, before_restart=before_restart)
         self._apply_control_records(control_records)
         if self.is_restoring:
             self._update_is_restoring()
         if batch.records:
-            self.last_record = batch.records[-1]
+            self.parts.last_record = batch.records[-1]
         self.records += len(batch.records)
-        self.lag.observe_applied(batch.position, batch.timestamp_ms)
-        self.freshness.observe_applied(batch.position)
-        if self._is_judgement_due or self.has_skipped_records:
-            self._is_judgement_due = False
+        self.parts.lag.observe_applied(batch.position, batch.timestamp_ms)
+        self.parts.freshness.observe_applied(batch.position)
+        if self.checks.is_due or self.has_skipped_records:
             self.judge()
         for waiters in self._all_waiters:
             if waiters.has_targets:
@@ -519,7 +446,7 @@ class AppliedState:
 
     def _apply_control_records(self, control_records: Sequence[tuple[Offset, ControlRecord]]) -> None:
         for offset, record in control_records:
-            self.checkpoint_epoch.apply(offset, record)
+            self.parts.checkpoint_epoch.apply(offset, record)
             if not isinstance(record, BatchHeader):
                 self._apply_control_record(offset, record)
 
@@ -534,57 +461,40 @@ class AppliedState:
             case Resignation():  # compaction may have removed its claim
                 self.term = max(self.term, min(record.term, term_of(offset)))  # a copied log may have lower offsets
             case Compaction():
-                self.previous_compact_revision, self.compact_revision = self.compact_revision, record.revision
+                self.parts.previous_compact_revision, self.parts.compact_revision = (
+                    self.parts.compact_revision,
+                    record.revision,
+                )
             case Restore():
-                self.restore = record
+                self.parts.restore = record
                 self._update_is_restoring()
             case LossReport() | RevisionSkip():
                 self.lost.apply(record)
             case UrlAnnouncement() | UrlExpiry():
-                self.urls.apply(record)
-            case DifferenceReport() | DifferenceEnd():
-                self.difference_reports.apply(offset, record, clock.monotonic())
-            case LogDamage() | DamageEnd() | LossAcceptance():
-                self.evidence.apply(offset, record, self.log_id or "")
-                self._is_judgement_due = True
+                self.parts.urls.apply(record)
             case WriteStop() | WriteStopEnd():
-                self.is_stop_recorded = record == WriteStop(self.log_id or "")
+                self.parts.is_stop_recorded = record == WriteStop(self.log_id or "")
                 self._update_is_restoring()
             case _:
-                pass
+                self.checks.apply(offset, record, self.log_id or "")
 
     def _check_digests(self, control_records: Sequence[tuple[Offset, ControlRecord]]) -> None:
         """Compare the digests in the part of a batch that the store has just applied."""
-        own_digests, completeness = self.store.digests_at_headers, self.completeness
+        completeness = self.completeness
         # Between the old position and a gap's end, the map may lack records that compaction has removed.
         is_complete = self.has_map and max(completeness.gapless_from, completeness.intact_from) <= self.position
-        for offset, record in control_records:
-            if isinstance(record, BatchHeader):
-                if record.digest is not None and offset in own_digests:
-                    self._check_digest(offset, record.digest, own_digests[offset], is_complete=is_complete)
-                elif not record.records:  # a heartbeat lacks a digest only if the leader writes none
-                    self.digest_check.forget_comparisons()
-            elif isinstance(record, (Claim, OffsetNumbering)):
-                self.digest_check.forget_comparisons()
-
-    def _check_digest(self, offset: Offset, digest: Digest, sums: Sums, *, is_complete: bool) -> None:
-        check = self.digest_check
-        if not self.store.is_loading:
-            check.compare(offset, digest, sums, log_id=self.log_id, is_complete=is_complete)
-            self._is_judgement_due |= check.disputed_from is not None or bool(self.verdict.facts)
-        elif digest.describes(self.log_id, offset):
-            self.loaded_digest = offset, digest, sums
+        self.checks.compare(control_records, self.log_id, is_complete=is_complete)
 
     def _apply_to_store(self, batch: Batch) -> tuple[list[tuple[Offset, ControlRecord]], list[Event]]:
         """Apply the batch to the store and its revision. Return its control records and its events."""
-        store, revisions = self.store, self.revisions
+        store, revisions = self.store, self.parts.revisions
         records_without_rev = store.records_without_rev
         events: list[Event] = []
         for snapshot in self.open_snapshots:
             snapshot.preserve(batch.records)
         own_records = store.apply(batch.records, events, batch.origins)
         control_records = revisions.apply(own_records, batch.position, self.completeness.last_headers)
-        self.superseded_records.apply(own_records, control_records)
+        self.parts.superseded_records.apply(own_records, control_records)
         for record in own_records:
             key = record[1]
             if key is not None and key.startswith(ACCOUNTS_PREFIX):

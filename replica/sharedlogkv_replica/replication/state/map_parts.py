@@ -1,0 +1,42 @@
+"""The small parts of the applied state that begin and end with one map."""
+
+from typing import final
+
+from sharedlogkv_replica.core.announced_urls import AnnouncedUrls
+from sharedlogkv_replica.core.control_records import Restore
+from sharedlogkv_replica.core.health.lag import Freshness, LagMeter
+from sharedlogkv_replica.core.lease.checkpoint_epoch import CheckpointEpoch
+from sharedlogkv_replica.core.records import LogRecord, Revision
+from sharedlogkv_replica.core.revisions import RevisionTracker
+from sharedlogkv_replica.core.snapshot.superseded_records import SupersededRecords
+
+
+@final
+class MapParts:
+    """`AppliedState.drop_map` replaces this object. So keep no reference to it or its parts across an `await`.
+
+    Attributes:
+        revisions: revision of the map.
+        compact_revision: revision of the last `Compact` of etcd's API; 0 if there was none.
+        previous_compact_revision: the same for the `Compact` before it, if the log still had that one.
+        urls: the URLs at which replicas serve etcd's API.
+        last_record: the last record that the map has applied; None if there is none.
+        restore: the newest record about a restore; None if there is none.
+        is_stop_recorded: True if the log has a `WriteStop` that holds.
+        checkpoint_epoch: tells a new leader which checkpoints of leases it may use.
+        superseded_records: the older control records that a snapshot needs.
+        lag: how far the map is behind the log.
+        freshness: the last time at which the map was complete.
+    """
+
+    def __init__(self) -> None:
+        self.revisions = RevisionTracker()
+        self.compact_revision = self.previous_compact_revision = Revision(0)
+        self.urls = AnnouncedUrls()
+        self.last_record: LogRecord | None = None
+        self.restore: Restore | None = None
+        self.is_stop_recorded = False
+        self.checkpoint_epoch = CheckpointEpoch()
+        self.superseded_records = SupersededRecords()
+        self.lag = LagMeter()
+        self.freshness = Freshness()
