@@ -46,9 +46,13 @@ class NoAnswer(Exception):
 
 
 class Connections:
-    """Persistent connections of one client, one for each address. Use them from one task at a time."""
+    """Persistent connections of one client, one for each address. Use them from one task at a time.
 
-    def __init__(self) -> None:
+    All requests have the `access_token`, unless it is empty.
+    """
+
+    def __init__(self, access_token: str = "") -> None:
+        self._authorization = _authorization_lines(access_token)
         self._open: dict[tuple[str, int], tuple[asyncio.StreamReader, asyncio.StreamWriter]] = {}
 
     async def request(
@@ -71,7 +75,7 @@ class Connections:
         address = (host, port)
         streams = self._open.pop(address, None) or await _connect(host, port)
         reader, producer = streams
-        lines = [f"{method} {target} HTTP/1.1", f"Host: {host}", f"Content-Length: {len(body)}"]
+        lines = [f"{method} {target} HTTP/1.1", f"Host: {host}", f"Content-Length: {len(body)}", *self._authorization]
         lines += [f"{name}: {value}" for name, value in (headers or {}).items()]
         kept = False
         try:
@@ -96,7 +100,9 @@ class Connections:
 
 
 @asynccontextmanager
-async def stream_lines(host: str, target: str, *, silence_seconds: float) -> AsyncIterator[AsyncIterator[bytes]]:
+async def stream_lines(
+    host: str, target: str, *, silence_seconds: float, access_token: str = ""
+) -> AsyncIterator[AsyncIterator[bytes]]:
     """Send a GET on a new connection, and yield the lines of the chunked body.
 
     Raises:
@@ -106,7 +112,8 @@ async def stream_lines(host: str, target: str, *, silence_seconds: float) -> Asy
     """
     reader, writer = await _connect(host, HTTP_PORT)
     try:
-        writer.write(f"GET {target} HTTP/1.1\r\nHost: {host}\r\n\r\n".encode())
+        head = [f"GET {target} HTTP/1.1", f"Host: {host}", *_authorization_lines(access_token)]
+        writer.write("\r\n".join([*head, "", ""]).encode())
         async with asyncio.timeout(silence_seconds):
             answer = await _receive(reader)
         if answer.status != 200:
@@ -117,6 +124,10 @@ async def stream_lines(host: str, target: str, *, silence_seconds: float) -> Asy
         raise NoAnswer(f"{host}: {error!r}") from error
     finally:
         writer.transport.abort()
+
+
+def _authorization_lines(access_token: str) -> list[str]:
+    return [f"Authorization: Bearer {access_token}"] if access_token else []
 
 
 async def _read_lines(reader: asyncio.StreamReader, silence_seconds: float) -> AsyncGenerator[bytes, None]:

@@ -59,7 +59,7 @@ class Samples:
     async def collect(self, replica: Replica, clients: SharedState) -> None:
         """Take samples of a replica until cancelled. The replica does not have to run."""
         interval_seconds = _INTERVAL_SECONDS * clients.slowdown
-        with closing(Connections()) as connections:
+        with closing(Connections(clients.access_token)) as connections:
             while True:
                 # The tasks of all replicas wake up together, and a silent replica delays only its own task.
                 await asyncio.sleep(interval_seconds - clock.monotonic() % interval_seconds)

@@ -39,6 +39,8 @@ class SharedState:
         keys: all keys that were used, in order.
         generation: number of the present set of keys.
         slowdown: factor for the pauses between the requests of all clients.
+        transaction_prefix: prefix of the keys of transactions and leases.
+        access_token: credentials of all clients; empty for an open store.
     """
 
     hosts: dict[str, str]
@@ -51,6 +53,8 @@ class SharedState:
     keys: dict[str, None] = field(default_factory=dict)
     generation: int = 0
     slowdown: float = 1.0
+    transaction_prefix: str = "t"
+    access_token: str = ""
 
     @property
     def present_prefix(self) -> str:
@@ -71,7 +75,7 @@ class Client:
     def __init__(self, shared: SharedState, process: int) -> None:
         self._shared = shared
         self._process = process
-        self._connections = Connections()
+        self._connections = Connections(shared.access_token)
         self._token: int | None = None
         self._versions: dict[str, int] = {}
 

@@ -1,7 +1,4 @@
-"""Restarts of a replica while its donors die, lie, lag, or run an earlier release.
-
-Unlike the faults in `faults.py`, all of these are enabled in every run that has a leader and several replicas.
-"""
+"""Restarts of a replica while its donors die, lie, lag, or run an earlier release."""
 
 import asyncio
 import sys

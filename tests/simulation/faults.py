@@ -1,24 +1,28 @@
 """The faults of a run. Each one is a function that breaks something, waits, and repairs it.
 
-A seed enables only some kinds of fault, because rare orders of events hide among too many kinds (Groce et al., "Swarm
-Testing", 2012). Several faults may overlap, each with a victim of its own.
+Several faults may overlap, each with a victim of its own. `losses.py` has the faults that destroy records.
 """
 
 import asyncio
 import random
 from collections import Counter
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from contextlib import contextmanager, suppress
-from typing import Final
+from functools import partial
+from typing import Final, TypeAlias
 
+from sharedlogkv_replica.core.keys import is_user_key
 from sharedlogkv_replica.core.records import Position
+from sharedlogkv_replica.core.storage.store import Store as Map
 from sharedlogkv_replica.errors import ReplicaError
-from tests.simulation.donor_faults import DONOR_FAULTS
-from tests.simulation.store import MAX_CLOCK_RATE, Replica, Store
+from sharedlogkv_replica.replication.repair.recounter import recount_once
+from tests.chaos.http_client import ADMIN_PORT
+from tests.simulation.store import MAX_CLOCK_RATE, RECOVERY_SECONDS, Replica, Store
 from tests.simulation.world.log import BROKER_HOST
 from tests.simulation.world.network import Link
 from tests.support.eventually import eventually
 from tests.support.log.memory import Fault
+from tests.support.replica.damage import flip_bit, misapply
 
 _DURATIONS_SECONDS: Final = (0.05, 0.5, 2.0, 6.0)
 """A fault lasts up to one of these times. They are far below the shortest time for which the log remembers an
@@ -26,37 +30,40 @@ _DURATIONS_SECONDS: Final = (0.05, 0.5, 2.0, 6.0)
 
 _WALL_CLOCK_ERRORS_SECONDS: Final = (-900, -2, 2, 900)
 _OVERTAKE_SECONDS: Final = 0.15  # half the default read lease
-_ENABLED_SHARE: Final = 0.6
 _LEADER_SHARE: Final = 0.7
-_DONOR_FAULT_SHARE: Final = 0.25
+
+SPOILED_KEY: Final = b"spoiled"
+"""The key of `spoil_value`. No client reads it, because a wrong replica serves until its repair begins."""
+
+Breakage: TypeAlias = Callable[["Nemesis", Replica], Awaitable[None]]
 
 
 class Nemesis:
     """Chooses faults and their victims.
 
     Attributes:
-        enabled: the kinds of fault in this run.
         counts: number of the faults so far, by name. Some have no effect, such as a cut of peers without any peer.
-        on_fault: called with the name of the victim when a fault begins.
+        is_barred: returns whether a kind of fault must not begin now.
+        listeners: called with the name of the victim when a fault begins.
     """
 
     def __init__(self, store: Store, chance: random.Random) -> None:
         self.store = store
         self.chance = chance
         self.counts: Counter[str] = Counter()
-        self.on_fault: Callable[[str], None] = lambda _: None
-        self.enabled = [fault for fault in FAULTS if chance.random() < _ENABLED_SHARE] or [kill]
+        self.listeners: list[Callable[[str], None]] = []
+        self.is_barred: Callable[[Breakage], bool] = lambda _: False
         self._victims: list[Replica] = []
 
-    async def run(self, *, seconds: float, at_once: int) -> None:
+    async def run(self, faults: Sequence[Breakage], *, seconds: float, at_once: int) -> None:
         """Begin faults for `seconds`, up to `at_once` at a time. Return when all are repaired."""
         until = self.store.world.scheduler.now + seconds
-        await asyncio.gather(*(self._run_one_by_one(until) for _ in range(at_once)))
+        await asyncio.gather(*(self._run_one_by_one(faults, until) for _ in range(at_once)))
         self.store.broker.deliver_late()
 
-    async def _run_one_by_one(self, until: float) -> None:
+    async def _run_one_by_one(self, faults: Sequence[Breakage], until: float) -> None:
         while True:
-            await asyncio.sleep(self.chance.uniform(0, 4))
+            await asyncio.sleep(self.chance.uniform(0, 2.5))
             if self.chance.random() < 0.5:  # strike between an append and its acknowledgement
                 with suppress(TimeoutError):
                     async with asyncio.timeout(1):
@@ -65,19 +72,27 @@ class Nemesis:
                 return
             if self.chance.random() < 0.5:
                 self.store.broker.deliver_late()
-            if victim := self.choose_victim():
-                fault = self._choose_fault(victim)
+            fault = self._choose_fault(faults)
+            if fault and (victim := self.choose_victim()):
                 self.counts[fault.__name__] += 1
                 self.store.world.note(f"{fault.__name__} {victim.name}")
-                self.on_fault(victim.name)
+                self.announce(victim.name)
                 with self.holding(victim):
                     await fault(self, victim)
                 self.store.world.note(f"end of {fault.__name__} {victim.name}")
 
-    def _choose_fault(self, victim: Replica) -> Callable[["Nemesis", Replica], Awaitable[None]]:
-        has_donors = victim.options["write-mode"] == "Leader" and len(self.store.replicas) > 1
-        is_about_donors = has_donors and self.chance.random() < _DONOR_FAULT_SHARE
-        return self.chance.choice(DONOR_FAULTS if is_about_donors else self.enabled)
+    def _choose_fault(self, faults: Sequence[Breakage]) -> Breakage | None:
+        """Return one of the faults that have been rarest so far. A run has each costly fault only once."""
+        allowed = [each for each in faults if each not in _COSTLY or not self.counts[each.__name__]]
+        allowed = [each for each in allowed or [kill] if not self.is_barred(each)]
+        if fall_behind_compaction in allowed and self.counts.total() > 2:  # early, so that others overlap with it
+            return fall_behind_compaction
+        return min(allowed, key=lambda each: self.counts[each.__name__] + self.chance.random(), default=None)
+
+    def announce(self, victim: str) -> None:
+        """Tell the listeners that a fault begins."""
+        for listener in self.listeners:
+            listener(victim)
 
     def choose_victim(self) -> Replica | None:
         """Return a replica that no other fault holds, mostly the leader; None if there is none."""
@@ -174,6 +189,32 @@ async def transfer(nemesis: Nemesis, victim: Replica) -> None:
         await nemesis.wait()
 
 
+async def stop_writes(nemesis: Nemesis, victim: Replica) -> None:
+    """A person stops all writes, as in a rescue, and later resumes them. The victim restarts meanwhile."""
+    store, others = nemesis.store, nemesis.free_replicas
+    if victim.options["write-mode"] != "Leader" or sum(each.is_ready for each in (victim, *others)) < len(
+        store.replicas
+    ):
+        return
+
+    async def tell_all(command: str, expected: str) -> None:
+        async with asyncio.timeout(RECOVERY_SECONDS):
+            while {(await each.status())["writes"] for each in store.replicas} != {expected}:
+                for each in store.replicas:
+                    await each.ask("POST", f"/writes/{command}", port=ADMIN_PORT, body=b"")
+                await asyncio.sleep(0.3)
+
+    with nemesis.holding(*others):
+        await tell_all("stop", "Stopped")
+        end = store.broker.end
+        await kill(nemesis, victim)
+        await asyncio.sleep(1)
+        written = [key for offset, key, _, _ in store.broker.records if offset >= end and is_user_key(key)]
+        assert not written, f"a stopped store has written {written}"
+        await store.start()
+        await tell_all("resume", "Accepted")
+
+
 async def set_clock(nemesis: Nemesis, victim: Replica) -> None:
     """The victim's wall clock jumps, and later jumps back."""
     process = victim.process
@@ -182,10 +223,44 @@ async def set_clock(nemesis: Nemesis, victim: Replica) -> None:
     process.wall_offset_seconds = 0
 
 
-async def spoil_digest(_: Nemesis, victim: Replica) -> None:
-    """The victim's running sum becomes wrong, so it is repaired. Its keys stay right, as the other checks require."""
-    if victim.is_ready and victim.options["write-mode"] == "Leader":
-        victim.app.replica.store.key_sum.add(b"", 1)
+# --- maps ------------------------------------------------------------------------------------------------------------
+
+
+async def spoil_digest(nemesis: Nemesis, victim: Replica) -> None:
+    """The victim's running sum becomes wrong. Its keys stay right."""
+    await _spoil(nemesis, victim, lambda store: store.key_sum.add(b"", 1))
+
+
+async def spoil_value(nemesis: Nemesis, victim: Replica) -> None:
+    """A value becomes wrong, as by a bug or by faulty memory."""
+    await _spoil(nemesis, victim, partial(nemesis.chance.choice((misapply, misapply, flip_bit)), key=SPOILED_KEY))
+
+
+async def _spoil(nemesis: Nemesis, victim: Replica, damage: Callable[[Map], None]) -> None:
+    """Damage a map, and wait until no replica has a difference.
+
+    After missing offsets, a wrong leader looks like a damaged log if it has written no right digest, or has passed its
+    map on (ADR 41). So other faults go on meanwhile only if the log has no gap, and they make none.
+    """
+    store = nemesis.store
+
+    def do_all_match() -> bool:
+        return all(each.is_ready and each.app.replica.state.digest_check.may_donate for each in store.replicas)
+
+    has_gap = len(store.broker.records) < store.broker.end or nemesis.counts[fall_behind_compaction.__name__]
+    nemesis.is_barred = lambda fault: bool(has_gap) or fault in (*_GAP_FAULTS, *MAP_FAULTS)
+    if has_gap:
+        await store.until(lambda: len(nemesis.free_replicas) == len(store.replicas) - 1, "the other faults to end")
+        end, check = store.broker.end, victim.app.replica.state.digest_check
+        await store.until(lambda: do_all_match() and check.matched_at >= end, "a new digest that all maps match")
+    await store.until(lambda: victim.is_ready, "the victim to be Ready")
+    damage(victim.app.replica.store)
+    await asyncio.sleep(3)
+    victim.process.create_task(recount_once(victim.app.replica.state))  # it would come within minutes
+    await asyncio.sleep(1)
+    nemesis.is_barred = lambda _: True
+    await store.until(do_all_match, "the repair of all maps")
+    nemesis.is_barred = lambda _: False
 
 
 # --- network ---------------------------------------------------------------------------------------------------------
@@ -236,7 +311,7 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
     slow |= {(peer, BROKER_HOST): _OVERTAKE_SECONDS for peer in peers}
     with victim.paused(), suppress(AssertionError):
         await eventually(lambda: broker.epochs > epochs, timeout_seconds=_DURATIONS_SECONDS[-1], every_seconds=0.01)
-    nemesis.on_fault(victim.name)
+    nemesis.announce(victim.name)
     producer = broker.last_producer
     await asyncio.sleep(_OVERTAKE_SECONDS / 2)
     for peer in peers:
@@ -247,6 +322,19 @@ async def overtake(nemesis: Nemesis, victim: Replica) -> None:
                 await broker.changed()
     with nemesis.cut([(host, victim.address) for host in (BROKER_HOST, *peers)]):
         await asyncio.sleep(1)
+
+
+async def lose_answers(nemesis: Nemesis, victim: Replica) -> None:
+    """The leader carries out forwarded writes, and dies before its answers leave. No leader follows in time."""
+    peers = nemesis.peers(victim)
+    if not victim.has_term:
+        return
+    with nemesis.cut([(peer, BROKER_HOST) for peer in peers]):
+        with nemesis.cut([(BROKER_HOST, victim.address)]):
+            await asyncio.sleep(0.1)
+            victim.kill()
+        await asyncio.sleep(float(victim.options["write-timeout-seconds"]) + 0.5)
+    nemesis.start(victim)
 
 
 async def reset_connections(_: Nemesis, victim: Replica) -> None:
@@ -311,9 +399,12 @@ async def abort_foreign_transaction(nemesis: Nemesis, _: Replica) -> None:
     nemesis.store.broker.skip(nemesis.chance.randint(2, 5))
 
 
-FAULTS: Final[tuple[Callable[[Nemesis, Replica], Awaitable[None]], ...]] = (
-    *(kill, power_off, kill_all, stop, pause, transfer, set_clock),
-    *(cut_peers, cut_log, isolate, slow_down, overtake, reset_connections, fall_behind_compaction),
+FAULTS: Final[tuple[Breakage, ...]] = (
+    *(kill, power_off, kill_all, stop, pause, transfer, stop_writes, set_clock),
+    *(cut_peers, cut_log, isolate, slow_down, overtake, lose_answers, reset_connections, fall_behind_compaction),
     *(compact, compact_and_kill, lose_appends, break_broker, forget_producer, abort_foreign_transaction),
-    spoil_digest,
 )
+MAP_FAULTS: Final[tuple[Breakage, ...]] = (spoil_digest, spoil_value)
+_GAP_FAULTS: Final = (compact, compact_and_kill, fall_behind_compaction, abort_foreign_transaction)
+_COSTLY: Final = (fall_behind_compaction, *MAP_FAULTS)
+"""The first takes long. After several wrong maps, a replica gives up repairs for a day."""

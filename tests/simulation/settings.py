@@ -1,22 +1,73 @@
-"""The settings of a run, which its seed chooses."""
+"""The mix of settings, clients and faults that a seed draws.
 
+A seed enables only some clients and faults, because rare orders of events hide among too many kinds (Groce et al.,
+"Swarm Testing", 2012). The mix does not depend on the replica's code.
+"""
+
+import enum
 import random
-from dataclasses import dataclass, replace
-from typing import Self
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Final, Self, TypeVar
 
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from tests.chaos.replicas import ETCD_PORT
 from tests.simulation.clients.etcd import PROGRESS_SECONDS
+from tests.simulation.donor_faults import DONOR_FAULTS
+from tests.simulation.faults import FAULTS, MAP_FAULTS, Breakage, fall_behind_compaction, kill
+
+T = TypeVar("T")
+
+
+class Feature(enum.StrEnum):
+    """Clients that a store with a leader may have."""
+
+    TRANSACTIONS = "transactions"
+    LOCKS = "locks"
+    LONG_LEASES = "long leases"
+    QUIET_RANGES = "quiet ranges"
+    RETRIES = "retries"
+    USERS = "users"
+    QUOTAS = "quotas"
+
+
+class Closure(enum.StrEnum):
+    """The way in which a store comes to need credentials. `LATE` is an `AuthEnable` right before the first loss."""
+
+    NONE = "open"
+    FILE = "access file"
+    AUTH_ENABLE = "AuthEnable"
+    LATE = "late AuthEnable"
+
+
+class Loss(enum.StrEnum):
+    """The ways in which the log loses records."""
+
+    TAIL = "lost tail"
+    BEGINNING = "lost beginning"
+    MIDDLE = "lost middle"
+    BAD_COPY = "bad copy"
+    DELETED = "deleted topic"
+    RECREATED = "recreated topic"
+    EMPTIED = "emptied topic"
+
+
+_MODE_WEIGHTS: Final = {WriteMode.LEADER: 17, WriteMode.LEADERLESS: 2, WriteMode.READ_ONLY: 1}
+_LOSSES: Final = (*Loss, Loss.TAIL, Loss.TAIL, Loss.TAIL, Loss.BEGINNING, Loss.MIDDLE)
+_LOSSES_WITHOUT_LEADER: Final = (Loss.BEGINNING, Loss.DELETED, Loss.RECREATED)
+"""Without a leader's digests and claims, the other losses may stay unnoticed."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """Settings of the store, the network and the clients.
+    """Settings of the store, the network, the clients and the faults.
 
     Attributes:
         write_mode: write mode of the replicas.
-        loses_tail: True if the log loses acknowledged records. Such a run has other clients and checks.
-        has_tenants: True if the store has users and quotas. Such a run has other clients and checks too.
+        features: the optional clients.
+        closure: whether and how the store is closed.
+        faults: the enabled faults.
+        losses: the losses, in their order.
         replicas: number of replicas.
         lease_seconds: the leader's long lease.
         write_timeout_seconds: longest time that a write waits.
@@ -25,14 +76,16 @@ class Settings:
         tombstone_seconds: the topic's `delete.retention.ms`.
         delay_seconds: mean time of a packet on its way.
         slowdown: factor for the pauses of the clients, compared to the chaos run.
-        fault_seconds: length of the phase with faults.
+        fault_seconds: time with faults in each round.
         nemeses: number of faults at the same time.
         append_seconds: median time that the broker needs to write a batch.
     """
 
     write_mode: WriteMode
-    loses_tail: bool
-    has_tenants: bool
+    features: tuple[Feature, ...]
+    closure: Closure
+    faults: tuple[Breakage, ...] = field(repr=False)
+    losses: tuple[Loss, ...]
     replicas: int
     lease_seconds: float
     write_timeout_seconds: float
@@ -43,31 +96,59 @@ class Settings:
     slowdown: float
     fault_seconds: float
     nemeses: int
-    append_seconds: float = 0.0
+    append_seconds: float
 
     @classmethod
     def choose(cls, chance: random.Random) -> Self:
         """Return random settings."""
-        [write_mode] = chance.choices(list(WriteMode), [_MODE_WEIGHTS[mode] for mode in WriteMode])
-        kind = chance.random() if write_mode is WriteMode.LEADER else 0.5
-        settings = cls(
+
+        def some(choices: Iterable[T], share: float) -> tuple[T, ...]:
+            return tuple(each for each in choices if chance.random() < share)
+
+        [write_mode] = chance.choices(list(_MODE_WEIGHTS), list(_MODE_WEIGHTS.values()))
+        has_leader, replicas = write_mode is WriteMode.LEADER, chance.choice((1, 2, 2, 2, 2, 3, 3, 3, 3, 4))
+        features = some(Feature, 0.6) if has_leader else ()
+        losses = chance.choices(
+            _LOSSES if has_leader else _LOSSES_WITHOUT_LEADER, k=chance.choice((0, 0, 0, 1, 1, 2, 2, 3))
+        )
+        closures = [Closure.NONE, Closure.FILE]
+        if Feature.USERS in features:
+            closures = [Closure.FILE, Closure.AUTH_ENABLE, Closure.LATE if losses else Closure.AUTH_ENABLE]
+        has_time = not losses or chance.random() < 0.2
+        fitting = [fault for fault in FAULTS if has_time or fault is not fall_behind_compaction]
+        faults = some(fitting, chance.choice((0.25, 0.6))) or (kill,)
+        if has_leader and replicas > 1:
+            faults += some(DONOR_FAULTS, 0.6) + some(MAP_FAULTS, 0.25)
+        lease_seconds, write_timeout_seconds = chance.choice((1, 3, 3, 10)), chance.choice((1, 5, 5))
+        is_slow = chance.random() < 0.2 and lease_seconds >= 3 and write_timeout_seconds >= 5
+        return cls(
             write_mode=write_mode,
-            loses_tail=kind < 0.15,
-            has_tenants=kind > 0.8,
-            replicas=chance.choice((1, 2, 2, 3, 3, 3, 3, 3, 5)),
-            lease_seconds=chance.choice((1, 3, 3, 10)),
-            write_timeout_seconds=chance.choice((1, 5, 5)),
-            history_bytes=chance.choice((64 << 10, 1 << 20, 16 << 20)),
+            features=features,
+            closure=chance.choice(closures),
+            faults=faults,
+            losses=tuple(losses),
+            replicas=replicas,
+            lease_seconds=lease_seconds,
+            write_timeout_seconds=write_timeout_seconds,
+            history_bytes=chance.choice((64 << 10, 64 << 10, 1 << 20, 16 << 20)),
             compaction_lag_seconds=chance.choice((30, 30, 30, 600)),
             tombstone_seconds=chance.choice((15, 600, 600)),
             delay_seconds=chance.choice((0.0002, 0.001, 0.001, 0.005)),
-            slowdown=chance.choice((4, 16, 16, 32)),
-            fault_seconds=60,
+            slowdown=chance.choice((6, 16, 16, 32)),
+            fault_seconds=8 if losses else 45,
             nemeses=chance.choice((1, 2, 2, 3)),
+            append_seconds=0.3 if is_slow else 0.0,
         )
-        fits_slow_broker = settings.lease_seconds >= 3 and settings.write_timeout_seconds >= 5
-        is_slow = chance.random() < _SLOW_BROKER_SHARE and fits_slow_broker
-        return replace(settings, append_seconds=0.3) if is_slow else settings
+
+    @property
+    def has_leader(self) -> bool:
+        """True in the write mode `Leader`."""
+        return self.write_mode is WriteMode.LEADER
+
+    @property
+    def summary(self) -> str:
+        """The kind of the store, its clients and its losses."""
+        return ", ".join((f"{self.replicas} x {self.write_mode.value}", self.closure, *self.features, *self.losses))
 
     @property
     def options(self) -> dict[str, object]:
@@ -78,10 +159,8 @@ class Settings:
             "write-timeout-seconds": self.write_timeout_seconds,
             "history-bytes": self.history_bytes,
         }
-        if self.write_mode is WriteMode.LEADER:
+        if self.has_leader:
             options |= {"etcd-port": ETCD_PORT, "etcd-progress-seconds": PROGRESS_SECONDS}
+        if Feature.USERS in self.features:
+            options["etcd-user-management"] = "true"
         return options
-
-
-_SLOW_BROKER_SHARE = 0.2
-_MODE_WEIGHTS = {WriteMode.LEADER: 17, WriteMode.LEADERLESS: 2, WriteMode.READ_ONLY: 1}

@@ -71,7 +71,7 @@ class Replica:
 
     async def _run(self, process: HostProcess) -> None:
         config = parse_config([f"--{name}={value}" for name, value in self.options.items()], {})
-        log = RemoteLog(self._store.broker, process.network, self.name)
+        log = RemoteLog(self._store.broker, process.network, self.name, expected_id=config.topic_id)
         self.app = App(config, log=log, meter=self.meter, hasher=build_quick_hasher(), small_log_offsets=0)
         try:
             await self.app.run()
@@ -142,6 +142,8 @@ class Replica:
 
     async def ask(self, method: str, target: str, *, port: int = HTTP_PORT, **more: Any) -> Reply:
         """Send one request on a new connection. Other arguments are those of `Client.ask`."""
+        if self._store.access_token:
+            more.setdefault("authorization", f"Bearer {self._store.access_token}")
         client = await self.connect(port)
         try:
             return await client.ask(method, target, **more)
@@ -183,6 +185,7 @@ class Store:
     Attributes:
         replicas: all replicas, also stopped ones.
         clients: the connections of `Replica.connect`, which stay open until the end.
+        access_token: the credentials of `Replica.ask`; empty for none.
     """
 
     def __init__(self, world: World, folder: Path, options: Mapping[str, object], **log_settings: Any) -> None:
@@ -190,6 +193,7 @@ class Store:
         self.broker = Broker(world.network, **{"compaction_lag_seconds": 600.0, **log_settings})
         self.replicas: list[Replica] = []
         self.clients: list[Client] = []
+        self.access_token = ""
         self._folder = folder
         self._options = {**_OPTIONS, **options}
 
@@ -200,6 +204,11 @@ class Store:
         secret_file.write_text(secret)
         self.replicas.append(Replica(self, name, {**self._options, "peer-secret-file": secret_file}))
         return self.replicas[-1]
+
+    def set_options(self, options: Mapping[str, object]) -> None:
+        """Change flags for all later starts."""
+        for each in (self._options, *(replica.options for replica in self.replicas)):
+            each.update(options)
 
     async def start(self) -> None:
         """Start all stopped replicas, and wait until all are Ready."""

@@ -1,58 +1,54 @@
 """The seeds that every test run has, and the evidence that runs repeat and can fail."""
 
 import asyncio
+import multiprocessing
 import os
-import re
-import subprocess
-import sys
+from concurrent.futures import ProcessPoolExecutor
 
 import pytest
 
+from sharedlogkv_replica.core.repair.rules import RULES, Drop, Fact, May
 from sharedlogkv_replica.core.writes.write_mode import WriteMode
 from sharedlogkv_replica.replication.replica import Replica
-from tests.chaos.robustness.judge import Judgement
-from tests.simulation.faults import FAULTS, Nemesis
-from tests.simulation.run import simulate
-from tests.simulation.settings import Settings
+from tests.simulation.faults import cut_log, kill
+from tests.simulation.fixed_seeds import CHOOSE_COMMAND, read_seeds
+from tests.simulation.rare_states import GOALS
+from tests.simulation.run import simulate, simulate_all
+from tests.simulation.settings import Closure, Feature, Loss
 from tests.simulation.world.world import World
 
-pytestmark = pytest.mark.timeout(900)  # the time of a run depends on the machine, but its result does not
+pytestmark = pytest.mark.timeout(1800)  # the time of a run depends on the machine, but its result does not
 
-SEEDS = (14, 17, 21, 25, 33, 34, 36, 39)
-
-SEEDS_OF_BUGS = {2174538615: "a cancelled read logged an error"}
-"""Random seeds that have found a bug."""
-
-BUSY_SEED = 6
-"""A further seed, whose store has a leader and several replicas."""
-
-
-def check(outcome):
-    assert outcome.breaches == [], f"`{outcome.command}` repeats this run"
-    assert Judgement([], outcome.counts).omissions == []
-
-
-@pytest.mark.parametrize("seed", [*SEEDS, *SEEDS_OF_BUGS])
-def test_a_store_keeps_its_promises(seed, tmp_path):
-    check(simulate(seed, tmp_path))
+SMALL = {
+    "write_mode": WriteMode.LEADER,
+    "replicas": 2,
+    "features": (),
+    "closure": Closure.NONE,
+    "faults": (kill,),
+    "losses": (),
+    "fault_seconds": 0,
+    "lease_seconds": 1,
+    "slowdown": 16,
+    "append_seconds": 0,
+}
 
 
-def test_the_seeds_have_every_write_mode_and_every_fault():
-    settings = {seed: Settings.choose(World(seed).chance("settings")) for seed in SEEDS}
-    assert {each.write_mode for each in settings.values()} == set(WriteMode)
-    assert any(each.loses_tail for each in settings.values())
-    assert any(each.has_tenants for each in settings.values())
-    led = [seed for seed, each in settings.items() if each.write_mode is WriteMode.LEADER and each.replicas > 1]
-    assert {fault for seed in led for fault in Nemesis(None, World(seed).chance("faults")).enabled} == set(FAULTS)
+def test_the_fixed_seeds_break_no_promise_and_reach_every_rare_state(tmp_path):
+    outcomes = list(simulate_all(read_seeds(), 2, tmp_path))
+    failures = [f"`{each.command}`: {each.breaches[0]}" for each in outcomes if each.breaches]
+    assert not failures, "\n".join(failures)
+    missed = [str(goal) for goal in GOALS if not any(goal in each.counts for each in outcomes)]
+    assert not missed, f"no seed reaches {missed}; if the replica still can, run `{CHOOSE_COMMAND}`"
 
 
-def test_a_seed_gives_the_same_trace_in_a_new_process_with_another_hash_seed(tmp_path):
-    outcome = simulate(BUSY_SEED, tmp_path)
-    check(outcome)
-    command = [sys.executable, "-m", "tests.simulation", "--seed", str(BUSY_SEED), "--folder", tmp_path]
-    other_hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
-    output = subprocess.check_output(command, env=os.environ | {"PYTHONHASHSEED": other_hash_seed}, text=True)
-    assert re.search(r"trace (\w+)", output)[1] == outcome.trace
+def test_a_seed_gives_the_same_trace_in_a_new_process_with_another_hash_seed(tmp_path, monkeypatch):
+    mix = SMALL | {"features": tuple(Feature), "closure": Closure.FILE, "losses": (Loss.TAIL,), "fault_seconds": 3}
+    monkeypatch.setenv("PYTHONHASHSEED", "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1")
+    with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
+        other = pool.submit(simulate, 1, tmp_path / "other", **mix)
+        outcome = simulate(1, tmp_path, **mix)
+    assert outcome.breaches == []
+    assert other.result().trace == outcome.trace
 
 
 def test_an_unread_error_fails_the_run_without_waiting_for_the_garbage_collector():
@@ -70,5 +66,18 @@ def test_the_checks_find_a_follower_that_asks_for_no_read_index(tmp_path, monkey
         return self.position - 1
 
     monkeypatch.setattr(Replica, "read_index", own_position)
-    breaches = simulate(BUSY_SEED, tmp_path).breaches
-    assert any("which was acknowledged before" in breach for breach in breaches)
+    mix = SMALL | {"faults": (cut_log,), "fault_seconds": 20, "nemeses": 1, "slowdown": 4}
+    assert any("which was acknowledged before" in breach for breach in simulate(1, tmp_path, **mix).breaches)
+
+
+@pytest.mark.parametrize(
+    ("fact", "mistake", "loss", "breach"),
+    [
+        (Fact.TOPIC_LOST, {"drop": Drop.ACCEPTED}, Loss.DELETED, "the last copy of"),
+        (Fact.INCOMPLETE, {"serve": May.YES, "lead": May.YES}, Loss.BEGINNING, "leads beside the complete"),
+        (Fact.TOPIC_LOST, {"warning": "LogDamaged"}, Loss.DELETED, "false alarm: LogDamaged"),
+    ],
+)
+def test_the_checks_find_a_wrong_rule_of_the_repair(fact, mistake, loss, breach, tmp_path, monkeypatch):
+    monkeypatch.setitem(RULES, fact, RULES[fact]._replace(**mistake))
+    assert breach in "".join(simulate(1, tmp_path, **SMALL | {"losses": (loss,), "replicas": 1}).breaches)

@@ -7,13 +7,13 @@ from typing import Any, Final, Protocol
 
 import grpc
 
+from sharedlogkv_replica.core.storage.store import prefix_end
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
 from tests.chaos.http_client import Answer, Connections, NoAnswer, NotSent, Refused, stream_lines
 from tests.chaos.lost_writes.observations import Change, Line, Listing
 from tests.chaos.replicas import ETCD_PORT, Replica
 
 _TIMEOUT_SECONDS: Final = 8.0
-_ALL_KEYS: Final = {"key": b"\x00", "range_end": b"\x00"}
 _PASSING_CODES: Final = (
     grpc.StatusCode.UNAVAILABLE,
     grpc.StatusCode.DEADLINE_EXCEEDED,
@@ -38,11 +38,11 @@ class Api(Protocol):
     async def write(self, key: str, value: str | None, *, if_version: int | None = None) -> int | None:
         """Put a value, or delete the key for None. Return the revision; None if nothing has changed."""
 
-    async def list(self, *, is_linearizable: bool) -> Listing:
-        """Return all keys."""
+    async def list(self, *, is_linearizable: bool, prefix: str = "") -> Listing:
+        """Return all keys with the prefix."""
 
-    def watch(self, after: int) -> AsyncGenerator[Line, None]:
-        """Yield the changes of all keys after a revision, until `Unavailable` or `HistoryGone`."""
+    def watch(self, after: int, *, prefix: str = "") -> AsyncGenerator[Line, None]:
+        """Yield the changes of the keys with the prefix after a revision, until `Unavailable` or `HistoryGone`."""
 
     async def aclose(self) -> None:
         """Close the connection."""
@@ -51,10 +51,11 @@ class Api(Protocol):
 class HttpApi:
     """An `Api` on the data port."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: Replica, access_token: str = "") -> None:
         self.name = f"HTTP at {replica.name}"
         self._host = replica.address
-        self._connections = Connections()
+        self._access_token = access_token
+        self._connections = Connections(access_token)
 
     async def write(self, key: str, value: str | None, *, if_version: int | None = None) -> int | None:
         conditions = [] if if_version is None else [{"key": key, "version": if_version}]
@@ -62,17 +63,19 @@ class HttpApi:
         result = await self._request("POST", "/v1/txn", {"if": conditions, "then": [operation], "else": [{"get": key}]})
         return result["revision"] if result["succeeded"] and result["results"] != [{"deleted": 0}] else None
 
-    async def list(self, *, is_linearizable: bool) -> Listing:
+    async def list(self, *, is_linearizable: bool, prefix: str = "") -> Listing:
         consistency = "linearizable" if is_linearizable else "eventual"
-        page = await self._request("GET", f"/v1/kv?limit=1000&consistency={consistency}")
+        page = await self._request("GET", f"/v1/kv?limit=1000&consistency={consistency}&prefix={prefix}")
         assert not page.get("cursor"), "the keys of a run fit one page"
         state = {item["key"]: Change(item["version"], item["key"], item["value"]) for item in page["items"]}
         return Listing(self.name, page["revision"], state)
 
-    async def watch(self, after: int) -> AsyncGenerator[Line, None]:
-        target = f"/v1/watch?from={after}&progress=1s&consistency=eventual"
+    async def watch(self, after: int, *, prefix: str = "") -> AsyncGenerator[Line, None]:
+        target = f"/v1/watch?from={after}&progress=1s&consistency=eventual&prefix={prefix}"
         with self._translating_errors():
-            async with stream_lines(self._host, target, silence_seconds=_TIMEOUT_SECONDS) as lines:
+            async with stream_lines(
+                self._host, target, silence_seconds=_TIMEOUT_SECONDS, access_token=self._access_token
+            ) as lines:
                 async for text in lines:
                     line = json.loads(text)
                     if problem := line.get("error"):
@@ -127,13 +130,15 @@ class EtcdApi:
         has_changed = response.succeeded and (value is not None or response.responses[0].response_delete_range.deleted)
         return response.header.revision if has_changed else None
 
-    async def list(self, *, is_linearizable: bool) -> Listing:
-        request = pb.RangeRequest(**_ALL_KEYS, serializable=not is_linearizable)
+    async def list(self, *, is_linearizable: bool, prefix: str = "") -> Listing:
+        request = pb.RangeRequest(**build_range(prefix), serializable=not is_linearizable)
         response = await self._call("Range", request, pb.RangeResponse)
         return Listing(self.name, response.header.revision, {put.key: put for put in map(_parse_change, response.kvs)})
 
-    async def watch(self, after: int) -> AsyncGenerator[Line, None]:
-        request = pb.WatchRequest(create_request={**_ALL_KEYS, "start_revision": after + 1, "progress_notify": True})
+    async def watch(self, after: int, *, prefix: str = "") -> AsyncGenerator[Line, None]:
+        request = pb.WatchRequest(
+            create_request={**build_range(prefix), "start_revision": after + 1, "progress_notify": True}
+        )
         async with aclosing(self._watch(request)) as responses:
             async for response in responses:
                 if response.compact_revision:
@@ -170,6 +175,11 @@ class EtcdApi:
             if error.code() not in _PASSING_CODES:
                 raise
             raise Unavailable from error
+
+
+def build_range(prefix: str) -> dict[str, bytes]:
+    """Return the fields of a request of etcd's API for the keys with this prefix."""
+    return {"key": prefix.encode() or b"\x00", "range_end": prefix_end(prefix.encode()) or b"\x00"}
 
 
 def _parse_change(pair: Any) -> Change:

@@ -41,7 +41,7 @@ class RequestSender:
     def __init__(self, shared: SharedState, chance: random.Random) -> None:
         self._shared = shared
         self._chance = chance
-        self._connections = Connections()
+        self._connections = Connections(shared.access_token)
 
     def close(self) -> None:
         """Close the connections."""

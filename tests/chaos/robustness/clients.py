@@ -62,7 +62,7 @@ class Context:
     @property
     def group(self) -> str:
         """The group of keys that transactions use at the moment."""
-        return f"t{len(self.seen.transactions) // TRANSACTIONS_PER_GROUP}."
+        return f"{self.shared.transaction_prefix}{len(self.seen.transactions) // TRANSACTIONS_PER_GROUP}."
 
     def choose_busy_group(self, chance: random.Random) -> str:
         """Return the group that the transactions or the single-key clients use at the moment."""
@@ -95,7 +95,7 @@ class Requester:
         return PutStep(key, next(self._unique_names), lease)
 
     def _request_id(self) -> str | None:
-        return next(self._unique_names) if self._chance.random() < 0.5 else None
+        return self._context.group + next(self._unique_names) if self._chance.random() < 0.5 else None
 
     async def _transact(
         self, conditions: Mapping[str, int], then: Sequence[Step], otherwise: Sequence[Step] | None = None

@@ -62,7 +62,7 @@ async def robustness_traffic(
     breaches: list[str],
     build_clients: Callable[[Context], Clients] = build_http_clients,
 ) -> AsyncIterator[Observations]:
-    """Run the clients and watchers during the block, and yield their observations. The store must be empty at first.
+    """Run the clients and watchers during the block, and yield their observations. Their keys must be new.
 
     After the block, wait until all leases have ended and the watchers have the last revision. If this takes too long,
     add a message to `breaches`, so that the other checks still run.
@@ -71,7 +71,7 @@ async def robustness_traffic(
         AssertionError: the store can't be read.
         TimeoutError: the store does not recover, so a client can't finish.
     """
-    seen = await _observe_empty_store(shared)
+    seen = await _list_first(shared)
     context = Context(shared, seen, seed, write_mode is WriteMode.LEADER, ABILITIES[write_mode].linearizable)
     reader, (writers, watchers) = SnapshotReader(context, _READER), build_clients(context)
     clients = [reader, *writers]
@@ -109,9 +109,9 @@ async def _read_group(reader: SnapshotReader, group: str) -> None:
         await asyncio.sleep(0.1)
 
 
-async def _observe_empty_store(shared: SharedState) -> Observations:
+async def _list_first(shared: SharedState) -> Observations:
     with closing(RequestSender(shared, random.Random(0))) as sender:
-        first = await read_snapshot(sender, _ALL_KEYS, None, client=0, is_linearizable=False, limit=1, refusals=[])
+        first = await read_snapshot(sender, _ALL_KEYS, None, client=0, is_linearizable=False, limit=1000, refusals=[])
     assert first, "the new store can't be listed"
     return Observations(first)
 
@@ -123,7 +123,9 @@ def _build_watchers(context: Context) -> list[Watcher]:
     def busy_key(chance: random.Random) -> Keys:
         return Keys(f"{context.choose_busy_group(chance)}{chance.randrange(KEYS_AT_A_TIME)}")
 
-    clients_keys = Keys("t" if context.has_leader else context.shared.prefix, is_prefix=True)
+    clients_keys = Keys(
+        context.shared.transaction_prefix if context.has_leader else context.shared.prefix, is_prefix=True
+    )
     return [
         Watcher(context, _FIRST_WATCHER, lambda _: _ALL_KEYS, has_previous=False, varies_start=False),
         Watcher(context, _FIRST_WATCHER + 1, lambda _: clients_keys, has_previous=True, varies_start=False),

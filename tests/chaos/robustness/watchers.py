@@ -86,7 +86,8 @@ class Watcher:
         query = {"prefix" if keys.is_prefix else "key": keys.key, "from": start, "progress": "1s"}
         query |= {"consistency": "eventual", "previous": "true" if self._has_previous else None}
         target = "/v1/watch?" + "&".join(f"{name}={value}" for name, value in query.items() if value not in (None, ""))
-        async with stream_lines(host, target, silence_seconds=_SILENCE_SECONDS) as lines:
+        access_token = self._context.shared.access_token
+        async with stream_lines(host, target, silence_seconds=_SILENCE_SECONDS, access_token=access_token) as lines:
             first = json.loads(await anext(lines))
             after = start if isinstance(start, int) else first["revision"]
             if first.get("revision") != after or first.get("complete") is not True:

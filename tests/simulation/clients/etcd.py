@@ -45,7 +45,7 @@ class EtcdRequester(Requester):
 
     def __init__(self, context: Context, number: int) -> None:
         super().__init__(context, number)
-        self._connections = GrpcConnections()
+        self._connections = GrpcConnections(context.shared.access_token)
 
     def close(self) -> None:
         """Close the connections."""
@@ -140,8 +140,9 @@ class EtcdWatcher(Watcher):
             is_moved=self._last_replica not in (None, replica),
         )
         self._context.seen.watches.append(recorded)
+        token = self._context.shared.access_token
         try:
-            async with aclosing(watch(host, request, silence_seconds=3 * PROGRESS_SECONDS)) as responses:
+            async with aclosing(watch(host, request, silence_seconds=3 * PROGRESS_SECONDS, token=token)) as responses:
                 async for response in responses:
                     if response.compact_revision:
                         after = recorded.lines[-1].revision if recorded.lines else start

@@ -1,8 +1,9 @@
 """Calls of etcd's API in a simulation. gRPC's own client has threads and sockets, so this one is built on `h2`."""
 
 import asyncio
+import random
 from collections.abc import AsyncGenerator, Iterator
-from contextlib import aclosing, contextmanager
+from contextlib import aclosing, closing, contextmanager, suppress
 from typing import Any, Final
 
 from sharedlogkv_replica.etcd_api import messages_pb2 as pb
@@ -10,7 +11,7 @@ from sharedlogkv_replica.grpc_server import status
 from sharedlogkv_replica.grpc_server.status import StatusError
 from tests.chaos.lost_writes.apis import EtcdApi, Unavailable
 from tests.chaos.replicas import ETCD_PORT
-from tests.chaos.workload import WRITE_SECONDS
+from tests.chaos.workload import BACK_OFF_SECONDS, WRITE_SECONDS
 from tests.simulation.store import Replica
 from tests.support.replica.etcd import METHODS, GrpcClient
 
@@ -49,6 +50,20 @@ class GrpcConnections:
         self._open.clear()
 
 
+async def call_once(host: str, token: str, method: str, **fields: Any) -> Any:
+    """Send a request on a new connection. Raises like `GrpcConnections.call`."""
+    with closing(GrpcConnections(token)) as connections:
+        return await connections.call(host, METHODS[method].request(**fields), method)
+
+
+async def call_until_answered(chance: random.Random, hosts: list[str], token: str, method: str, **fields: Any) -> Any:
+    """Send a request to random replicas until one gives a final answer. Raises `StatusError` if it is a refusal."""
+    while True:
+        with suppress(Unavailable):
+            return await call_once(chance.choice(hosts), token, method, **fields)
+        await asyncio.sleep(BACK_OFF_SECONDS)
+
+
 async def watch(
     host: str, request: pb.WatchRequest, *, silence_seconds: float, token: str = ""
 ) -> AsyncGenerator[Any, None]:
@@ -83,12 +98,13 @@ def _translating_errors() -> Iterator[None]:
 
 
 class SimulatedEtcdApi(EtcdApi):
-    """The `EtcdApi` of the runs with lost writes, on the simulated network."""
+    """An `EtcdApi` on the simulated network."""
 
-    def __init__(self, replica: Replica) -> None:
+    def __init__(self, replica: Replica, token: str) -> None:
         self.name = f"etcd's API at {replica.name}"
         self._host = replica.address
-        self._connections = GrpcConnections()
+        self._token = token
+        self._connections = GrpcConnections(token)
 
     async def aclose(self) -> None:
         self._connections.close()
@@ -98,6 +114,6 @@ class SimulatedEtcdApi(EtcdApi):
         return await self._connections.call(self._host, request, method)
 
     async def _watch(self, request: pb.WatchRequest) -> AsyncGenerator[pb.WatchResponse, None]:
-        async with aclosing(watch(self._host, request, silence_seconds=WRITE_SECONDS)) as responses:
+        async with aclosing(watch(self._host, request, silence_seconds=WRITE_SECONDS, token=self._token)) as responses:
             async for response in responses:
                 yield response

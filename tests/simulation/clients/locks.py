@@ -16,7 +16,7 @@ from tests.chaos.robustness.topic import TopicHistory
 from tests.simulation.clients.etcd import EtcdRequester
 
 _GROUP: Final = "lock."
-_PAUSE_SECONDS: Final = 0.4
+_PAUSE_SECONDS: Final = 4.0
 
 
 class LockHolder(EtcdRequester):
@@ -34,7 +34,7 @@ class LockHolder(EtcdRequester):
     async def run(self) -> None:
         """Compete until the run stops. Then get the lock once more, which shows that the line still moves."""
         while True:
-            await asyncio.sleep(self._chance.uniform(0, _PAUSE_SECONDS) * self._context.shared.slowdown)
+            await asyncio.sleep(self._chance.uniform(0, _PAUSE_SECONDS))
             is_last = self._context.stop.is_set()
             if await self._hold_lock(may_abandon=not is_last) and is_last:
                 return

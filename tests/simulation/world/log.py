@@ -32,6 +32,7 @@ class Broker(MemoryBroker):
     Attributes:
         process: carries out the appends.
         listeners: called for each appended record.
+        batch_listeners: called with the records of each append, before `listeners`.
         losses: the log's end after each `lose_from`.
         epochs: number of the epochs that claims have asked for.
         draw_write_seconds: returns the time from the arrival of a batch until readers see it, as on object storage.
@@ -41,6 +42,7 @@ class Broker(MemoryBroker):
     def __init__(self, network: Network, **settings: Any) -> None:
         super().__init__(**settings)
         self.listeners: list[Callable[[LogRecord], None]] = []
+        self.batch_listeners: list[Callable[[Sequence[LogRecord]], None]] = []
         self.losses: list[Position] = []
         self.epochs = 0
         self.draw_write_seconds: Callable[[], float] = lambda: 0.0
@@ -58,6 +60,11 @@ class Broker(MemoryBroker):
     def records(self) -> Sequence[LogRecord]:
         """The records that the log has now."""
         return self._records
+
+    @property
+    def batch_ends(self) -> list[Position]:
+        """The position after each batch under a claim."""
+        return [end for end, _ in self._batches]
 
     @property
     def last_producer(self) -> ProducerIdentity | None:
@@ -79,6 +86,8 @@ class Broker(MemoryBroker):
             self._batches.append((self.end, producer))
         appended = self._records[len(self._records) - (self.end - first) :]
         self._network.trace.update(repr(appended).encode())
+        for batch_listener in self.batch_listeners:
+            batch_listener(appended)
         for record in appended:
             for listener in self.listeners:
                 listener(record)
@@ -100,7 +109,7 @@ class Broker(MemoryBroker):
 
     def recreate(self) -> None:
         """See `MemoryBroker.recreate`. The new log knows no producer."""
-        self._batches, self._out_of_sequence = [], set()
+        self._batches, self._out_of_sequence, self._late = [], set(), []
         super().recreate()
 
     @contextmanager
@@ -138,8 +147,8 @@ class Broker(MemoryBroker):
 class RemoteLog(FaultyLog):
     """One replica's handle. Requests and answers travel through the network, so each of them can be late or lost."""
 
-    def __init__(self, broker: Broker, network: Network, host: str) -> None:
-        super().__init__(broker)
+    def __init__(self, broker: Broker, network: Network, host: str, *, expected_id: str | None = None) -> None:
+        super().__init__(broker, expected_id=expected_id)
         self._broker: Broker = broker
         self._network = network
         self._host = host

@@ -67,12 +67,15 @@ class World(logging.Handler):
         """The exceptions that nobody has handled, and the errors that replicas have logged. Each one is a bug."""
         return self.scheduler.errors + [str(message) for message in self.messages if message.level >= logging.ERROR]
 
-    def run(self, main: Callable[[], Awaitable[T]]) -> T:
-        """Run `main` on the clients' host, whose clocks are true. Then end all processes, and return the result."""
+    def run(self, main: Callable[[], Awaitable[T]], *, gives_up: Callable[[], object] = lambda: False) -> T:
+        """Run `main` on the clients' host, whose clocks are true. Then end all processes, and return the result.
+
+        Raises `asyncio.InvalidStateError` if `gives_up` returns a true value first.
+        """
         with self._in_control():
             task = HostProcess(self.network, CLIENT_HOST).create_task(main())
             try:
-                self.scheduler.run_until(task.done)
+                self.scheduler.run_until(lambda: task.done() or gives_up())
                 return task.result()
             finally:
                 message_count = len(self.messages)

@@ -1,0 +1,367 @@
+"""The losses of a run. Each one strikes under load, and ends with a healthy store.
+
+| loss | the store must | it ends when |
+|---|---|---|
+| tail | replay, skip revisions and warn | the store has skipped |
+| beginning, middle | keep its maps, warn, and let only complete replicas lead | a person accepts it |
+| a broker's bad copy | do the same | the replicas find the log whole |
+| the topic; the tail of a damaged log | keep its maps, warn, and answer only eventual reads | a person accepts it |
+
+When a loss strikes, replicas may be killed, paused or cut off. One replica, the *keeper*, has read all records, and
+keeps running. Its peers can reach it if any of them has missed the records: otherwise nobody could know of the loss.
+"""
+
+import asyncio
+import enum
+from collections.abc import AsyncIterator, Awaitable, Callable, Set
+from contextlib import ExitStack, asynccontextmanager
+from typing import Final
+
+from sharedlogkv_replica.core.records import Position
+from tests.simulation.admin import Admin
+from tests.simulation.clients.lasting import LastingClients
+from tests.simulation.donor_faults import donor_is_old
+from tests.simulation.faults import MAP_FAULTS, fall_behind_compaction, kill, stop
+from tests.simulation.invariants import Invariants, read_alarms
+from tests.simulation.model import replay_keys
+from tests.simulation.rare_states import Rare
+from tests.simulation.scene import Scene, has_map, send_once
+from tests.simulation.settings import Closure, Loss
+from tests.simulation.store import RECOVERY_SECONDS, Replica
+from tests.support.log.memory import Fault
+
+_AFTERMATH_SECONDS: Final = 6.0
+_AUDIT_SECONDS: Final = 900.0
+"""Within this time, replicas notice that a damaged log is whole again."""
+
+_SKIP_ALARMS: Final = frozenset({"WritesLost", "skipped"})
+_DAMAGE_ALARMS: Final = frozenset({"lastCopy", "incomplete", "MapDiffers"})
+
+
+class _Fate(enum.StrEnum):
+    """The fault of a replica during a loss."""
+
+    NONE = "none"
+    CUT_LOG = "cut from the log"
+    CUT_PEERS = "cut from its peers"
+    PAUSED = "paused"
+    KILLED = "killed"
+    BEHIND = "cut from the log beforehand"
+
+
+class Losses:
+    """Carries out losses, and checks the replicas' reactions."""
+
+    def __init__(self, scene: Scene, admin: Admin, invariants: Invariants, clients: LastingClients) -> None:
+        self._scene = scene
+        self._admin = admin
+        self._invariants = invariants
+        self._clients = clients
+        self._store, self._broker, self._nemesis = scene.store, scene.store.broker, scene.nemesis
+        self._chance = scene.world.chance("losses")
+        self._marker = ""  # a key that the present loss destroys
+
+    async def carry_out(self, loss: Loss) -> None:
+        """Let a healthy store suffer a loss, and return when it is healthy again."""
+        scene = self._scene
+        await self._admin.await_repairs()
+        scene.busy.set()
+        scene.reached[loss] += 1
+        self._chance = scene.world.chance(f"loss after {scene.losses}")  # independent of the run so far
+        scene.keeper = self._chance.choice(scene.replicas)
+        match loss:
+            case Loss.TAIL:
+                await self._lose_tail()
+            case Loss.BEGINNING | Loss.MIDDLE:
+                await self._lose_old_records(loss)
+            case Loss.BAD_COPY:
+                await self._read_bad_copy()
+            case _:
+                await self._lose_topic(loss)
+        scene.world.note(f"end of the {loss}")
+        scene.damage, scene.keeper, scene.incomplete = None, None, set()
+        self._invariants.allowed_alarms &= _SKIP_ALARMS
+        await self._admin.set_up()
+        self._clients.start()
+
+    # --- the losses --------------------------------------------------------------------------------------------------
+
+    async def _lose_tail(self) -> None:
+        scene, model = self._scene, self._scene.model
+        async with self._striking(Loss.TAIL) as (start, _):
+            self._cut_tail(start)
+            lost = model.highest_revision
+        await self._store.until(lambda: model.head.revision > lost, "the skip")
+        for replica in scene.replicas:
+            await self._await_alarms(replica, _SKIP_ALARMS)
+        await self._clients.ranges.return_from(lost)
+        newcomer = await self._add_newcomer()
+        await self._await_alarms(newcomer, _SKIP_ALARMS)
+        await self._invariants.check_closed(newcomer)
+        await self._remove(newcomer)
+
+    async def _lose_old_records(self, loss: Loss) -> None:
+        scene, broker = self._scene, self._broker
+        warning = "BeginningLost" if loss is Loss.BEGINNING else "LogDamaged"
+        ending = self._chance.choice(("accept", "accept", "tail", "restart")) if scene.settings.has_leader else "accept"
+        async with self._striking(loss) as (start, end):
+            if loss is Loss.BEGINNING:
+                broker.delete_before(end)
+            else:
+                broker.lose_between(self._choose_earlier(start), end)
+            self._note_damage(loss, {warning})
+            self._invariants.guard_lost_keys(broker.records)
+        newcomer = await self._add_newcomer()
+        await self._check_damaged_store(warning)
+        await self._remove(newcomer)
+        if ending == "tail":
+            await self._lose_tail_too()
+            return
+        if ending == "restart":
+            await self._lose_complete_replicas(warning)
+        await self._accept(self._admin.accept_lost_beginning if loss is Loss.BEGINNING else self._admin.accept_damage)
+
+    async def _read_bad_copy(self) -> None:
+        scene = self._scene
+        with ExitStack() as stack:
+            async with self._striking(Loss.BAD_COPY) as (start, end):
+                newcomer = self._store.add_replica()
+                hosts = self._chance.choice(([newcomer.address], []))
+                stack.enter_context(self._broker.bad_copy(self._choose_earlier(start), end, *hosts))
+                self._note_damage(Loss.BAD_COPY, {"LogDamaged"})
+            await self._replay(newcomer)
+            if self._chance.random() < 0.5:
+                stack.close()
+            await self._run_faults()
+        self._clients.stop()
+        await self._await_health(_AUDIT_SECONDS)
+        await self._store.until(lambda: all(map(scene.is_complete, self._store.replicas)), "complete maps")
+        await self._remove(newcomer)
+
+    async def _lose_topic(self, loss: Loss) -> None:
+        scene, broker = self._scene, self._broker
+        warning = "LogDamaged" if loss is Loss.EMPTIED else "TopicLost"
+        async with self._striking(loss):
+            {Loss.DELETED: broker.delete, Loss.RECREATED: broker.recreate, Loss.EMPTIED: broker.empty}[loss]()
+            self._note_damage(loss, {warning, "detached", *_SKIP_ALARMS})
+            self._invariants.guard_lost_keys([])
+            scene.model.is_suspended = True
+        await self._await_alarms(scene.keeper, {warning, "lastCopy", "detached"})
+        await self._run_faults()
+        await self._check_detached(scene.keeper)
+        await self._accept(self._admin.accept_lost_topic)
+
+    async def _lose_tail_too(self) -> None:
+        scene, end = self._scene, self._broker.end
+        scene.reach(Rare.TWO_LOSSES)
+        await self._admin.put("lost-too")
+        await self._await_keeper()
+        scene.world.note(f"the damaged log loses the offsets from {end} on")
+        self._invariants.allowed_alarms.add("LogDamaged")
+        self._cut_tail(end)
+        scene.model.is_suspended = True
+        await self._await_alarms(scene.keeper, {"lastCopy", "detached"})
+        await asyncio.sleep(_AFTERMATH_SECONDS)
+        await self._check_detached(scene.keeper)
+        await self._accept(self._admin.accept_lost_topic)
+
+    async def _lose_complete_replicas(self, warning: str) -> None:
+        scene = self._scene
+        scene.world.note("all replicas are killed")
+        self._clients.stop()
+        scene.keeper, scene.model.is_exact = None, False
+        for replica in scene.replicas:
+            replica.kill()
+        await self._store.start()
+        await self._admin.put("incomplete")
+        for replica in scene.replicas:
+            await self._await_alarms(replica, {warning, "incomplete"})
+            await self._invariants.check_closed(replica)
+
+    # --- their steps -------------------------------------------------------------------------------------------------
+
+    @asynccontextmanager
+    async def _striking(self, loss: Loss) -> AsyncIterator[tuple[Position, Position]]:
+        """Write records, and yield their offsets for the block to destroy. Meanwhile each replica suffers its fate."""
+        scene, broker, nemesis = self._scene, self._broker, self._nemesis
+        start, closes = broker.end, scene.settings.closure is Closure.LATE and not scene.is_closed
+        fates = self._choose_fates(must_all_know=loss is Loss.EMPTIED or (closes and loss is Loss.TAIL))
+        if closes:
+            scene.reach(Rare.LOST_AUTH_ENABLE, when=loss in (Loss.TAIL, Loss.BEGINNING, Loss.MIDDLE))
+            self._clients.stop()  # the leader would refuse the writes that the open store has taken
+            await self._admin.enable_auth()
+            self._clients.start()
+        with ExitStack() as stack:
+            for replica in [replica for replica, fate in fates.items() if fate is _Fate.BEHIND]:
+                stack.enter_context(replica.cut_from_log())
+            end = await self._write_doomed_records()
+            scene.world.note(f"{loss}: offsets {start} to {end}; the keeper is {scene.keeper.name}")
+            if self._chance.random() < 0.5:
+                broker.fault = Fault.UNREACHABLE
+            for replica, fate in fates.items():
+                self._apply_fate(replica, fate, stack)
+                scene.reach(Rare.UNAWARE_REPLICA, when=loss is Loss.TAIL and fate in (_Fate.KILLED, _Fate.BEHIND))
+            if broker.fault:
+                await nemesis.wait()
+            scene.losses += 1
+            yield start, end
+            broker.fault = None
+            await asyncio.sleep(self._chance.choice((0.5, 4, 8, 8)))
+            await self._ask_stale_replicas()
+
+    def _choose_fates(self, *, must_all_know: bool) -> dict[Replica, _Fate]:
+        scene, chance = self._scene, self._chance
+        mild = [_Fate.NONE, _Fate.NONE, _Fate.CUT_LOG]
+        if must_all_know or chance.random() < 0.5:
+            return {
+                each: chance.choice([*mild, _Fate.CUT_LOG, _Fate.CUT_PEERS, _Fate.PAUSED]) for each in scene.replicas
+            }
+        harsh = [_Fate.NONE, _Fate.CUT_LOG, _Fate.KILLED, _Fate.KILLED, _Fate.BEHIND]
+        return {each: chance.choice(mild if each is scene.keeper else harsh) for each in scene.replicas}
+
+    def _apply_fate(self, replica: Replica, fate: _Fate, stack: ExitStack) -> None:
+        nemesis = self._nemesis
+        self._scene.world.note(f"fault of {replica.name}: {fate}")
+        match fate:
+            case _Fate.CUT_LOG:
+                stack.enter_context(replica.cut_from_log())
+            case _Fate.CUT_PEERS:
+                stack.enter_context(nemesis.cut(nemesis.links(replica, nemesis.peers(replica))))
+            case _Fate.PAUSED:
+                stack.enter_context(replica.paused())
+            case _Fate.KILLED:
+                replica.kill()
+                nemesis.start(replica)
+
+    async def _write_doomed_records(self) -> Position:
+        """Write the marker and a lease, and return the offset after them. A key of this lease follows."""
+        scene = self._scene
+        self._marker = f"marker.{scene.losses}"
+        await self._admin.put(self._marker)
+        await asyncio.sleep(self._chance.choice((0, 1, 3)))
+        if scene.settings.has_leader:
+            await self._admin.put("session.first", "?ttl=30")
+        end = self._broker.end
+        if scene.settings.has_leader:
+            await self._admin.put("session.second", f"?lease={scene.model.head.keys[b'session.first'].lease}")
+        await self._await_keeper()
+        return end
+
+    async def _await_keeper(self) -> None:
+        end, keeper = self._broker.end, self._scene.keeper
+        await self._store.until(lambda: keeper.app.replica.position >= end, "the keeper to read the log")
+
+    def _choose_earlier(self, start: Position) -> Position:
+        """Return `start`, or the beginning of an earlier batch."""
+        earlier = [each for each in self._broker.batch_ends if self._broker.begin < each <= start]
+        return self._chance.choice((start, self._chance.choice(earlier or [start])))
+
+    def _cut_tail(self, end: Position) -> None:
+        self._scene.losses += 1
+        self._invariants.allowed_alarms |= _SKIP_ALARMS | {"detached"}
+        self._broker.lose_from(end)
+        self._scene.model.lose_from(end)
+
+    def _note_damage(self, loss: Loss, alarms: Set[str]) -> None:
+        self._scene.damage = loss
+        self._invariants.allowed_alarms |= _DAMAGE_ALARMS | alarms
+
+    async def _ask_stale_replicas(self) -> None:
+        """Read at each replica that still shows a lost tail, if the store has skipped."""
+        scene, model = self._scene, self._scene.model
+        for replica in scene.replicas:
+            is_stale = replica.is_ready and model.at(replica.app.replica.revision).is_lost
+            if is_stale and not model.states[-1].is_lost and not replica.process.is_paused:
+                scene.reach(Rare.STALE_AFTER_SKIP)
+                await self._clients.ranges.list_at(replica)
+
+    async def _add_newcomer(self) -> Replica:
+        newcomer = self._store.add_replica()
+        await self._replay(newcomer)
+        return newcomer
+
+    async def _replay(self, newcomer: Replica) -> None:
+        newcomer.options["start-from"] = "log"
+        self._nemesis.start(newcomer)
+        await self._store.until(lambda: has_map(newcomer), f"the replay of {newcomer.name}")
+
+    async def _remove(self, newcomer: Replica) -> None:
+        await newcomer.stop()
+        self._store.replicas.remove(newcomer)
+
+    async def _run_faults(self) -> None:
+        """Replace the leader, and let the run's faults hit all replicas but the keeper."""
+        scene, nemesis = self._scene, self._nemesis
+        left_out = (*MAP_FAULTS, donor_is_old, fall_behind_compaction)
+        faults = [fault for fault in scene.settings.faults if fault not in left_out] or [kill]
+        with nemesis.holding(scene.keeper):
+            for leader in [replica for replica in nemesis.free_replicas if replica.has_term]:
+                await self._chance.choice((stop, kill))(nemesis, leader)
+            if scene.keeper.has_term:
+                with scene.keeper.paused():
+                    await asyncio.sleep(min(scene.settings.lease_seconds + 2, _AFTERMATH_SECONDS))
+            await nemesis.run(faults, seconds=_AFTERMATH_SECONDS, at_once=scene.settings.nemeses)
+
+    async def _accept(self, accept: Callable[[], Awaitable[None]]) -> None:
+        scene, model = self._scene, self._scene.model
+        scene.world.note(accept.__name__)
+        self._clients.stop()
+        self._invariants.release_lost_keys()
+        self._invariants.allowed_alarms |= _SKIP_ALARMS
+        scene.losses += 1
+        scene.keeper, model.is_suspended, last = None, True, model.highest_revision
+        scene.reach(Rare.KEY_WITHOUT_LEASE, when=b"session.second" in replay_keys(self._broker.records))
+        await accept()
+        if scene.settings.has_leader:
+            await self._store.until(lambda: model.header.revision > last + 10**6, "the skip after an accepted loss")
+        await self._await_health(RECOVERY_SECONDS)
+        model.begin_again()
+        await self._admin.await_replicas()
+        if scene.settings.has_leader:
+            await self._clients.ranges.return_from(last)
+
+    # --- their checks ------------------------------------------------------------------------------------------------
+
+    async def _check_damaged_store(self, warning: str) -> None:
+        """Run faults. Then each replica must know whether it is complete, and the store must take writes."""
+        scene = self._scene
+        await self._run_faults()
+        await self._admin.put("damaged")
+        for replica in self._store.replicas:
+            await self._await_alarms(replica, {warning})
+            is_complete = scene.is_complete(replica)
+            await self._await_alarms(replica, {"lastCopy" if is_complete else "incomplete"})
+            await self._invariants.check_closed(replica)
+            if scene.settings.has_leader and not is_complete:
+                await self._store.until(
+                    lambda each=replica: not each.is_ready or scene.is_complete(each), f"{replica.name} to be NotReady"
+                )
+        await self._check_marker(scene.keeper)
+
+    async def _check_detached(self, replica: Replica) -> None:
+        await self._check_marker(replica)
+        for method, query in (("PUT", ""), ("GET", "?consistency=linearizable")):
+            answer = await send_once(replica.address, method, f"/v1/kv/{self._marker}{query}")
+            if answer is None or answer.status < 400 or answer.status == 404:
+                self._scene.breach(f"the detached {replica.name} answers {method} {query} with {answer}")
+
+    async def _check_marker(self, replica: Replica) -> None:
+        reply = await replica.ask("GET", f"/v1/kv/{self._marker}?consistency=eventual")
+        alarms = await read_alarms(replica)
+        if reply.status != 200 or "incomplete" in alarms:
+            self._scene.breach(f"the keeper {replica.name} has {sorted(alarms or ())}, and answers with {reply.status}")
+
+    async def _await_alarms(self, replica: Replica, expected: Set[str]) -> None:
+        deadline = self._scene.now + RECOVERY_SECONDS
+        while not expected <= (alarms := await read_alarms(replica) or set()):
+            assert self._scene.now < deadline, f"{replica.name} reports {sorted(alarms)}, not {sorted(expected)}"
+            await asyncio.sleep(0.5)
+
+    async def _await_health(self, seconds: float) -> None:
+        deadline = self._scene.now + seconds
+        while True:
+            alarms = {replica.name: await read_alarms(replica) for replica in self._store.replicas}
+            if all(each is not None and each <= _SKIP_ALARMS for each in alarms.values()):
+                return
+            assert self._scene.now < deadline, f"the alarms do not end: {alarms}"
+            await asyncio.sleep(2)
