@@ -65,7 +65,7 @@ class Log:
         self.write(30)
 
     def audit(self, marks, *, compactable_ms=-1):
-        sums = LogSums("log", 0, end=self.end, marks=marks.offsets, passes=self.random.randint(1, 3))
+        sums = LogSums("log", 0, end=self.end, marks=marks.offsets, revision=self.end, passes=self.random.randint(1, 3))
         while not sums.is_complete:
             for part in Batch(self.records, self.end, 0).split(self.random.randrange(self.end)):
                 sums.add(part, compactable_ms=compactable_ms)
@@ -85,7 +85,7 @@ def test_compaction_behind_the_last_digest_is_no_loss(seed):
         log.append(log._draw_entry())
     log.compact_below(log.random.randrange(log.end))
     marks = log.marks._replace(agreed_at=log.marks.confirmed_at)
-    assert log.audit(marks, compactable_ms=math.inf) in (Finding.CONFIRMED, Finding.WHOLE)
+    assert log.audit(marks, compactable_ms=math.inf) in (Finding.CONFIRMED, Finding.NO_LOSS)
 
 
 def test_a_lost_key_is_found_without_any_map_until_it_is_written_again(seed):
@@ -123,4 +123,4 @@ def test_an_acceptance_ends_the_claims_of_earlier_maps_and_digests(seed):
     log.lose_a_key()
     log.append(encode_control_record(LossAcceptance("log")))
     assert log.audit(log.marks) is Finding.ACCEPTED
-    assert log.audit(MapMarks(accepted_at=log.end - 1)) is Finding.WHOLE
+    assert log.audit(MapMarks(accepted_at=log.end - 1)) is Finding.NO_LOSS

@@ -409,7 +409,7 @@ class LogDamage:
         log_id: id of the damaged log.
         first_offset: the offset at which the writer expects the log to begin.
         accepted_at: offset of the last `LossAcceptance` that the writer knows; 0 if there is none.
-        is_total: True if the log has lost all records. Then only detached maps have the store's data.
+        is_total: True if the leader lacks the data too, so that a match with its digests proves nothing.
     """
 
     log_id: str

@@ -364,11 +364,15 @@ class Replica:
             LogRefused: the topic is gone, or this replica has no permission to read it.
             LogTruncated: the log has lost acknowledged records.
         """
+        position = self.position
         try:
             async with asyncio.timeout(timeout_seconds):
-                return Offset(await self.follower.ask_end() - 1)
+                end = await self.follower.ask_end()
         except TimeoutError:
             raise WaitTimeout(f"the log did not tell where it ends within {timeout_seconds:g} s; retry") from None
+        if end < position:
+            raise LogUnavailable(f"the log ends at offset {end}, but the map has reached {position}; retry")
+        return Offset(end - 1)
 
     def lag_ms(self) -> int:
         """Return the maximum age of the oldest record that the map has not applied; 0 if no such record is known."""

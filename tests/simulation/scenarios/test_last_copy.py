@@ -228,3 +228,49 @@ async def test_a_new_leader_learns_the_lost_revisions_from_its_peers(store):
         restarted.start()
         await store.until(lambda: restarted.has_term, "a new leader")
         assert (await restarted.ask("PUT", "/v1/kv/lock", body=b"bob")).revision > 10**9
+
+
+@scenario(replicas=1, seeds=[1])
+async def test_a_lone_leader_notices_the_loss_of_a_batch_that_its_reader_has_not_read(store):
+    _, (replica,) = await take_lock(store)
+    await put(replica, "lost")
+    store.broker.lose_from(store.broker.end - 2)
+    await asyncio.sleep(30)
+    assert (await get(replica, "lost"), await replica.warnings()) == (404, ["WritesLost"])
+
+
+@scenario(replicas=2, seeds=[1])
+async def test_a_lost_middle_is_found_by_its_keys_if_the_tail_takes_all_later_digests(store):
+    offsets, replicas = await take_lock(store)
+    await put(replicas[0], "last")
+    end = store.broker.end
+    await asyncio.sleep(5)
+    store.broker.lose_between(offsets[0], end - 1)
+    store.broker.lose_from(end)
+    await asyncio.sleep(30)
+    await assert_all_keep_the_lock(replicas, "LogDamaged", DETACHED)
+
+
+@scenario(replicas=2, seeds=[1])
+async def test_a_leader_that_could_not_see_the_loss_gives_way_to_the_last_copy(store):
+    offsets, (leader, follower) = await take_lock(store)
+    with follower.cut_from_log():
+        await put(leader, "last")
+        leader.kill()
+        store.broker.lose_between(offsets[0], store.broker.end - 1)
+        leader.start()
+        await store.until(lambda: leader.has_term, "the restarted replica to lead")
+    await asyncio.sleep(60)
+    await assert_all_keep_the_lock([follower], "LogDamaged", KEPT)
+    assert (follower.has_term, leader.is_ready) == (True, False)
+
+
+@scenario(replicas=1, seeds=[1])
+async def test_a_raised_compaction_lag_does_not_make_old_compactions_look_like_a_loss(store):
+    _, (replica,) = await take_lock(store)
+    await replica.stop()
+    await asyncio.sleep(700)
+    store.broker.compact()
+    store.broker.compaction_lag_seconds = 86_400.0
+    await store.start()
+    assert await replica.warnings() == []

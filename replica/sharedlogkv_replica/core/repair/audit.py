@@ -1,7 +1,9 @@
 """The audit: decides whether the log can rebuild a map, from the sums of a scan (`log_sums.py`).
 
-A loss leaves missing offsets, as compaction does. But after a loss, the digests behind them no longer match the log. A
+A loss leaves missing offsets, as compaction does. But after a loss, the later digests no longer match the log. A
 wrong leader looks different: its digests match at first, and then stop matching without a missing offset between.
+
+If the log no longer has a digest that vouches for the map, each key of the map must have a record in the log.
 """
 
 import enum
@@ -17,15 +19,16 @@ class Finding(enum.Enum):
 
     CONFIRMED = "the log gives this map"
     REFUTED = "the log is whole, and gives another map"
-    WHOLE = "nothing speaks against the log"
-    DAMAGED = "the log contradicts its own digests"
+    NO_LOSS = "nothing speaks against the log"
+    DAMAGED = "the log contradicts its own digests, or lacks keys of the map"
+    FORGOTTEN = "the log and its present leader lack keys that the map has"
     EMPTIED = "the log has none of the records that the map has read"
     ACCEPTED = "a person has accepted a loss"
 
     @property
     def is_loss(self) -> bool:
         """True if the log lacks records."""
-        return self in (Finding.DAMAGED, Finding.EMPTIED)
+        return self in (Finding.DAMAGED, Finding.FORGOTTEN, Finding.EMPTIED)
 
 
 class MapMarks(NamedTuple):
@@ -69,11 +72,14 @@ def judge(log: LogSums, marks: MapMarks) -> Finding:
     if gives_map:
         return Finding.CONFIRMED
     # Later digests may match the log only because their leader has replayed it after the loss.
+    is_vouched_for = any(log.gives(offset) for offset in log.samples if offset <= (marks.confirmed_at or 0))
+    if log.lacks_keys and not is_vouched_for:
+        return Finding.FORGOTTEN if log.gives(marks.compared_at) else Finding.DAMAGED
     if log.gives(marks.agreed_at) is False or _has_lost_records(log, through=marks.confirmed_at or 0):
         return Finding.DAMAGED
     if marks.is_log_suspect and not log.gives(marks.confirmed_at or marks.compared_at):
         return Finding.DAMAGED
-    return Finding.WHOLE if gives_map is None else Finding.REFUTED
+    return Finding.NO_LOSS if gives_map is None else Finding.REFUTED
 
 
 def _is_new(log: LogSums, marks: MapMarks) -> bool:
@@ -84,6 +90,6 @@ def _is_new(log: LogSums, marks: MapMarks) -> bool:
 
 
 def _has_lost_records(log: LogSums, *, through: int) -> bool:
-    """Return whether the log contradicts a digest from its last missing offset to `through`, and matches none."""
+    """Return True if, between the last missing offset and `through`, some digest differs and none matches."""
     results = {log.gives(offset) for offset in log.samples if offset <= through}
     return log.has_gap and False in results and True not in results

@@ -52,7 +52,7 @@ class DigestCheck:
     Attributes:
         matched_at: offset of the newest header whose digest has matched; None if there was none.
         mismatched_at: the same for a mismatch, also on an incomplete map.
-        compared_at, compared_sums, confirmed_at, agreed_at: the marks.
+        compared_at, compared_sums, confirmed_at, agreed_at: the marks. Unlike `matched_at`, they include a replay.
         disputed_from: offset of the first mismatch since the last match; None if there is none.
         has_doubt: returns whether the map may be unlike the log for a known reason.
         on_difference: called with each new difference.

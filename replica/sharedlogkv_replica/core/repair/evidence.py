@@ -43,7 +43,7 @@ class Evidence:
     Attributes:
         detachment: see `Trouble`.
         has_lost_beginning: True if the log has lost a beginning that the map has read.
-        has_missed_beginning: True if it had lost its beginning before.
+        has_missed_beginning: True if the beginning was already lost when this map's replay began.
         has_skipped_records: True if the map lacks records that were damaged, or deleted before this replica read them.
         gapless_from, intact_from: as in `Completeness`, but never above the map's position.
         damage: the log's record of its own damage; None if none holds.
@@ -114,8 +114,11 @@ class Evidence:
 
     def note_finding(self, finding: Finding, trouble: Trouble, marks: MapMarks) -> None:
         """Note the result of the audit that began with `trouble` and `marks`."""
-        is_still_emptied = self.finding is Finding.EMPTIED and finding.is_loss  # compaction hides this in time
-        self.finding, self._audited = Finding.EMPTIED if is_still_emptied else finding, trouble
+        if not (
+            self._is_sole_keeper and (finding.is_loss or self._is_loss_total)
+        ):  # compaction and new leaders hide the first finding
+            self.finding = finding
+        self._audited = trouble
         self.is_given_up |= finding is Finding.ACCEPTED
         self._is_damage_refuted = marks.is_log_suspect and not finding.is_loss and not self._is_loss_total
 
@@ -126,7 +129,11 @@ class Evidence:
         """
         if self.finding is Finding.EMPTIED:
             return LogDamage(log_id, self._first_offset, accepted_at=0, is_total=True)
-        if self.finding is Finding.DAMAGED:
+        if self.finding is Finding.FORGOTTEN and self.detachment is None:
+            return (
+                None if self._is_loss_total else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=True)
+            )
+        if self.finding is not None and self.finding.is_loss:
             is_known = self.damage is not None and self.detachment is None  # a detached map's record may be lost
             return None if is_known else LogDamage(log_id, self._first_offset, self.accepted_at, is_total=False)
         is_over = self.finding is Finding.CONFIRMED and self._is_damage_refuted and self.detachment is None
@@ -136,7 +143,7 @@ class Evidence:
     # --- the verdict ---
 
     def decide(self) -> Verdict:
-        """Return the verdict about the map, which must be complete in the sense of `Completeness`."""
+        """Return the verdict about the map, whose replay must have ended."""
         check, is_audited = self._check, self.is_audited
         facts = {
             Fact.TOPIC_LOST: self.detachment is Detachment.TOPIC,
@@ -163,11 +170,17 @@ class Evidence:
         return self.damage is not None and self.damage.is_total
 
     @property
+    def _is_sole_keeper(self) -> bool:
+        """True if this map has data that no map from the present log has, whatever the digests say."""
+        return self.finding in (Finding.EMPTIED, Finding.FORGOTTEN)
+
+    @property
     def _lacks_records(self) -> bool:
+        if self._is_sole_keeper:
+            return self.has_missed_beginning or self.has_skipped_records
         if self.has_missed_beginning or self._is_loss_total:
             return True
         if self._is_unconfirmed and (self.is_log_suspect or self.has_lost_beginning or self.finding is Finding.REFUTED):
             return True
         is_confirmed = self._check.confirmed_at is not None and self._check.confirmed_at >= self.intact_from
-        may_have_read_damage = self.is_log_suspect and self.finding is not Finding.EMPTIED
-        return not is_confirmed and (self.has_skipped_records or may_have_read_damage)
+        return not is_confirmed and (self.has_skipped_records or self.is_log_suspect)

@@ -1,11 +1,13 @@
 """Computes the sums that a replay of the log would have at its digests (`core/digests.py`), without building a map.
 
-It keeps two hashes for each key. If these do not fit the memory, each of several passes takes a share of the keys.
+It keeps hashes and a revision for each key. If these do not fit the memory, each of several passes takes a share.
 
 Only digests after the log's last missing offset are of interest. Before it, the log may lack a record whose successor
-is still to come.
+is still to come. Because such a digest may not exist, the keys of a map can also be looked up one by one.
 """
 
+import math
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
@@ -22,17 +24,20 @@ from sharedlogkv_replica.core.digests import Sums
 from sharedlogkv_replica.core.keys import is_own_record, is_user_key
 from sharedlogkv_replica.core.lease.lease_records import LEASE_KEY_PREFIX, decode_lease, hash_lease
 from sharedlogkv_replica.core.records import BARRIER_KEY, START, Batch, LogRecord, Offset, Position
-from sharedlogkv_replica.core.revisions import is_rev
+from sharedlogkv_replica.core.revisions import is_rev, revision_of
+from sharedlogkv_replica.core.storage.entries import Versioned
 from sharedlogkv_replica.core.storage.entry_hash import HASH_MASK, hash_entry
 from sharedlogkv_replica.core.storage.garbage import Garbage
 from sharedlogkv_replica.core.storage.own_records import hash_own_record
 from sharedlogkv_replica.core.storage.sharded_dict import ShardedDict
 
-KEY_BYTES: Final = 130
+KEY_BYTES: Final = 140
 """Approximate memory for one key of a pass."""
 EDGE_DIGESTS: Final = 8
 """Number of the first digests, and of the last ones, that are kept. A day of an idle store has 100,000."""
 
+_HASH_BITS: Final = HASH_MASK.bit_length()
+_ANY_REVISION: Final = 1 << 63  # of a record without one, which may replace any version
 _KEYS, _LEASES, _RECORDS = range(3)  # the indexes of `Sums`
 
 
@@ -46,13 +51,14 @@ class Sample:
 
 
 class LogSums:
-    """Call `add` with all batches up to `end`, and then `end_pass`. Repeat both until `is_complete`.
+    """Call `add` with all batches up to `end`, then perhaps `look_up`, then `end_pass`. Repeat until `is_complete`.
 
     Args:
         log_id: only digests of this log count.
         first_offset: only digests of replicas with this accepted beginning count.
         end: position up to which the log is scanned.
         marks: offsets of digests that are kept in any case.
+        revision: revision of the map. The log may have skipped to higher ones after a lost tail.
         passes: number of passes.
 
     Attributes:
@@ -63,7 +69,9 @@ class LogSums:
         garbage: the hashes of finished passes, for the caller to free.
     """
 
-    def __init__(self, log_id: str, first_offset: int, *, end: Position, marks: frozenset[int], passes: int) -> None:
+    def __init__(
+        self, log_id: str, first_offset: int, *, end: Position, marks: frozenset[int], revision: int, passes: int
+    ) -> None:
         self.end: Final = end
         self._log_id = log_id
         self._first_offset = first_offset
@@ -71,9 +79,13 @@ class LogSums:
         self._passes = passes
         self._pass = 0
         self._position: int = START
-        self._hashes: ShardedDict[int, int] = ShardedDict()  # of each entry, by the hash of its key
+        self._hashes: ShardedDict[int, int] = ShardedDict()  # revision and hash of each entry, by its key's hash
         self._totals = [0, 0, 0]
-        self._may_replace_at = [0, 0, 0]  # the last record of each part for which compaction may have removed one
+        self._may_replace_at = [0, 0, 0]  # for each sum: the last record whose predecessor compaction may have removed
+        self._map_revision = revision
+        self._shared_revision = 0  # the highest revision that both the log and the map have
+        self._revision_after_gap = math.inf  # the first revision after the last missing offset
+        self._oldest_missing = math.inf  # the lowest version of the map that the log lacks
         self.samples: dict[Offset, Sample] = {}
         self.has_gap = False
         self.accepted_at = 0
@@ -99,7 +111,7 @@ class LogSums:
             if self.oldest_ms is None:
                 self.oldest_ms = origin.logged_ms
             if offset != self._position:
-                self.has_gap = True
+                self.has_gap, self._revision_after_gap = True, math.inf
                 self._forget_samples(below=offset)
             self._position = offset + 1
             if key == BATCH_HEADER_KEY:
@@ -112,32 +124,60 @@ class LogSums:
             self.samples = {offset: sample for offset, sample in self.samples.items() if offset >= below}
 
     def _add_entry(self, key: bytes, record: LogRecord, *, is_compactable: bool) -> None:
-        offset, _, value, _ = record
+        offset, _, value, rev = record
+        revision = revision_of(rev) if rev is not None and is_rev(rev) else _ANY_REVISION
+        if revision != _ANY_REVISION:
+            self._note_revision(revision)
         if key == ACCEPTANCE_KEY and decode_control_record(key, value) == LossAcceptance(self._log_id):
             self.accepted_at = offset
             self._forget_samples(below=offset)
         key_hash = xxh3_64_intdigest(key)
-        if (key_hash >> 32) % self._passes != self._pass or (hashed := _hash_record(key, record)) is None:
+        if not self._is_in_pass(key_hash) or (hashed := _hash_record(key, record)) is None:
             return
         part, added = hashed
-        removed = self._hashes.put(key_hash, added) if added else self._hashes.pop(key_hash)
-        self._totals[part] += added - (removed or 0)
+        removed = self._hashes.put(key_hash, revision << _HASH_BITS | added)
+        self._totals[part] += added - ((removed or 0) & HASH_MASK)
         if removed is None and is_compactable and self.has_gap:
             self._may_replace_at[part] = max(self._may_replace_at[part], offset)
 
+    def _is_in_pass(self, key_hash: int) -> bool:
+        return (key_hash >> 32) % self._passes == self._pass
+
+    def _note_revision(self, revision: int) -> None:
+        if self._revision_after_gap == math.inf:
+            self._revision_after_gap = revision
+        if self._shared_revision < revision <= self._map_revision:
+            self._shared_revision = revision
+
     def _add_header(self, offset: Offset, value: bytes | None) -> None:
+        header = decode_control_record(BATCH_HEADER_KEY, value) if value and b'"digest"' in value else None
+        if not isinstance(header, BatchHeader):
+            return
+        if not header.records:
+            self._note_revision(header.revision)
         if self._pass:
             if (sample := self.samples.get(offset)) is not None:
                 sample.totals = [earlier + own for earlier, own in zip(sample.totals, self._totals, strict=True)]
                 sample.passes += 1
             return
-        header = decode_control_record(BATCH_HEADER_KEY, value) if value and b'"digest"' in value else None
-        digest = header.digest if isinstance(header, BatchHeader) else None
+        digest = header.digest
         if digest is not None and digest.describes(self._log_id, offset) and digest.first_offset == self._first_offset:
             self.samples[offset] = Sample(digest.sums, list(self._totals))
             for middle in list(self.samples)[EDGE_DIGESTS:-EDGE_DIGESTS]:
                 if middle not in self._marks:
                     del self.samples[middle]
+
+    def look_up(self, entries: Iterable[tuple[bytes, Versioned]]) -> None:
+        """Look for entries of the map among the keys of this pass. A later version or a deletion counts as found."""
+        for key, (rev, _) in entries:
+            key_hash = xxh3_64_intdigest(key)
+            if self._is_in_pass(key_hash) and (self._hashes.get(key_hash) or 0) >> _HASH_BITS < revision_of(rev):
+                self._oldest_missing = min(self._oldest_missing, revision_of(rev))
+
+    @property
+    def lacks_keys(self) -> bool:
+        """True if `look_up` has missed an entry that belongs at a missing offset, and not to a lost tail."""
+        return self.has_gap and self._oldest_missing <= min(self._revision_after_gap, self._shared_revision)
 
     def end_pass(self) -> None:
         """End this pass."""

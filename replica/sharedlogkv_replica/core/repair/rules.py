@@ -1,10 +1,10 @@
 """The one table that decides what a replica does with its map. See ADR 41.
 
-Each `Fact` has a row. Several facts may hold at once, and then the strictest entry of each column counts. Without any
-fact, a replica keeps its map, serves, may lead and donates.
+Each `Fact` has a row. Several facts may hold at once, and then the highest `Drop` and the lowest `May` count. Without
+any fact, a replica keeps its map, serves, may lead and donates.
 
 Invariants (tests/property/test_repair_rules.py):
-    1. A map is dropped only if the log can rebuild it, or a person has accepted the loss.
+    1. A map is dropped only if an audit has found no loss, or a person has accepted the loss.
     2. A map that is incomplete or wrong never leads beside a complete one, and is never donated.
     3. A replica that may have the last copy warns.
 """
@@ -32,7 +32,10 @@ class Fact(enum.Enum):
 
 
 class Drop(enum.IntEnum):
-    """When the map is dropped for a replay. All but `ACCEPTED` also need an audit that has found the log whole."""
+    """When the map is dropped for a replay. A higher entry overrides a lower one.
+
+    `IN_TURN` and `AT_ONCE` wait for an audit that finds no loss.
+    """
 
     NO = 0
     IN_TURN = 1  # see `turns.py`
@@ -131,7 +134,7 @@ def decide(facts: Collection[Fact], *, can_rebuild: bool, has_complete_peer: boo
 
     Args:
         facts: the facts that hold.
-        can_rebuild: True if an audit has found the log whole since the map's trouble began.
+        can_rebuild: True if an audit has ended since the map's trouble began.
         has_complete_peer: whether another replica with a complete map runs; None while this is unknown.
     """
     rules = [rule for fact, rule in RULES.items() if fact in facts]

@@ -40,7 +40,7 @@ class Situation:
     """The knowledge of a replica at the time `now` (monotonic clock, seconds).
 
     Attributes:
-        map_number: changes when the map is read anew; None while there is no complete map.
+        map_number: changes when the map is read anew; None during a replay.
         report: its report outside of its turn; None if it has nothing to report.
         wants_replay: True if the verdict (`rules.py`) is to drop the map in its turn.
         is_matching: True if the last digest has matched.

@@ -399,7 +399,7 @@ class Follower:
                             self._check_id(await self._log.identify())
                         self._gate.hold(batch)
                         if self._gate.may_need_replay:
-                            await self._gate.require_only_copy()
+                            await self._gate.require_last_copy()
                         self._gate.show_held()
                         self._memory.check_growth(self.state.store.size_bytes)
                         if self._gate.held.is_full(self._budget.held_bytes):

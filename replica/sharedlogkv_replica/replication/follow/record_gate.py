@@ -13,7 +13,7 @@ from sharedlogkv_replica.core.health.lag import LagMeter
 from sharedlogkv_replica.core.lost_revisions import contradicts
 from sharedlogkv_replica.core.reads.completeness import MIN_COMPACTION_LAG_SECONDS, Completeness
 from sharedlogkv_replica.core.records import START, Batch, Position
-from sharedlogkv_replica.errors import LogTruncated, LogUnavailable
+from sharedlogkv_replica.errors import LogTruncated
 from sharedlogkv_replica.log.base import LogDescription, SharedLog
 from sharedlogkv_replica.replication.follow.held_batches import HeldBatches
 from sharedlogkv_replica.replication.state.applied_state import AppliedState, read_moment
@@ -46,7 +46,7 @@ class RecordGate:
         self._check_beginning = check_beginning
         self._skipped_at_start = 0  # the log's count of skipped records when the current run began
         self._deleted_at_start = 0  # the same for offsets that were deleted before they were read
-        self._keeps_only_copy = False  # True once this run has decided to keep a map that may lack deletions
+        self._keeps_last_copy = False  # True once this run has decided to keep a map that may lack deletions
         self.required_end = START
         self.has_had_map = False
         self.held = HeldBatches()
@@ -85,7 +85,7 @@ class RecordGate:
 
     def end_run(self) -> None:
         """Forget what this run has read, because the map is dropped."""
-        self.has_had_map = self._keeps_only_copy = False
+        self.has_had_map = self._keeps_last_copy = False
         self.held.clear()
 
     def signal_loss(self) -> None:
@@ -112,9 +112,9 @@ class RecordGate:
     @property
     def may_need_replay(self) -> bool:
         """True if the map may have missed a deletion. No held record becomes visible until this is decided."""
-        return self._state.completeness.may_lack_deletions and not self._keeps_only_copy
+        return self._state.completeness.may_lack_deletions and not self._keeps_last_copy
 
-    async def require_only_copy(self) -> None:
+    async def require_last_copy(self) -> None:
         """Raise to end the run, unless the map is the last copy. Then a missed deletion is the smaller harm.
 
         Raises:
@@ -127,7 +127,7 @@ class RecordGate:
                 "offsets are missing after an outage that was longer than the log keeps deletions, so the map may have "
                 "missed a deletion"
             )
-        self._keeps_only_copy = True
+        self._keeps_last_copy = True
 
     def hold(self, batch: Batch) -> None:
         """Hold back a batch from the reader until `show_held`.
@@ -163,10 +163,9 @@ class RecordGate:
         self._state.require_attached()
         end = await self._log.end()
         self._state.require_attached()
-        if end < position:  # the broker is outdated, or the reader will find a lost tail
-            raise LogUnavailable(f"the log ends at offset {end}, but the map has reached {position}")
         lag.observe_end(end, asked_at_ms=asked_at.wall_ms)
-        freshness.observe_end(end, position=lag.position, asked_at=asked_at)
+        if end >= position:  # otherwise the broker is outdated, or the log has lost its tail
+            freshness.observe_end(end, position=lag.position, asked_at=asked_at)
         required_end = await self._log.stable_end() if self._is_read_only and completeness.position < end else end
         completeness.observe_end(required_end, asked_at=asked_at, now=read_moment())
         if completeness is self._state.completeness:

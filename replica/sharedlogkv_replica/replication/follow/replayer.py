@@ -127,7 +127,7 @@ class Replayer:
                     batch = self._memory.live.compact(batch)
                 self._gate.note_read(batch)
                 if self._gate.may_need_replay:
-                    await self._gate.require_only_copy()
+                    await self._gate.require_last_copy()
                 self._apply(batch, replay)
                 now = clock.monotonic()
                 if now - logged_at >= PROGRESS_SECONDS:

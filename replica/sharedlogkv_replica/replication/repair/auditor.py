@@ -6,6 +6,7 @@ repeated at growing intervals while the trouble or the log's damage lasts, becau
 
 import asyncio
 import contextlib
+import itertools
 import logging
 import math
 from collections.abc import Hashable
@@ -14,7 +15,6 @@ from typing import Final
 from sharedlogkv_replica.aio import clock, idle, long_work
 from sharedlogkv_replica.core.control_records import NUMBERING_KEY, RepairStage
 from sharedlogkv_replica.core.health.memory_budget import MemoryBudget
-from sharedlogkv_replica.core.reads.completeness import YOUNG_SECONDS
 from sharedlogkv_replica.core.records import START, Position
 from sharedlogkv_replica.core.repair.audit import Finding, MapMarks, judge
 from sharedlogkv_replica.core.repair.evidence import Detachment, Trouble
@@ -35,6 +35,9 @@ REPEAT_DURATIONS: Final = 20
 """A repetition also waits this many times as long as the last audit took."""
 SILENCE_SECONDS: Final = 30.0
 """A scan that gets no record for this time is given up. The log may have lost the end that it waits for."""
+MAX_YOUNG_SECONDS: Final = 600.0
+"""Older records count as compacted even under a longer compaction lag, because it may have been raised since."""
+MAX_FAILURE_PAUSE_SECONDS: Final = 10.0
 MIN_ROOM_BYTES: Final = 8 << 20
 SLICE_RECORDS: Final = 500
 
@@ -83,12 +86,13 @@ class Auditor:
                 self._answered = causes
                 await wake.wait()
                 continue
+            began_at = clock.monotonic()
             try:
                 if causes - self._answered or clock.monotonic() >= self._repeat_at:
                     await self._audit(causes)
                 await self._tell_finding()
             except ReplicaError:  # the follower reports outages
-                await asyncio.sleep(STEP_SECONDS)
+                await asyncio.sleep(min(STEP_SECONDS + clock.monotonic() - began_at, MAX_FAILURE_PAUSE_SECONDS))
             else:
                 await idle.sleep(STEP_SECONDS, wake=wake)
 
@@ -130,45 +134,63 @@ class Auditor:
         marks = state.evidence.find_marks()
         if state.evidence.detachment is None or not (len(state.store) or state.accounts.users):
             return marks
-        has_ordered_times = (
-            self._committer is not None and state.parts.lag.applied_ms
-        )  # another producer may set any time
+        # The producer of a read-only store may give its records any time.
+        has_ordered_times = self._committer is not None and state.parts.lag.applied_ms > 0
         return marks._replace(
             read_until_ms=state.parts.lag.applied_ms if has_ordered_times else math.inf,
             has_lasting_record=NUMBERING_KEY in state.store.own_records.newest,
         )
 
     async def _examine(self, trouble: Trouble, marks: MapMarks) -> Finding:
-        """Scan the log if this can prove anything. Otherwise only the known losses count."""
+        """Scan the log, unless the map stays anyway, or there is no memory for a scan."""
+        state = self._state
         await self._log_monitor.check_beginning()
-        known = Finding.DAMAGED if marks.is_log_suspect else Finding.WHOLE
-        if self._log_monitor.has_lost_beginning or trouble.detachment is Detachment.MEMORY:
-            return known
+        if state.evidence.has_lost_beginning or trouble.detachment is Detachment.MEMORY:
+            return Finding.DAMAGED if marks.is_log_suspect else Finding.NO_LOSS
+        revision = state.parts.revisions.revision
         description, end = await self._log.describe(), await self._log.stable_end()
+        first_offset = max(state.first_offset, self._log_monitor.beginning)  # digests from before a loss would differ
         room_bytes = max(MIN_ROOM_BYTES, self._budget.spare_bytes // 2)
-        passes = 1 + len(self._state.store) * KEY_BYTES // room_bytes
+        passes = 1 + len(state.store) * KEY_BYTES // room_bytes
         while True:
-            began_at = clock.monotonic()
-            sums = LogSums(description.log_id, self._state.first_offset, end=end, marks=marks.offsets, passes=passes)
+            sums = LogSums(
+                description.log_id, first_offset, end=end, marks=marks.offsets, revision=revision, passes=passes
+            )
             if await self._scan(sums, description, room_bytes=room_bytes):
-                break
+                return judge(sums, marks)
             passes *= 2
-        finding = judge(sums, marks)
-        may_lack_deletions = (clock.monotonic() - began_at) / passes > max(description.tombstone_seconds, YOUNG_SECONDS)
-        return known if may_lack_deletions and finding in (Finding.DAMAGED, Finding.REFUTED) else finding
 
     async def _scan(self, sums: LogSums, description: LogDescription, *, room_bytes: int) -> bool:
         """Run all passes. Return False as soon as one does not fit."""
         fits = True
         while fits and not sums.is_complete:
             fits = sums.end == START or await self._run_pass(sums, description, room_bytes=room_bytes)
+            if fits and sums.has_gap and self._must_log_have_all_keys(description):
+                await self._look_up_keys(sums)
             sums.end_pass()
             while sums.garbage:
                 await long_work.take_turn()
                 sums.garbage.free_slice()
         return fits
 
+    def _must_log_have_all_keys(self, description: LogDescription) -> bool:
+        """Return False if the map may have keys that are damaged, or whose deletions have expired unseen."""
+        state, staleness_ms = self._state, self._state.staleness_ms()
+        if staleness_ms is None or staleness_ms >= description.tombstone_seconds * 1000 or state.is_restoring:
+            return False
+        may_lack_deletions = state.completeness.may_lack_deletions or self._follower.may_lack_deletions
+        return not (may_lack_deletions or state.has_skipped_records or state.digest_check.is_damaged)
+
+    async def _look_up_keys(self, sums: LogSums) -> None:
+        state, start = self._state, b""
+        while state.has_map and (entries := list(itertools.islice(state.store.scan(start, None), SLICE_RECORDS))):
+            sums.look_up(each for each in entries if each[0] not in state.store.foreign.pending)
+            start = entries[-1][0] + b"\0"
+            await long_work.take_turn()
+            state.load.book_to(BACKGROUND)
+
     async def _run_pass(self, sums: LogSums, description: LogDescription, *, room_bytes: int) -> bool:
+        young_seconds = min(description.compaction_lag_seconds, MAX_YOUNG_SECONDS)
         position: Position = await self._log.beginning()
         async with contextlib.aclosing(self._log.scan()) as batches:
             while position < sums.end and sums.size_bytes <= room_bytes:
@@ -184,7 +206,7 @@ class Auditor:
                     await long_work.take_turn()
                     self._state.load.book_to(BACKGROUND)
                     part = batch.part(start, min(start + SLICE_RECORDS, len(batch.records)), batch.position)
-                    sums.add(part, compactable_ms=now_ms - description.compaction_lag_seconds * 1000)
+                    sums.add(part, compactable_ms=now_ms - young_seconds * 1000)
                 idle.note_activity()
                 position = batch.position
         return position >= sums.end

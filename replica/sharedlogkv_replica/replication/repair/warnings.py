@@ -28,10 +28,9 @@ def describe_warnings(state: AppliedState, *, has_given_up: bool) -> dict[str, s
 
 
 def _describe_damage(state: AppliedState) -> str:
-    evidence = state.evidence
-    if evidence.finding is Finding.EMPTIED or (evidence.damage is not None and evidence.damage.is_total):
+    if state.evidence.finding is Finding.EMPTIED:
         return "the log has lost all its records"
-    return "the log contradicts its own digests, so a broker has probably lost a segment"
+    return "a replica has found that the log lacks records, so a broker has probably lost a segment or a disk"
 
 
 def _describe_difference(state: AppliedState) -> str:
