@@ -127,6 +127,8 @@ class Evidence:
 
         `peers` has their valid reports.
         """
+        if self.is_given_up:
+            return None
         if self.finding is Finding.EMPTIED:
             return LogDamage(log_id, self._first_offset, accepted_at=0, is_total=True)
         if self.finding is Finding.FORGOTTEN and self.detachment is None:
